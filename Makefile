@@ -3,7 +3,7 @@
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 ETCDOPS = $${CARGO_TARGET_DIR:-target}/debug/etcdops
 
-.PHONY: try quick test test-pods check lint-scripts soak bench lab dist
+.PHONY: try quick test test-slow test-pods check lint-scripts soak bench lab dist
 
 # A local cluster of three members, and its health. The build leaves out what only a developer needs.
 try:
@@ -17,18 +17,25 @@ try:
 
 # The inner loop: unit, repository and command-line tests, and a sample of the simulation. It skips the tests that need root or etcd.
 quick:
+	tests/setup nextest
 	cargo test --lib --test main --no-run
 	cargo test --lib -- --skip host::tests::links --skip host::tests::foreign_ --skip host::tests::upgrade
-	cargo test --test main -- --skip sim::safety:: --skip etcd:: --skip lab:: --skip released::
-	ETCDOPS_SWEEP=restart cargo test --test main sim::safety::every_embedded_runbook
+	cargo nextest run --test main --filterset "$$(tests/tiers quick)"
+	ETCDOPS_SWEEP='restart  on' cargo nextest run --test main sim::safety::every_embedded_runbook
 
-# Every level: unit, simulated world, command line, real etcd on loopback, real hosts in the lab.
+# tests/tiers says which tests the next three targets run. FILTER=REGEX selects tests by name, and PART=k/n one of n parts.
+
+# Lints, the fast tests, and the main commands on real hosts. ALSO names more tiers.
 test:
-	tests/all
+	tests/run test $(ALSO)
 
-# The tests with real Kubernetes, Patroni and container engines. Needs micromamba, which installs Kubernetes.
+# The tests that CI does not run. Needs micromamba, which installs Kubernetes.
+test-slow:
+	tests/run slow
+
+# The shorter tests with real Kubernetes, Patroni and container engines. Needs micromamba.
 test-pods:
-	tests/all pods
+	tests/run pods
 
 # Format, lints, and files that are generated from the code.
 check: lint-scripts
@@ -41,10 +48,9 @@ lint-scripts:
 	tests/setup lint
 	tests/lint-scripts
 
-# The tests that take a sample take everything, and those that take minutes are run as well. Hours.
+# All tiers, with every variant instead of a sample. It takes hours, and also accepts FILTER and PART.
 soak:
-	tests/setup pods
-	PROPTEST_RNG_SEED=$$(date +%s) ETCDOPS_SOAK=1 RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/tests/rustc cargo test -- --include-ignored
+	PROPTEST_RNG_SEED=$$(date +%s) ETCDOPS_SOAK=1 NEXTEST_PROFILE=soak tests/run test ci slow soak
 
 # etcdops beside etcdctl and ssh, on the lab.
 bench:

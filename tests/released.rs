@@ -2,6 +2,7 @@
 
 mod transcript;
 mod v0_2;
+mod v0_3;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -64,6 +65,42 @@ impl Release {
         lab.exec("etcd-1", &format!("echo '{notice}' >/etc/notice"));
         lab.exec("etcd-2", &format!("echo '{notice}' >/etc/notice; touch /run/frozen"));
     }
+
+    /// The commands of `alone.txt` give the same results for the release's inventory and runbook.
+    fn assert_answers_without_a_cluster(self, cli: &Cli) {
+        for name in ["etcdops.yaml", "notice.yaml"] {
+            cli.write(name, &text(&self.file(name)));
+        }
+        let root = cli.folder("work").parent().unwrap().display().to_string();
+        holds(&fixture(&self.file("alone.txt")), |asked| {
+            let mut ended = Finished::from(cli.program_at(&program()).args(&asked.words).output().unwrap());
+            ended.stdout = ended.stdout.replace(&root, "$ROOT");
+            ended
+        });
+    }
+
+    /// Resumes the run of `notice.yaml`, and applies the saved plan of `replace-member`.
+    fn resume_and_apply(self, lab: &Lab) {
+        self.put_run(lab, "maintenance");
+        for host in HOSTS {
+            lab.exec(host, "touch /run/read");
+        }
+        let started = || lab.exec("etcd-3", "systemctl show -P ActiveEnterTimestampMonotonic etcd");
+        let before = started();
+        lab.etcdops(&["resume", &self.run(), "--yes"]).good();
+        assert_eq!(HOSTS.map(|host| lab.exec(host, "cat /etc/notice")), ["maintenance\n"; 3]);
+        assert_ne!(started(), before, "the last step restarts etcd-3");
+        assert_eq!(left(lab), "");
+
+        let member =
+            || lab.etcdctl(&["member", "list"]).lines().find(|line| line.contains("etcd-3")).unwrap().to_owned();
+        let before = member();
+        fs::remove_dir_all(lab.bastion().home().join(".local/state/etcdops/runs")).unwrap();
+        let plan = fixture(&self.file("replace.plan.json")).display().to_string();
+        lab.etcdops(&["apply", &plan, "--yes"]).good();
+        assert_ne!(member(), before, "etcd-3 has a new member ID");
+        assert_eq!(lab.etcdctl(&["--endpoints", "etcd-3:2379", "get", "kept", "--print-value-only"]), "yes\n");
+    }
 }
 
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
@@ -80,7 +117,7 @@ fn every_command_and_flag_is_still_taken() {
     let mut now = etcdops::cli::command();
     now.build();
     let mut wrong = Vec::new();
-    for line in (text("commands.txt") + &text("0.2.0/commands.txt")).lines() {
+    for line in ["commands.txt", "0.2.0/commands.txt", "0.3.0/commands.txt"].map(text).concat().lines() {
         let words: Vec<&str> = line.split(' ').skip(1).collect();
         let end = words.iter().position(|word| !word.starts_with(char::is_lowercase));
         let (path, arguments) = words.split_at(end.unwrap_or(words.len()));
@@ -167,9 +204,17 @@ fn an_unfinished_run_is_listed_and_shown() {
 }
 
 /// The cluster that the fixtures were made on.
-fn lab() -> Option<Lab> {
+fn lab() -> Lab {
     let token = "ETCD_INITIAL_CLUSTER_TOKEN=released";
     Lab::up(&["--members", "3", "--etcd", "3.5.35", "--set", token])
+}
+
+/// Gives the lab's inventory the `freeze` commands that the fixtures were made with.
+fn add_freeze_commands(lab: &Lab) {
+    let freeze = "freeze: {on: touch /run/frozen, off: rm -f /run/frozen, check: test -e /run/frozen}";
+    let inventory = lab.folder().join("etcdops.yaml").display().to_string();
+    let edit = format!("s#^    hosts:#    {freeze}\\n&#");
+    assert!(lab.bastion().command("sed", &["-i", &edit, &inventory]).status().unwrap().success());
 }
 
 fn left(lab: &Lab) -> String {
@@ -178,8 +223,8 @@ fn left(lab: &Lab) -> String {
 }
 
 #[test]
-fn an_unfinished_run_is_carried_on_or_given_up() {
-    let Some(lab) = lab() else { return };
+fn on_hosts_an_unfinished_run_is_carried_on_or_given_up() {
+    let lab = lab();
     let run = FIRST.run();
     let notices = || HOSTS.map(|host| lab.exec(host, "cat /etc/notice 2>/dev/null; true"));
     FIRST.put_run(&lab, "upgrade, for 45m");
@@ -203,8 +248,8 @@ fn an_unfinished_run_is_carried_on_or_given_up() {
 }
 
 #[test]
-fn a_kept_plan_is_applied_or_refused_and_scripts_get_the_same_answers() {
-    let Some(lab) = lab() else { return };
+fn on_hosts_a_kept_plan_is_applied_or_refused_and_scripts_get_the_same_answers() {
+    let lab = lab();
     let plan = fixture("restart.plan.json").display().to_string();
     lab.exec("etcd-2", "systemctl stop etcd");
     let refused = lab.etcdops(&["apply", &plan, "--yes"]);

@@ -67,12 +67,6 @@ impl World {
     }
 }
 
-impl Drop for World {
-    fn drop(&mut self) {
-        let _ = self.cli.run(["playground", "down"]);
-    }
-}
-
 /// It is refused, in these words.
 fn refused(world: &World, words: &[&str], said: &[&str]) {
     ends(world, words, 3, said);

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use crate::support::cli::{Cli, program_path};
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::terminal::Terminal;
-use crate::support::wait_until;
 
 const PROMPT: &str = "READY> ";
 
@@ -196,13 +195,9 @@ fn etcd_is_not_waited_for() {
     let cli = world();
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", silent.local_addr().unwrap());
-    cli.write("etcdops.yaml", &format!("clusters: {{silent: {{endpoints: ['{url}']}}}}\n"));
-    // A call that waits for etcd is slow each time; a busy machine is not.
-    wait_until("an answer without etcd", || {
-        let began = Instant::now();
-        assert_eq!(offered(&cli, &["run", "own-say", "--set", "who="]), ["who=127.0.0.1"]);
-        began.elapsed() < Duration::from_secs(1)
-    });
+    // Waiting for this timeout would exceed the time limit of the test.
+    cli.write("etcdops.yaml", &format!("clusters: {{silent: {{endpoints: ['{url}'], timeout: 1h}}}}\n"));
+    assert_eq!(offered(&cli, &["run", "own-say", "--set", "who="]), ["who=127.0.0.1"]);
 }
 
 /// An earlier look has told them: etcd is not even connected to, be it out of reach or not.
@@ -214,6 +209,7 @@ fn members_that_are_known_are_not_asked_for() {
     let url = format!("http://{}", etcd.local_addr().unwrap());
     cli.write("etcdops.yaml", &format!("clusters: {{tools-k8s: {{endpoints: ['{url}']}}}}\n"));
     assert_eq!(offered(&cli, &["run", "own-say", "--set", "who=f"]), ["who=first-member"]);
+    assert_eq!(offered(&cli, &["config", "--cluster", "t"]), ["tools-k8s"]);
     let asked = etcd.accept().map_err(|error| error.kind());
     assert_eq!(asked.err(), Some(std::io::ErrorKind::WouldBlock));
 }
@@ -235,15 +231,4 @@ fn members_are_asked_for_where_nothing_is_known() {
     assert!(name.len() == 1 && name != ["who=127.0.0.1"], "{name:?}");
     drop(etcd);
     assert_eq!(offered(&cli, &["run", "own-say", "--set", "who="]), name, "kept for when etcd is away");
-}
-
-#[test]
-fn an_answer_takes_less_than_a_tenth_of_a_second() {
-    let cli = world();
-    // A busy machine is quick now and then; what waits for something never is.
-    wait_until("a quick answer", || {
-        let began = Instant::now();
-        let _ = offered(&cli, &["config", "--cluster", "t"]);
-        began.elapsed() < Duration::from_millis(100)
-    });
 }

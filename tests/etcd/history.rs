@@ -157,7 +157,6 @@ pub fn check_random_history(cli: &Cli, (version, endpoint): (&str, &str), seed: 
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn random_histories_match_etcd_on_every_version() {
     for (first_seed, version) in (0..).step_by(4).zip(["3.3.25", "3.4.23", "3.5.16", "3.6.16", "3.7.3"]) {
         let etcds = serving(version, &[]);

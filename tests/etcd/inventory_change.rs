@@ -79,12 +79,6 @@ impl World {
     }
 }
 
-impl Drop for World {
-    fn drop(&mut self) {
-        let _ = self.0.run(["playground", "down"]);
-    }
-}
-
 /// A diff is shown in which the line of endpoints that has this URL comes or goes.
 fn changed(shown: &str, sign: char, url: &str) -> bool {
     shown.lines().any(|line| line.starts_with(sign) && line.contains("endpoints:") && line.contains(url))

@@ -14,7 +14,6 @@ use crate::etcd::backups_boot::{cli_with, serving};
 use crate::etcd::backups_memory::{forget_reader, most};
 use crate::support::cli::Cli;
 use crate::support::etcd::USUAL;
-use crate::support::say;
 
 /// The bound that the manual names.
 const BOUND: u64 = 200 << 20;
@@ -113,12 +112,7 @@ fn measured(keys: Size) -> Vec<(String, u64)> {
         let began = Instant::now();
         let memory = most(&cli, words);
         let what = words.join(" ").replace(&one, "KEY");
-        say(&format!(
-            "{size} bytes, {} keys: {} MB, {} s: {what}",
-            keys.count,
-            memory >> 20,
-            began.elapsed().as_secs()
-        ));
+        println!("{size} bytes, {} keys: {} MB, {} s: {what}", keys.count, memory >> 20, began.elapsed().as_secs());
         (what, memory)
     });
     let figures: Vec<(String, u64)> = figures.collect();
@@ -130,7 +124,6 @@ fn measured(keys: Size) -> Vec<(String, u64)> {
 
 /// The names alone take more than the difference that is allowed.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn six_times_the_keys_take_hardly_more_memory() {
     let size = |count| Size { count, value: 10, digits: 600 };
     let (few, many) = (measured(size(15_000)), measured(size(90_000)));
@@ -142,7 +135,6 @@ fn six_times_the_keys_take_hardly_more_memory() {
 
 /// Each key is written and then deleted. The number of keys exceeds what the reader counts in memory.
 #[test]
-#[ignore = "takes minutes and 12 GB of disk: make soak"]
 fn the_history_of_eight_gigabytes_is_read_in_200_megabytes() {
     let size = Size { count: 7_000_000, value: 900, digits: 10 };
     let cli = cli_with(USUAL);
@@ -170,13 +162,12 @@ fn the_history_of_eight_gigabytes_is_read_in_200_megabytes() {
         &["backups", "diff", "large", "--revision", &revision],
     ] {
         let memory = most(&cli, words);
-        say(&format!("{} MB: {}", memory >> 20, words.join(" ")));
+        println!("{} MB: {}", memory >> 20, words.join(" "));
         assert!(memory < BOUND, "{words:?}: {memory}");
     }
 }
 
 #[test]
-#[ignore = "takes minutes and 12 GB of disk: make soak"]
 fn eight_gigabytes_are_read_in_200_megabytes() {
     let size = Size { count: 8_000_000, value: 900, digits: 10 };
     for (what, memory) in measured(size) {

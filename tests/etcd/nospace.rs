@@ -69,14 +69,7 @@ impl World {
     }
 }
 
-impl Drop for World {
-    fn drop(&mut self) {
-        let _ = self.0.run(["playground", "down"]);
-    }
-}
-
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_full_cluster_comes_back_from_its_backup_with_room_and_without_the_alarm() {
     let world = World::new();
     let cli = &world.0;
@@ -129,7 +122,6 @@ fn a_full_cluster_takes_writes_again_after_a_defragmentation() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_full_survivor_becomes_a_cluster_without_the_alarm() {
     let world = World::new();
     let cli = &world.0;

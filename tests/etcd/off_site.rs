@@ -183,7 +183,6 @@ fn noise(state: &mut u64) -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_large_backup_goes_up_in_parts_and_half_of_it_is_no_backup() {
     let mut world = World::new("");
     world.storage.down();

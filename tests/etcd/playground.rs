@@ -12,13 +12,13 @@ use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
 use crate::support::cli::{Cli, Ran};
-use crate::support::loud;
+use crate::support::etcd::programs;
 
 /// A world with a playground that is taken down at the end, also of a test that fails.
 struct Play {
@@ -35,7 +35,7 @@ impl Play {
     }
 
     fn up(&self, version: &str) -> Ran {
-        let etcd = etcd(version).unwrap();
+        let etcd = programs(version);
         self.run(&["playground", "up", "--etcd", etcd.to_str().unwrap()])
     }
 
@@ -62,24 +62,6 @@ impl Play {
         rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
         wait_for("the killed member is gone", || !lives(self.pid(number)));
     }
-}
-
-impl Drop for Play {
-    fn drop(&mut self) {
-        let _ = self.run(&["playground", "down"]);
-    }
-}
-
-/// The folder of an etcd of this version, as `tests/setup test` installs it; otherwise the newest of its minor version. `None` is reported
-/// loudly: an unavailable version is not tested here.
-fn etcd(version: &str) -> Option<PathBuf> {
-    let cache = std::env::var("ETCDOPS_CACHE").unwrap_or_else(|_| "/var/cache/etcdops".to_owned());
-    let folder = Path::new(&cache).join("etcd").join(version);
-    if folder.join("etcd").exists() {
-        return Some(folder);
-    }
-    loud(&format!("NOT TESTED: the playground with etcd {version}: {} is not there", folder.display()));
-    None
 }
 
 fn lives(pid: u32) -> bool {
@@ -163,7 +145,7 @@ fn what_waits_to_undo_something_later_ends_too() {
 #[test]
 fn every_version_one_member_and_a_spare() {
     for version in ["3.3.25", "3.4.23", "3.5.16", "3.6.16", "3.7.3"] {
-        let Some(folder) = etcd(version) else { continue };
+        let folder = programs(version);
         let play = Play::new();
         let program = folder.join("etcd");
         let words = ["playground", "up", "--members", "1", "--spare", "1", "--etcd", program.to_str().unwrap()];

@@ -77,12 +77,6 @@ impl World {
     }
 }
 
-impl Drop for World {
-    fn drop(&mut self) {
-        let _ = self.0.run(["playground", "down"]);
-    }
-}
-
 #[test]
 fn only_a_clear_yes_begins_a_run() {
     let world = World::new();
@@ -137,7 +131,6 @@ fn only_a_clear_yes_begins_a_run() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_member_is_chosen_with_the_arrow_keys_or_by_typing_and_a_menu_can_be_left() {
     let world = World::new();
     for (settings, columns) in [("", 80), ("NO_COLOR=1", 200), ("TERM=dumb", 80)] {
@@ -299,9 +292,7 @@ fn what_is_under_way_has_its_line_and_leaves_only_what_was_done() {
     }
 }
 
-#[test]
-#[ignore = "the next test runs it on a terminal of its own"]
-fn a_question_of_one_second() {
+fn ask_for_one_second() {
     let (ui, _) = Ui::captured(OutputOptions::default(), Screen::detect(ColorWhen::Auto));
     let mut prompt = Prompt::new(&ui);
     prompt.patience = Duration::from_secs(1);
@@ -314,12 +305,16 @@ fn a_question_of_one_second() {
 
 #[test]
 fn a_question_without_an_answer_ends_and_restores_the_terminal() {
+    // The test runs itself again on a terminal, and asks the question there.
+    if std::env::var_os("ETCDOPS_TEST_ASKS").is_some() {
+        return ask_for_one_second();
+    }
     #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
     let mut command = std::process::Command::new("bash");
     let tests = std::env::current_exe().unwrap();
-    let one = "--ignored --nocapture --exact etcd::questions::a_question_of_one_second";
+    let one = "--nocapture --exact etcd::questions::a_question_without_an_answer_ends_and_restores_the_terminal";
     let line = format!("{} {one}; echo \"code=$?.\"; stty -a", tests.display());
-    command.args(["--norc", "-c", &line]).env("TERM", "xterm");
+    command.args(["--norc", "-c", &line]).env("TERM", "xterm").env("ETCDOPS_TEST_ASKS", "1");
     let mut terminal = Terminal::of(command);
     terminal.sees("[y/N] ");
     terminal.sees("Unanswered");
@@ -366,7 +361,6 @@ fn unknown_names_are_told_with_the_nearest_one_and_values_reach_a_shell_as_they_
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
     let world = World::new();
     let _ = world.0.run(["run", "./never.yaml", "--yes"]).code(1).says(&["etcdops resume"]);

@@ -105,16 +105,9 @@ impl Play {
     }
 }
 
-impl Drop for Play {
-    fn drop(&mut self) {
-        let _ = self.run(&["playground", "down"]);
-    }
-}
-
 const PLAN: &str = crate::support::terminal::PROCEED;
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn what_is_stopped_is_started_when_the_operator_says_so_and_nothing_else_is_done() {
     let play = Play::up();
     for number in 0..20 {
@@ -174,7 +167,6 @@ fn foreign(play: &Play, name: &str) -> String {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_file_is_a_backup_once_and_one_that_is_not_ours_is_never_taken_without_a_word() {
     let play = Play::up();
     play.control(&["put", "ours", "1"]);
@@ -238,7 +230,6 @@ fn a_file_is_a_backup_once_and_one_that_is_not_ours_is_never_taken_without_a_wor
 
 /// The keys of every backup, the later ones, and those that only the file has: the restored keys show the source.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
     let play = Play::up();
     let keys = |wanted: &[&str]| {

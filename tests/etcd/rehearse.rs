@@ -55,7 +55,6 @@ fn nothing_is_left(cli: &Cli) -> bool {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_rehearsal_shows_the_times_and_leaves_nothing() {
     let (etcds, cli) = backed_up();
     let _ = cli.run(["rehearse", "--plan"]).code(0).shows(&[

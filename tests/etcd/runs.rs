@@ -151,7 +151,6 @@ fn a_marker_that_outlived_its_run_is_taken_away_and_blocks_no_other() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for() {
     let world = World::new();
     let run = |words: &[&str]| world.0.run(words);

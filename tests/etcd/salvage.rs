@@ -318,11 +318,8 @@ fn a_run_whose_clean_up_keeps_failing_can_be_abandoned() {
 
 /// Each host has lost other pages, and its log is damaged at its beginning.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn three_damaged_copies_without_a_backup_come_back_as_one_cluster() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5"]);
     for number in 0..120 {
         lab.etcdctl(&["put", &format!("key-{number:03}"), &"value ".repeat(500)]);
     }

@@ -94,7 +94,6 @@ fn a_secret_reaches_its_command_and_nothing_else() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_secret_is_asked_for_and_never_taken_from_a_command_line() {
     let world = world(REGISTER);
     let cli = &world.0;
@@ -114,7 +113,6 @@ fn a_secret_is_asked_for_and_never_taken_from_a_command_line() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn commands_of_the_inventory_are_in_no_record() {
     const FROZEN: &str = "title: Freeze\nsteps:\n  - id: held\n    hosts: etcd-1\n    hold: {config.freeze: {}}\n    steps: [{id: look, do: {service.inspect: {}}}]\n";
     let world = world(FROZEN);

@@ -26,11 +26,8 @@ fn all_have(lab: &Lab, keys: &[&str]) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn three_clusters_of_one_become_one_cluster() {
-    let Some(lab) = Lab::up(&["--members", "3", "--no-start"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--no-start"]);
     for host in HOSTS {
         // The package started etcd before it was configured.
         lab.exec(
@@ -51,9 +48,7 @@ fn three_clusters_of_one_become_one_cluster() {
 
 #[test]
 fn a_member_that_was_restored_alone_joins_the_others_again() {
-    let Some(lab) = Lab::up(&["--members", "3", "--settled"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--settled"]);
     put(&lab, "etcd-1", "first");
     lab.exec(
         "etcd-3",
@@ -67,11 +62,8 @@ fn a_member_that_was_restored_alone_joins_the_others_again() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn members_whose_hosts_have_new_addresses_find_each_other_again() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     put(&lab, "etcd-1", "first");
     wait_until("`health` has seen the healthy cluster", || lab.advice().is_none());
     for host in HOSTS {
@@ -92,9 +84,7 @@ fn members_whose_hosts_have_new_addresses_find_each_other_again() {
 
 #[test]
 fn three_full_disks_are_one_problem_and_lose_nothing() {
-    let Some(lab) = Lab::up(&["--members", "3", "--disk-mb", "300"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--disk-mb", "300"]);
     put(&lab, "etcd-1", "first");
     for host in HOSTS {
         lab.fill(host);
@@ -122,11 +112,8 @@ fn three_full_disks_are_one_problem_and_lose_nothing() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn data_that_is_damaged_everywhere_is_salvaged_as_hinted() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     lab.exec(
         "etcd-1",
         "for i in $(seq 60); do head -c 3000 /dev/zero | tr '\\0' x | ETCDCTL_API=3 etcdctl put key$i; done",

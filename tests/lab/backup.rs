@@ -27,9 +27,7 @@ fn done(finished: &Finished) {
 
 #[test]
 fn a_live_backup_is_whole_private_and_no_older_than_what_was_acknowledged() {
-    let Some(lab) = Lab::up(&["--members", "3", "--tls", "--client-cert-auth"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.6", "--tls", "--client-cert-auth"]);
     for number in 0..20 {
         lab.etcdctl(&["put", &format!("key-{number}"), "value"]);
     }
@@ -113,12 +111,9 @@ fn installed_on(lab: &Lab, host: &str) -> String {
 
 /// A spare host is the machine with etcdops: one with systemd.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn timers_take_verified_backups_and_rehearse_and_a_failed_one_is_seen_in_unit_and_journal() {
     let options = ["--members", "3", "--spare", "1", "--tls", "--client-cert-auth", "--auth"];
-    let Some(lab) = Lab::up(&options) else {
-        return;
-    };
+    let lab = Lab::up(&options);
     let here = "etcd-4";
     let folder = installed_on(&lab, here);
     let etcdops = |words: &str| lab.try_exec(here, &format!("etcdops --config {folder}/etcdops.yaml {words}"));
@@ -167,11 +162,8 @@ fn timers_take_verified_backups_and_rehearse_and_a_failed_one_is_seen_in_unit_an
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_cold_copy_comes_from_a_stopped_member_which_serves_again_afterwards() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.6"]);
     lab.etcdctl(&["put", "kept", "yes"]);
     let before = lab.exec("etcd-3", "systemctl show -P InvocationID etcd");
     done(&lab.etcdops(&["backup", "--offline", "etcd-3", "--yes"]));
@@ -211,11 +203,8 @@ fn a_cold_copy_comes_from_a_stopped_member_which_serves_again_afterwards() {
 
 /// The bastion dies while etcd is stopped: the host starts it again automatically. Then `resume` takes the copy.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_host_whose_bastion_died_starts_etcd_again_by_itself() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     // The built-in runbook with less patience, held up while etcd is stopped.
     let built_in = include_str!("../../runbooks/backup-offline.yaml");
     let taking = "          - {id: take,";
@@ -253,11 +242,8 @@ fn a_host_whose_bastion_died_starts_etcd_again_by_itself() {
 
 /// A separate log is included.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_cold_copy_has_the_log_that_lies_elsewhere() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     lab.exec(
         "etcd-2",
         "systemctl stop etcd; member=$(find /var/lib/etcd -type d -name member); mv $member/wal /var/lib/etcd/log

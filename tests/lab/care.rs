@@ -13,9 +13,7 @@ fn through_etcd_alone(lab: &Lab, arguments: &[&str]) -> Finished {
 
 #[test]
 fn a_full_database_gets_room_as_hinted_without_ssh() {
-    let Some(lab) = Lab::up(&["--members", "3", "--set", "ETCD_QUOTA_BACKEND_BYTES=16777216"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--set", "ETCD_QUOTA_BACKEND_BYTES=16777216"]);
     lab.exec(
         "etcd-1",
         "v=$(head -c 1000000 /dev/zero | tr '\\0' x); export ETCDCTL_API=3

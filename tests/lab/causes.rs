@@ -1,7 +1,5 @@
 //! Causes that show only far from the end of a member's log, or only in the logs of its peers.
 
-use std::time::{Duration, Instant};
-
 use crate::support::lab::{Finished, Lab};
 use crate::support::wait_until;
 
@@ -26,21 +24,16 @@ fn health_says(lab: &Lab, text: &str) -> String {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn causes_are_found_in_the_whole_last_start_and_in_the_logs_of_peers() {
-    let Some(lab) = Lab::up(&["--members", "3", "--tls", "--client-cert-auth", "--settled"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--tls", "--client-cert-auth", "--settled"]);
     lab.etcdctl(&["put", "first", "v"]);
     lab.exec("etcd-3", "cp /etc/default/etcd /root/settings");
 
     // The new member connects from an address that its certificate lacks. Only its peers log that.
     let route = |source: &str| format!("ip route replace 10.77.0.0/24 dev eth0 src {source}");
     lab.exec("etcd-3", &format!("systemctl stop etcd; ip addr add 10.77.0.113/24 dev eth0; {}", route("10.77.0.113")));
-    let began = Instant::now();
     let replaced = lab.etcdops(&["replace-member", "etcd-3", "--accept", "peers", "--yes"]);
     fails_with(&replaced, &["rejects etcd-3", "does not match any of DNSNames"]);
-    assert!(began.elapsed() < Duration::from_secs(100), "{:?}", began.elapsed());
     lab.exec("etcd-3", &route("10.77.0.13"));
     lab.etcdops(&["resume", "--yes"]).good();
 

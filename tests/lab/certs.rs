@@ -1,7 +1,6 @@
 //! Certificates of real members: listed, renewed without a restart, and moved to another authority while a client writes.
 
 use std::process::Command;
-use std::time::Duration;
 
 use etcdops::cluster::certificate::all;
 use serde_json::Value;
@@ -12,8 +11,6 @@ use crate::support::wait_until;
 use crate::support::writer::Writer;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
-/// Between two writes of the writer, on a busy machine.
-const UNNOTICED: Duration = Duration::from_secs(4);
 
 fn seen(lab: &Lab) -> Vec<Value> {
     let listed = lab.etcdops(&["certs", "-o", "json"]);
@@ -43,15 +40,12 @@ fn certificates_are_renewed_without_a_restart_also_after_a_kill_and_a_lost_host(
 }
 
 #[test]
-#[ignore = "the same with another version: make soak"]
 fn certificates_of_etcd_3_6_are_renewed_in_the_same_way() {
     renewed("3.6.16");
 }
 
 fn renewed(version: &str) {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", version, "--tls", "--client-cert-auth"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", version, "--tls", "--client-cert-auth"]);
     let key = lab.folder().join("pki/ca.key").display().to_string();
     let (started, before) = (starts(&lab), own(&lab));
     assert!(before.iter().all(|(_, days)| (360..366).contains(days)), "{before:?}");
@@ -83,9 +77,7 @@ fn renewed(version: &str) {
 
 #[test]
 fn a_command_that_breaks_the_certificates_changes_nothing_in_the_end() {
-    let Some(lab) = Lab::up(&["--members", "1", "--etcd", "3.5", "--tls", "--client-cert-auth"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "1", "--etcd", "3.5", "--tls", "--client-cert-auth"]);
     let own =
         || lab.exec("etcd-1", "cat /etc/etcd/pki/server.crt /etc/etcd/pki/server.key; stat -c '%U %a' /etc/etcd/pki/*");
     let before = own();
@@ -128,7 +120,6 @@ fn client_under_an_intermediate(lab: &Lab) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn the_authority_is_replaced_while_clients_write() {
     another_authority("3.6.16", |lab, words| {
         lab.etcdops(words).good();
@@ -136,7 +127,6 @@ fn the_authority_is_replaced_while_clients_write() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn the_authority_is_replaced_also_after_kills_and_lost_hosts() {
     another_authority("3.4.23", interrupted);
 }
@@ -153,7 +143,7 @@ fn interrupted(lab: &Lab, words: &[&str]) {
 
 fn another_authority(version: &str, carry_out: fn(&Lab, &[&str])) {
     let with = ["--members", "3", "--spare", "1", "--etcd", version, "--tls", "--client-cert-auth"];
-    let Some(lab) = Lab::up(&with) else { return };
+    let lab = Lab::up(&with);
     let pki = lab.folder().join("pki");
     let (ca, key) = (pki.join("new.crt").display().to_string(), pki.join("new.key").display().to_string());
     let own_ca = pki.join("ca.crt");
@@ -183,7 +173,7 @@ fn another_authority(version: &str, carry_out: fn(&Lab, &[&str])) {
     let line = format!("cat {ca} >>{}", own_ca.display());
     assert!(output(lab.bastion().command("sh", &["-c", &line])).0);
 
-    let writer = Writer::start(&lab, version, &HOSTS);
+    let mut writer = Writer::start(&lab, version, &HOSTS);
     let before = own(&lab);
     let old_key = pki.join("ca.key").display().to_string();
     let wrong = lab.etcdops(&["certs", "replace-ca", "--ca", &ca, "--ca-key", &old_key, "--yes"]);
@@ -196,10 +186,12 @@ fn another_authority(version: &str, carry_out: fn(&Lab, &[&str])) {
     lab.etcdops(&["certs", "renew", "--client", "--ca-key", &key, "--yes"]).good();
     answering(lab.bastion(), "certs retire-ca", &[("p: full plan", "")], 4);
     carry_out(&lab, &["certs", "retire-ca", "--yes"]);
+    // On the other version, the test cuts the power of hosts.
+    if version == "3.6.16" {
+        writer.assert_failures_in_a_row(2);
+    }
     let (accepted, gap) = writer.end(&lab);
     println!("another authority under a writer: {accepted} writes, longest gap {gap:?}");
-    let faults = version != "3.6.16";
-    assert!(faults || gap < UNNOTICED, "no write was accepted for {gap:?}");
     // The host without a member can join later.
     for host in HOSTS.into_iter().chain(["etcd-4"]) {
         let issuer = lab.exec(host, "openssl x509 -noout -issuer -in /etc/etcd/pki/server.crt");
@@ -217,11 +209,8 @@ fn output(mut command: Command) -> (bool, String) {
 
 /// The outage that follows when certificates were forgotten: members refuse each other, and clients refuse them.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn expired_certificates_of_all_members_are_renewed_as_health_says() {
-    let Some(lab) = Lab::up(&["--members", "2", "--etcd", "3.7", "--tls"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "2", "--etcd", "3.7", "--tls"]);
     let pki = lab.folder().join("pki");
     for host in ["etcd-1", "etcd-2"] {
         let expired = format!(
@@ -248,9 +237,7 @@ fn expired_certificates_of_all_members_are_renewed_as_health_says() {
 /// As after a change of the host's address. etcd works, but etcdops cannot verify that.
 #[test]
 fn a_wait_ends_if_no_server_certificate_is_valid() {
-    let Some(lab) = Lab::up(&["--members", "1", "--tls"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "1", "--tls"]);
     lab.etcdctl(&["put", "kept", "yes"]);
     let pki = lab.folder().join("pki");
     let for_another_name = format!(

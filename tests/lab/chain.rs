@@ -11,16 +11,14 @@ use std::time::Instant;
 use site::Site;
 use steps::{STEPS, Step};
 
-use crate::support::{say, soak};
+use crate::support::soak;
 
 /// Runs the selected steps on a setup, which is a layout followed by its conditions.
 fn run(setup: &str, options: &[&str], is_selected: impl Fn(&Step) -> bool) {
     let mut current: Option<Site> = None;
     let (mut row, mut failures) = (Vec::new(), Vec::new());
     for step in STEPS.iter().filter(|step| is_selected(step)) {
-        let Some(mut site) = current.take().or_else(|| Site::up(setup, options)) else {
-            return;
-        };
+        let mut site = current.take().unwrap_or_else(|| Site::up(setup, options));
         if step.name != "init" && !site.has_inventory() {
             site.init_or_use_the_labs_inventory();
         }
@@ -37,7 +35,7 @@ fn run(setup: &str, options: &[&str], is_selected: impl Fn(&Step) -> bool) {
             failures.push(format!("{}: {failure}", step.name));
         }
     }
-    say(&format!("{setup}: {}", row.join(", ")));
+    println!("{setup}: {}", row.join(", "));
     assert!(!row.is_empty(), "no step was selected");
     assert!(failures.is_empty(), "{setup}\n\n{}", failures.join("\n\n"));
 }
@@ -46,7 +44,7 @@ fn whole_chain(setup: &str) {
     run(setup, &[], |_| true);
 }
 
-/// To save time, CI uses etcd's default election timeout and leaves out the recovery from a survivor.
+/// To save time, this uses etcd's default election timeout and leaves out the recovery from a survivor.
 fn short_chain(setup: &str) {
     let options = ["--set", "ETCD_ELECTION_TIMEOUT=1000", "--set", "ETCD_HEARTBEAT_INTERVAL=100"];
     run(setup, &options, |step| step.name != "survivor" || soak());
@@ -54,15 +52,19 @@ fn short_chain(setup: &str) {
 
 /// Runs any combination, for example with `ETCDOPS_SETUP='pigsty fish' ETCDOPS_STEPS='init logs'`.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn custom_setup() {
     let setup = env::var("ETCDOPS_SETUP").unwrap_or_else(|_| "debian requiretty".to_owned());
     let steps = env::var("ETCDOPS_STEPS").ok();
     run(&setup, &[], |step| steps.as_ref().is_none_or(|names| names.split(' ').any(|name| name == step.name)));
 }
 
-/// The four layouts that differ most.
-mod ci {
+#[test]
+fn main_commands_on_3_6() {
+    run("debian", &["--etcd", "3.6"], |_| true);
+}
+
+/// The four layouts that differ most, with other conditions than below.
+mod short {
     use super::short_chain;
 
     #[test]
@@ -76,13 +78,11 @@ mod ci {
     }
 
     #[test]
-    #[ignore = "needs container engines: make test-pods"]
     fn docker_script_of_kubespray() {
         short_chain("kubespray-docker v1-certificate");
     }
 
     #[test]
-    #[ignore = "needs container engines: make test-pods"]
     fn docker_compose() {
         short_chain("compose stopped-unit");
     }
@@ -93,7 +93,6 @@ mod all {
     macro_rules! chains {
         ($($name:ident: $setup:literal,)*) => {$(
             #[test]
-            #[ignore = "takes minutes: make soak"]
             fn $name() {
                 super::whole_chain($setup);
             }

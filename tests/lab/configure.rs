@@ -27,7 +27,7 @@ fn lines_gone(before: &str, after: &str) -> Vec<String> {
 #[test]
 fn a_unit_of_another_name_in_etc_with_arguments_as_an_operator_writes_them() {
     let options = ["--members", "1", "--spare", "1", "--config", "args", "--unit", "etcd-main", "--unit-in-etc"];
-    let Some(lab) = Lab::up(&options) else { return };
+    let lab = Lab::up(&options);
     let refused = |script: &str, words: &[&str]| {
         lab.exec("etcd-2", script);
         let done = lab.etcdops(&["add-member", "etcd-2", "--no-backup", "--yes"]);
@@ -74,9 +74,7 @@ fn a_unit_of_another_name_in_etc_with_arguments_as_an_operator_writes_them() {
 
 #[test]
 fn a_drop_in_of_the_administrator() {
-    let Some(lab) = Lab::up(&["--members", "1", "--spare", "1", "--config", "dropin"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "1", "--spare", "1", "--config", "dropin"]);
     let path = "/etc/systemd/system/etcd.service.d/10-cluster.conf";
     lab.exec("etcd-2", &format!("chmod 640 {path}"));
     joins(&lab);
@@ -88,9 +86,7 @@ fn a_drop_in_of_the_administrator() {
 
 #[test]
 fn etcd_s_own_file() {
-    let Some(lab) = Lab::up(&["--members", "1", "--spare", "1", "--config", "file", "--etcd", "3.6.16"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "1", "--spare", "1", "--config", "file", "--etcd", "3.6.16"]);
     let path = "/etc/etcd/etcd.yml";
     lab.exec("etcd-2", &format!("sed -i 's/^name:.*/name: \"other\" # mine/' {path}"));
     joins(&lab);
@@ -104,9 +100,7 @@ fn etcd_s_own_file() {
 
 #[test]
 fn a_package_s_unit_with_flags_gets_a_drop_in() {
-    let Some(lab) = Lab::up(&["--members", "1", "--spare", "1"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "1", "--spare", "1"]);
     lab.exec(
         "etcd-2",
         r#"u=$(systemctl show -P FragmentPath etcd)

@@ -66,11 +66,8 @@ fn recoveries(lab: &Lab) {
 }
 
 #[test]
-#[ignore = "needs container engines: make soak"]
 fn members_in_containers_of_podman_are_cared_for_like_others() {
-    let Some(lab) = Lab::up(&["--engine", "podman", "--members", "3", "--spare", "1", "--tls", "--settled"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--engine", "podman", "--members", "3", "--spare", "1", "--tls", "--settled"]);
     let writer = Writer::start(&lab, VERSION, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
     everyday(&lab);
     super::settings::changes_and_rolls_back(&lab);
@@ -88,11 +85,8 @@ fn members_in_containers_of_podman_are_cared_for_like_others() {
 }
 
 #[test]
-#[ignore = "needs container engines: make soak"]
 fn members_in_containers_of_docker_have_their_settings_in_variables() {
-    let Some(lab) = Lab::up(&["--engine", "docker", "--members", "3", "--tls", "--settled"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--engine", "docker", "--members", "3", "--tls", "--settled"]);
     everyday(&lab);
     change(&lab, &["update-member", "etcd-1", "--peer-url", "https://etcd-1:2390"]);
     let runs = process(&lab, "etcd-1");
@@ -122,11 +116,8 @@ steps:
 ";
 
 #[test]
-#[ignore = "needs container engines: make test-pods"]
 fn the_fence_of_a_container_without_a_unit_survives_a_reboot_until_a_restore_lifts_it() {
-    let Some(lab) = Lab::up(&["--engine", "docker", "--members", "1", "--no-start"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--engine", "docker", "--members", "1", "--no-start"]);
     lab.exec("etcd-1", STANDALONE);
     let inventory = lab.folder().join("etcdops.yaml");
     let text = fs::read_to_string(&inventory).unwrap();

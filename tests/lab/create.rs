@@ -12,15 +12,15 @@ use crate::support::wait_until;
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
 /// As Debian's package leaves it: each host is a cluster of its own.
-fn installed(version: &str) -> Option<Lab> {
-    let lab = Lab::up(&["--members", "3", "--etcd", version, "--no-start"])?;
+fn installed(version: &str) -> Lab {
+    let lab = Lab::up(&["--members", "3", "--etcd", version, "--no-start"]);
     for host in HOSTS {
         lab.exec(
             host,
             "printf 'ETCD_DATA_DIR=/var/lib/etcd/default\\n' >/etc/default/etcd; systemctl enable --now etcd",
         );
     }
-    Some(lab)
+    lab
 }
 
 fn settled(lab: &Lab) {
@@ -31,7 +31,7 @@ fn settled(lab: &Lab) {
 
 #[test]
 fn a_cluster_is_created_where_a_package_has_started_etcd_and_never_over_data() {
-    let Some(lab) = installed("3.5") else { return };
+    let lab = installed("3.5");
     answering(lab.bastion(), "create-cluster", &[("p: full plan", "")], 4);
     killed_at(lab.bastion(), &["create-cluster", "--yes"], 12);
     let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]);
@@ -47,9 +47,8 @@ fn a_cluster_is_created_where_a_package_has_started_etcd_and_never_over_data() {
 
 /// A host loses its power in the middle, and etcdops is killed.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn certificates_are_made_with_the_cluster() {
-    let Some(lab) = installed("3.7") else { return };
+    let lab = installed("3.7");
     // As an administrator leaves it who tried etcd without TLS first.
     lab.exec("etcd-3", "echo ETCD_ADVERTISE_CLIENT_URLS=http://etcd-3:2379 >>/etc/default/etcd");
     let inventory = lab.bastion().home().join("etcdops.yaml");
@@ -138,9 +137,8 @@ impl Drop for NameServer {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn members_find_each_other_through_dns() {
-    let Some(lab) = installed("3.5.16") else { return };
+    let lab = installed("3.5.16");
     let records = lab.bastion().home().join("records");
     let named = |hosts: &[&str]| {
         let lines = hosts.iter().map(|host| format!("_etcd-server-tools._tcp.example.org 2380 {host}\n"));

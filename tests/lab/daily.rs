@@ -35,9 +35,7 @@ fn leader(lab: &Lab) -> String {
 }
 
 fn day(version: &str) {
-    let Some(lab) = Lab::up(&["--members", "3", "--spare", "2", "--etcd", version, "--tls"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--spare", "2", "--etcd", version, "--tls"]);
     let writer = Writer::start(&lab, version, &THREE);
 
     let first = leader(&lab);
@@ -73,22 +71,19 @@ fn day(version: &str) {
 }
 
 #[test]
-#[ignore = "the same with another version: make soak"]
 fn a_day_of_care_with_etcd_3_4_survives_kills_and_lost_hosts() {
     day("3.4.23");
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_day_of_care_with_etcd_3_6_survives_kills_and_lost_hosts() {
     day("3.6.16");
 }
 
 /// The version and the size come from the inventory.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_cluster_becomes_what_the_inventory_declares() {
-    let Some(lab) = Lab::up(&[
+    let lab = Lab::up(&[
         "--members",
         "3",
         "--spare",
@@ -99,9 +94,7 @@ fn a_cluster_becomes_what_the_inventory_declares() {
         "etcd-4=3.7.3",
         "--etcd-per-host",
         "etcd-5=3.7.3",
-    ]) else {
-        return;
-    };
+    ]);
     let cache = std::env::var("ETCDOPS_CACHE").unwrap_or_else(|_| "/var/cache/etcdops".to_owned());
     let declared =
         format!("  lab:\n    want: {{members: 5, version: \"3.7\"}}\n    install: {{binaries: {cache}/etcd}}\n");

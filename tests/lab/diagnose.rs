@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::support::lab::Lab;
 use crate::support::slowness::Slowness;
-use crate::support::{say, wait_until};
+use crate::support::wait_until;
 
 const FAULTY: &str = "etcd-2";
 const SOUND: &str = "etcd-1";
@@ -30,12 +30,12 @@ const FAULTS: [(&str, &str, &str); 11] = [
 ];
 
 /// The election timeout is long enough for a slow leader to stay the leader.
-fn up(version: &str) -> Option<Lab> {
-    let lab = Lab::up(&["--members", "3", "--etcd", version, "--set", "ETCD_ELECTION_TIMEOUT=3000"])?;
+fn up(version: &str) -> Lab {
+    let lab = Lab::up(&["--members", "3", "--etcd", version, "--set", "ETCD_ELECTION_TIMEOUT=3000"]);
     let directory = "/etc/systemd/system/etcd.service.d";
     let limit = format!("mkdir -p {directory}; printf '[Service]\\nLimitNOFILE=1024\\n' >{directory}/files.conf");
     lab.exec(FAULTY, &format!("{limit}; systemctl daemon-reload"));
-    Some(lab)
+    lab
 }
 
 fn json_of(lab: &Lab, arguments: &[&str]) -> Value {
@@ -69,7 +69,7 @@ fn diagnose(lab: &Lab, arguments: &[&str], cause: Option<&str>) -> Result<Value,
             "expected {cause:?}, found {}\n{}\n{}",
             report["findings"], report["members"], report["not_checked"]
         );
-        say(&wrong);
+        println!("{wrong}");
     }
     Err(wrong)
 }
@@ -96,7 +96,7 @@ fn assert_clean_archive(lab: &Lab) {
 
 #[test]
 fn a_slow_disk_a_crash_and_too_many_connections_are_named() {
-    let Some(lab) = up("3.5") else { return };
+    let lab = up("3.5");
     make_leader(&lab, FAULTY);
     let writes = Slowness::start(&lab, SOUND, "ordinary_writes");
     diagnose(&lab, &[], None).unwrap();
@@ -124,7 +124,7 @@ fn a_slow_disk_a_crash_and_too_many_connections_are_named() {
 
 /// `ETCDOPS_FAULTS=NAME,…` selects faults.
 fn every_fault(version: &str) {
-    let Some(lab) = up(version) else { return };
+    let lab = up(version);
     drop(Slowness::start(&lab, FAULTY, "own_disk"));
     let _writes = Slowness::start(&lab, SOUND, "ordinary_writes");
     let chosen = std::env::var("ETCDOPS_FAULTS").ok();
@@ -138,7 +138,7 @@ fn every_fault(version: &str) {
             let case = format!("{version}, {name}, leader {leader}");
             match diagnose(&lab, &[], Some(cause)).map(|report| report["findings"][0]["summary"].to_string()) {
                 Ok(summary) if summary.contains(part) && !summary.contains(OWN_ADDRESS) => {
-                    say(&format!("{case}: {summary}"));
+                    println!("{case}: {summary}");
                 }
                 Ok(text) | Err(text) => wrong.push(format!("{case}: {text}")),
             }
@@ -158,13 +158,11 @@ fn every_fault(version: &str) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn every_cause_is_named_on_3_4() {
     every_fault("3.4");
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn every_cause_is_named_on_3_6() {
     every_fault("3.6");
 }

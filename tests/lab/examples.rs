@@ -28,11 +28,8 @@ fn every_example_is_right() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn data_moves_to_another_disk_and_hosts_get_their_updates() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     lab.etcdctl(&["put", "kept", "yes"]);
     lab.exec("etcd-2", "install -d -m 700 -o etcd -g etcd /srv/etcd");
     run(&lab, "move-data", &["host=etcd-2", "folder=/srv/etcd"]);
@@ -46,11 +43,8 @@ fn data_moves_to_another_disk_and_hosts_get_their_updates() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn all_members_move_to_new_hosts_while_clients_write() {
-    let Some(lab) = Lab::up(&["--members", "3", "--spare", "3", "--etcd", USUAL]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--spare", "3", "--etcd", USUAL]);
     let hosts = ["etcd-1", "etcd-2", "etcd-3", "etcd-4", "etcd-5", "etcd-6"];
     lab.etcdctl(&["put", "kept", "yes"]);
     let writer = Writer::start(&lab, USUAL, &hosts);

@@ -43,11 +43,8 @@ fn with_agent(lab: &Lab, host: &str) -> String {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn an_agent_is_waited_for_frozen_and_thawed_only_after_success() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     let config = with_agent(&lab, "etcd-3");
     let book = lab.folder().join("held.yaml");
     let held = |steps: &str| {
@@ -105,11 +102,8 @@ fn an_agent_is_waited_for_frozen_and_thawed_only_after_success() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_removed_member_stays_down_when_the_agent_comes_round_again() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     let config = with_agent(&lab, "etcd-3");
     let story = || lab.exec("etcd-3", "cat /run/agent.story 2>/dev/null; true");
     wait_until("the agent comes round", || story().contains("begins\n"));

@@ -15,11 +15,8 @@ fn invocations(lab: &Lab) -> [String; 3] {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_stop_that_depends_on_a_cut_link_is_refused_and_is_reverted_if_forced() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     lab.etcdctl(&["put", "before", "1"]);
     lab.etcdops(&["move-leader", "etcd-1", "--yes"]).good();
     lab.cut("etcd-3", &["--from", "etcd-2"]);

@@ -47,11 +47,8 @@ fn lost(lab: &Lab) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn what_recover_offers_works_and_loses_what_it_says() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5"]);
     for number in 0..20 {
         lab.etcdctl(&["put", &format!("key{number}"), "value"]);
     }

@@ -4,11 +4,8 @@ use crate::support::lab::Lab;
 use crate::support::wait_until;
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_cluster_that_began_again_without_its_data_is_missed_until_it_is_back() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     lab.exec("etcd-1", "for i in $(seq 100); do ETCDCTL_API=3 etcdctl put key$i v; done");
     assert_eq!(lab.etcdops(&["health"]).code, Some(0));
     lab.kill("etcd-1");

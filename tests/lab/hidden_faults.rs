@@ -39,9 +39,7 @@ fn assert_restart_refused(lab: &Lab, hosts: &[&str]) {
 
 #[test]
 fn faults_that_show_only_at_the_next_start_are_found_and_fixed() {
-    let Some(lab) = Lab::up(&["--members", "3", "--tls", "--settled"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--tls", "--settled"]);
     lab.etcdctl(&["put", "kept", "yes"]);
     changed_settings_and_files(&lab);
     started_by_hand(&lab);

@@ -47,11 +47,8 @@ END
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn hints_repair_clusters_of_one_two_and_three_with_the_smallest_inventory() {
-    let Some(lab) = Lab::up(&["--members", "2", "--spare", "1", "--inventory", "smallest"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "2", "--spare", "1", "--inventory", "smallest"]);
     put(&lab, "a");
     wait_until("`health` has seen the healthy cluster", || lab.advice().is_none());
 

@@ -40,9 +40,8 @@ fn set_client_urls(lab: &Lab, listen: &str, advertise: &str) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn init_finds_credentials_and_a_route_to_each_member() {
-    let Some(lab) = Lab::up(&["--layout", "kubeasz"]) else { return };
+    let lab = Lab::up(&["--layout", "kubeasz"]);
     let said = refused(&lab, "no-terminal", &["init", "etcd-1"]);
     assert!(said.contains("etcd-key.pem") && said.contains("etcdops init etcd-1 --yes"), "{said}");
 

@@ -23,22 +23,18 @@ fn quiet(mut command: Command) -> Child {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_host_is_lost_and_the_run_killed_while_keys_are_put_back() {
     put_back("3.4.23");
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn the_same_with_etcd_3_6() {
     put_back("3.6.16");
 }
 
 /// Clients keep writing meanwhile.
 fn put_back(version: &str) {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", version]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", version]);
     let file = lab.bastion().home().join("many.db");
     write_database(&file, MANY);
     let added = lab.etcdops(&["backups", "add", &file.to_string_lossy()]);
@@ -66,21 +62,17 @@ fn put_back(version: &str) {
 
 /// Data of 3.7 keeps 3.6 from starting; etcd itself has no way back for a backup.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_backup_of_a_newer_version_comes_back_by_its_keys() {
     into_older("3.7.3", "3.6.16");
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn the_same_from_etcd_3_5_to_3_4() {
     into_older("3.5.35", "3.4.23");
 }
 
 fn into_older(version: &str, older: &str) {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", version]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", version]);
     for number in 0..20 {
         lab.etcdctl(&["put", &format!("key/{number}"), "value"]);
     }

@@ -1,4 +1,4 @@
-//! etcd in static pods of a real kubelet, with kubeadm's certificates and manifests. They run in `make soak`.
+//! etcd in static pods of a real kubelet, with kubeadm's certificates and manifests.
 
 use crate::support::lab::{Finished, Lab};
 use crate::support::membership::{change, endpoint, healthy_with, members, serves, tell};
@@ -71,11 +71,8 @@ pub fn nothing_is_left(lab: &Lab, hosts: &[&str]) {
 }
 
 #[test]
-#[ignore = "needs a real kubelet: make soak"]
 fn every_everyday_command_works_on_a_control_plane_while_a_client_writes() {
-    let Some(lab) = Lab::up(&["--pods", "--members", "3", "--spare", "1"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--pods", "--members", "3", "--spare", "1"]);
     let writer = Writer::start(&lab, VERSION, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
     ends(&lab, &["restart", "etcd-1", "etcd-2", "etcd-3", "--yes"], 0);
     ends(&lab, &["stop", "etcd-2", "--yes"], 0);
@@ -151,11 +148,8 @@ fn a_new_host_is_prepared(lab: &Lab) {
 }
 
 #[test]
-#[ignore = "needs a real kubelet: make soak"]
 fn a_replacement_on_a_control_plane_survives_kills_and_a_power_cut() {
-    let Some(lab) = Lab::up(&["--pods", "--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--pods", "--members", "3"]);
     let writer = Writer::start(&lab, VERSION, &HOSTS);
     let replace = ["replace-member", "etcd-3", "--no-backup", "--yes"];
     for &at in sample(&[9, 15, 22, 26], &[15, 26]) {
@@ -177,11 +171,8 @@ fn a_replacement_on_a_control_plane_survives_kills_and_a_power_cut() {
 }
 
 #[test]
-#[ignore = "needs a real kubelet: make soak"]
 fn both_recoveries_of_a_control_plane_survive_kills_and_a_power_cut() {
-    let Some(lab) = Lab::up(&["--pods", "--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--pods", "--members", "3"]);
     put(&lab, "before");
     ends(&lab, &["backup", "--yes"], 0);
     put(&lab, "after");
@@ -235,11 +226,8 @@ fn a_boot_puts_the_manifest_back_and_leaves_nothing_behind(lab: &Lab) {
 
 /// Kubelet kills a member that finds no quorum, again and again. Here it waits half a minute, not four.
 #[test]
-#[ignore = "needs a real kubelet: make soak"]
 fn a_member_that_kubelet_kills_for_want_of_a_quorum_comes_back_with_the_others() {
-    let Some(lab) = Lab::up(&["--pods", "--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--pods", "--members", "3"]);
     a_boot_puts_the_manifest_back_and_leaves_nothing_behind(&lab);
     put(&lab, "entry");
     for host in HOSTS {

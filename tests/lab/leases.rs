@@ -44,9 +44,7 @@ fn on_until_the_timer_waits_for_etcd_2(lab: &Lab) {
 
 #[test]
 fn a_host_sets_the_level_back_while_etcd_runs() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.4", "--tls", "--client-cert-auth"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.4", "--tls", "--client-cert-auth"]);
     let began = start(&lab, "etcd-1");
     let status = |words: &str| {
         let shown = lab.etcdops(&["debug-log", "status"]).good();
@@ -80,11 +78,8 @@ fn a_host_sets_the_level_back_while_etcd_runs() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_host_restarts_its_member_without_debug_logging_once_no_run_is_active() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5", "--tls", "--client-cert-auth"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5", "--tls", "--client-cert-auth"]);
     // With curl, and with etcdctl alone; the second time another run is active when the time is up.
     for (hidden, marked) in [(&[] as &[&str], false), (&["curl"], true)] {
         hide(&lab, "etcd-1", hidden);

@@ -54,11 +54,8 @@ fn times_set(lab: &Lab, level: &str) -> usize {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn logs_are_read_and_followed_in_files_and_in_the_journal() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.4"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.4"]);
     // Another time zone than the bastion's: capnslog logs none.
     lab.exec("etcd-2", "ln -sf /usr/share/zoneinfo/Asia/Kolkata /etc/localtime");
     let to_file = format!("StandardOutput=append:{FILE}\\nEnvironment=ETCD_LOG_OUTPUTS=stderr");

@@ -35,9 +35,8 @@ fn start_writer(lab: &Lab) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn access_is_regained_without_losing_an_acknowledged_write() {
-    let Some(lab) = Lab::up(&["--members", "3", "--auth", "--v2"]) else { return };
+    let lab = Lab::up(&["--members", "3", "--auth", "--v2"]);
     let password = std::fs::read_to_string(lab.folder().join("password")).unwrap();
     let password = password.trim();
     lab.etcdctl(&["lease", "grant", "3600"]);

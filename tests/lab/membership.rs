@@ -52,7 +52,7 @@ fn what_others_must_do_is_told(lab: &Lab, told: &str) {
 /// Everything that membership commands do, one after another, on one cluster.
 fn all_changes(version: &str, options: &[&str]) {
     let up = [&["--members", "3", "--spare", "1", "--etcd", version], options].concat();
-    let Some(lab) = Lab::up(&up) else { return };
+    let lab = Lab::up(&up);
     let learners = !version.starts_with("3.3");
     let inventory = lab.folder().join("etcdops.yaml");
     let text = fs::read_to_string(&inventory).unwrap();
@@ -136,31 +136,38 @@ fn promoted(lab: &Lab) {
 }
 
 #[test]
-fn members_come_and_go_while_a_client_writes() {
+fn members_come_and_go_on_3_5() {
     all_changes("3.5.35", &["--tls", "--client-cert-auth", "--auth"]);
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn members_come_and_go_on_3_3_which_has_no_learners() {
     all_changes("3.3.25", &[]);
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
-fn members_come_and_go_on_every_other_version() {
+fn members_come_and_go_on_3_4() {
     all_changes("3.4.23", &["--tls"]);
+}
+
+#[test]
+fn members_come_and_go_on_an_older_3_5() {
     all_changes("3.5.16", &["--unit-in-etc", "--data-mount"]);
+}
+
+#[test]
+fn members_come_and_go_on_3_6() {
     all_changes("3.6.16", &["--tls", "--config", "dropin"]);
+}
+
+#[test]
+fn members_come_and_go_on_3_7() {
     all_changes("3.7.3", &["--tls", "--client-cert-auth", "--config", "args"]);
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn five_members_bear_the_loss_of_two() {
-    let Some(lab) = Lab::up(&["--members", "5", "--spare", "1", "--etcd", "3.6.16", "--tls"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "5", "--spare", "1", "--etcd", "3.6.16", "--tls"]);
     let hosts = ["etcd-1", "etcd-2", "etcd-3", "etcd-4", "etcd-5", "etcd-6"];
     let writer = Writer::start(&lab, "3.6.16", &hosts);
     for host in ["etcd-4", "etcd-5"] {
@@ -178,12 +185,9 @@ fn five_members_bear_the_loss_of_two() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_replacement_that_is_killed_is_resumed_to_the_same_end() {
     let options = ["--members", "3", "--spare", "1", "--etcd", "3.5.35", "--tls", "--inventory", "smallest"];
-    let Some(lab) = Lab::up(&options) else {
-        return;
-    };
+    let lab = Lab::up(&options);
     let writer = Writer::start(&lab, "3.5.35", &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
     let (mut old, mut new) = ("etcd-3", "etcd-4");
     let soak = crate::support::soak();
@@ -203,11 +207,8 @@ fn a_replacement_that_is_killed_is_resumed_to_the_same_end() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_power_cut_in_the_middle_stops_the_run_before_it_makes_things_worse() {
-    let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.5.35"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.5.35"]);
     let writer = Writer::start(&lab, "3.5.35", &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
     lab.kill("etcd-3");
     serves(&lab);
@@ -254,11 +255,8 @@ fn a_power_cut_in_the_middle_stops_the_run_before_it_makes_things_worse() {
 type Hand = fn(&Lab, &str);
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
-    let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.5.35", "--disk-mb", "700"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.5.35", "--disk-mb", "700"]);
     // The first failing call depends on the speed of the machine; each one reports its cause.
     let misfortunes: [(&str, Hand, Hand, &[&str]); 3] = [
         (

@@ -46,9 +46,7 @@ impl Newcomer<'_> {
 
 #[test]
 fn five_minutes_from_nothing_to_a_replaced_member() {
-    let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--tls", "--client-cert-auth"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.6", "--tls", "--client-cert-auth"]);
     let folder = lab.folder().display().to_string();
     let way = format!(
         "init https://etcd-1:2379 --ssh-config {folder}/ssh/config --cacert {folder}/pki/ca.crt --cert {folder}/pki/client.crt --key {folder}/pki/client.key"
@@ -88,11 +86,8 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_host_is_enough_to_begin_with_as_kubeadm_sets_it_up() {
-    let Some(lab) = Lab::up(&["--members", "1", "--tls", "--client-cert-auth", "--config", "file"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "1", "--tls", "--client-cert-auth", "--config", "file"]);
     for ending in ["crt", "key"] {
         let own = lab.folder().join(format!("pki/client.{ending}"));
         let there = format!("/etc/etcd/pki/healthcheck-client.{ending}");

@@ -9,11 +9,8 @@ fn voters(lab: &Lab) -> usize {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_setting_that_would_hurt_is_refused_and_a_shell_in_the_unit_is_no_hindrance() {
-    let Some(lab) = Lab::up(&["--members", "3", "--settled", "--unit-in-etc"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--settled", "--unit-in-etc"]);
     lab.exec("etcd-1", "echo ETCD_FORCE_NEW_CLUSTER=true >>/etc/default/etcd");
     let says = "has ETCD_FORCE_NEW_CLUSTER: the next start puts etcd-2 and etcd-3 out";
     for (command, code) in [
@@ -53,11 +50,8 @@ fn through_a_shell(lab: &Lab) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn an_upgrade_to_3_6_waits_for_a_raft_snapshot_and_a_downgrade_is_allowed() {
-    let Some(lab) = Lab::up(&["--members", "1", "--etcd", "3.5.35", "--v2", "--settled"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "1", "--etcd", "3.5.35", "--v2", "--settled"]);
     let v2 = |words: &str| lab.exec("etcd-1", &format!("curl -sS {words}"));
     v2("-XPUT http://127.0.0.1:2379/v2/keys/a -d value=x");
     v2("-XDELETE http://127.0.0.1:2379/v2/keys/a");

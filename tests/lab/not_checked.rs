@@ -11,9 +11,7 @@ fn flat(text: &str) -> String {
 
 #[test]
 fn a_slow_host_is_waited_for_or_named() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     lab.etcdctl(&["put", "kept", "value"]);
     let sound = lab.etcdops(&["health", "--timeout", "30s"]).good();
     assert_eq!(sound.lines().next(), Some("lab is healthy: 3 of 3 members up, can lose 1"), "{sound}");

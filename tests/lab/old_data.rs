@@ -23,14 +23,10 @@ fn flat(text: &str) -> String {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn data_that_was_moved_away_comes_back_beside_its_separate_log() {
     let small = ["ETCD_SNAPSHOT_COUNT=20", "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES=10"];
-    let Some(lab) =
-        Lab::up(&["--members", "3", "--set", "ETCD_WAL_DIR=/var/lib/etcd/wal", "--set", small[0], "--set", small[1]])
-    else {
-        return;
-    };
+    let lab =
+        Lab::up(&["--members", "3", "--set", "ETCD_WAL_DIR=/var/lib/etcd/wal", "--set", small[0], "--set", small[1]]);
     lab.exec("etcd-1", FILL);
     for host in HOSTS {
         let save = "ETCDCTL_API=3 etcdctl --endpoints http://127.0.0.1:2379 snapshot save /root/s.db >/dev/null 2>&1";
@@ -67,11 +63,8 @@ fn data_that_was_moved_away_comes_back_beside_its_separate_log() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn two_disks_that_were_rolled_back_do_not_outvote_the_third() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     let put = |from: u32, to: u32| {
         lab.exec(
             "etcd-1",
@@ -104,11 +97,8 @@ fn two_disks_that_were_rolled_back_do_not_outvote_the_third() {
 
 /// A template changes `data-dir` on all hosts: etcd founds the cluster once more, with the same IDs and without a key.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_cluster_that_began_again_in_another_folder_gets_its_old_data_back() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     lab.exec("etcd-1", "for i in $(seq 50); do ETCDCTL_API=3 etcdctl put key$i v >/dev/null; done");
     assert_eq!(lab.etcdops(&["health"]).code, Some(0));
     for host in HOSTS {

@@ -28,9 +28,7 @@ fn the_package_installs_on_a_bare_host() {
     let digest = |path: &Path| etcdops::base::hash::sha256_reader(std::fs::File::open(path).unwrap()).unwrap();
     assert_eq!(digest(&one), digest(&other), "the same program gives the same package");
 
-    let Some(lab) = Lab::up(&["--members", "1", "--no-start"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "1", "--no-start"]);
     lab.put(&one, "etcd-1", "/root/etcdops.deb", "644");
     let _ = lab.exec("etcd-1", "dpkg -i /root/etcdops.deb");
     let version = format!("etcdops {}\n", env!("CARGO_PKG_VERSION"));
@@ -82,15 +80,22 @@ fn cargo_finds_one_package_in_the_repository() {
 
 /// As `docs/setup.md` describes it, from this checkout's last commit. It is compiled once more: minutes.
 #[test]
-#[ignore = "compiles the program: `make soak`"]
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
 fn cargo_installs_it_from_git() {
     let (root, top) = (tempfile::tempdir().unwrap(), env!("CARGO_MANIFEST_DIR"));
+    // A copy reuses the compiled dependencies. Building in the original would replace the binary that other tests are running.
+    let target = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let copy = target.path().join("debug");
+    std::fs::create_dir(&copy).unwrap();
+    let compiled = [".fingerprint", "build", "deps"].map(|name| program_path().with_file_name(name));
+    assert!(Command::new("cp").arg("-a").args(compiled).arg(copy).status().unwrap().success());
     let output = Command::new(env!("CARGO"))
-        .args(["install", "--locked", "--debug", "--git", &format!("file://{top}"), "--root"])
+        .args(["install", "--locked", "--profile", "test", "--git", &format!("file://{top}"), "--root"])
         .arg(root.path())
-        // The crates that it needs are compiled there already.
-        .args(["--target-dir", &format!("{top}/target")])
+        .arg("--target-dir")
+        .arg(target.path())
+        .env_remove("RUSTC_WORKSPACE_WRAPPER")
+        .env("CARGO_INCREMENTAL", "0")
         .current_dir(root.path())
         .output()
         .unwrap();

@@ -39,9 +39,7 @@ fn pids(lab: &Lab) -> [String; 3] {
 
 #[test]
 fn hidden_link_faults_are_named_and_cause_no_outage() {
-    let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--tls"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--spare", "1", "--tls"]);
     lab.etcdctl(&["put", "key", "kept"]);
     let rejected = || lab.exec("etcd-1", "journalctl -u etcd | grep -c 'rejected connection'; true");
     let (before, rejected_before) = (pids(&lab), rejected());

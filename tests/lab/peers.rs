@@ -24,11 +24,8 @@ fn refused(lab: &Lab, words: &[&str]) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_way_that_etcd_could_not_go_is_found_before_anything_changes() {
-    let Some(lab) = Lab::up(&["--members", "2", "--spare", "1", "--tls", "--client-cert-auth"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "2", "--spare", "1", "--tls", "--client-cert-auth"]);
     // A firewall in one direction only, whether it drops or refuses.
     for options in [
         &["--from", "etcd-1", "--port", "2380", "--one-way"][..],

@@ -9,11 +9,8 @@ use etcdops::base::hash::sha256_hex;
 use crate::support::lab::Lab;
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_config_file_is_overruled_and_a_mount_point_emptied_and_a_file_sent() {
-    let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--config", "file", "--data-mount"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--spare", "1", "--config", "file", "--data-mount"]);
     // A file of this machine, byte for byte, with owner and mode; what was there keeps its content under another name.
     let bytes: Vec<u8> = (0..200_000_u32).flat_map(u32::to_le_bytes).collect();
     let local = lab.folder().join("thing.bin");

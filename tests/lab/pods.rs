@@ -42,8 +42,8 @@ const WIPED: &str = "; rm -r /var/lib/etcd/default";
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
 /// Three members in static pods.
-fn pods() -> Option<Lab> {
-    let lab = Lab::up(&["--members", "3", "--settled", "--inventory", "smallest"])?;
+fn pods() -> Lab {
+    let lab = Lab::up(&["--members", "3", "--settled", "--inventory", "smallest"]);
     let kubelet = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/kubelet"));
     for host in HOSTS {
         lab.put(kubelet, host, "/usr/local/bin/kubelet", "755");
@@ -53,13 +53,12 @@ fn pods() -> Option<Lab> {
         "etcd-1",
         "n=0; until [ \"$(etcdctl --endpoints=etcd-1:2379,etcd-2:2379,etcd-3:2379 endpoint health 2>&1 | grep -c 'is healthy')\" = 3 ]; do n=$((n + 1)); [ $n -lt 100 ]; sleep 0.2; done",
     );
-    Some(lab)
+    lab
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn static_pods_are_found_and_started_and_stopped_by_their_manifests() {
-    let Some(lab) = pods() else { return };
+    let lab = pods();
     let process = |host: &str| lab.exec(host, "pgrep -x etcd || true").trim().to_owned();
     let before = process("etcd-1");
     ends(&lab, &["restart", "etcd-1", "--yes"], 0);
@@ -130,9 +129,8 @@ fn a_part_of_another_service_is_only_looked_at(lab: &Lab, script: &str, own_comm
 
 /// Kubernetes' hosts have none of etcd's tools besides the pod: this machine lends its own.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn static_pods_are_recovered_and_log_more_for_a_while() {
-    let Some(lab) = pods() else { return };
+    let lab = pods();
     lends_its_tools(&lab);
     let command = |host: &str| lab.exec(host, "tr '\\0' ' ' </proc/$(pgrep -x etcd)/cmdline");
     ends(&lab, &["debug-log", "on", "etcd-1", "--for", "1h", "--yes"], 0);

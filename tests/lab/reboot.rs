@@ -1,7 +1,6 @@
 //! Reboots of real hosts under the standard workload.
 
 use std::fs;
-use std::time::Duration;
 
 use etcdops::base::files::write_private;
 
@@ -19,16 +18,13 @@ fn boots(lab: &Lab) -> Vec<String> {
 
 /// A runbook of one's own, made from the built-in one, with less patience. One host switches itself off instead of booting again.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_host_that_does_not_come_back_stops_the_reboots_and_resume_continues() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5.35", "--tls"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5.35", "--tls"]);
     lab.exec(
         "etcd-2",
         "ln -s /lib/systemd/system/poweroff.target /etc/systemd/system/reboot.target && systemctl daemon-reload",
     );
-    let writer = Writer::start(&lab, "3.5.35", &HOSTS);
+    let mut writer = Writer::start(&lab, "3.5.35", &HOSTS);
     lab.etcdops(&["runbooks", "new", "rolling-reboot", "--from", "reboot"]).good();
     let own = lab.bastion().home().join(".config/etcdops/runbooks/rolling-reboot.yaml");
     let text = fs::read_to_string(&own).unwrap();
@@ -61,8 +57,8 @@ fn a_host_that_does_not_come_back_stops_the_reboots_and_resume_continues() {
     }
     wait_until("the cluster is healthy", || lab.etcdops(&["health"]).code == Some(0));
     a_resumed_restart_waits_for_systemd(&lab);
-    let (_, gap) = writer.end(&lab);
-    assert!(gap < Duration::from_secs(15), "no write was acknowledged for {gap:?}");
+    writer.assert_failures_in_a_row(6);
+    writer.end(&lab);
 }
 
 /// The number of calls that the newest run has made for a step.

@@ -106,9 +106,7 @@ fn nothing_is_touched(lab: &Lab) {
 
 #[test]
 fn a_cluster_comes_back_from_its_backup_whatever_happened_to_it() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5", "--tls", "--client-cert-auth", "--auth"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5", "--tls", "--client-cert-auth", "--auth"]);
     backed_up(&lab);
 
     let door = plan_of(&lab, &["recover", "--from-backup", "--bump", "1000"]);
@@ -165,7 +163,6 @@ fn a_cluster_comes_back_from_its_backup_whatever_happened_to_it() {
 
 /// Versions, sizes and layouts; each from total loss.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn versions_sizes_and_layouts_come_back_from_total_loss() {
     // As people write it: with a slash at its end, and the log inside.
     let (data, log) = (&format!("ETCD_DATA_DIR={DATA}/"), &format!("ETCD_WAL_DIR={DATA}/wal"));
@@ -179,7 +176,7 @@ fn versions_sizes_and_layouts_come_back_from_total_loss() {
     ];
     let some = if soak() { all.len() } else { 1 };
     for options in &all[..some] {
-        let Some(lab) = Lab::up(options) else { continue };
+        let lab = Lab::up(options);
         backed_up(&lab);
         let count: usize = options[1].parse().unwrap();
         let hosts: Vec<String> = (1..=count).map(|number| format!("etcd-{number}")).collect();
@@ -209,11 +206,8 @@ fn versions_sizes_and_layouts_come_back_from_total_loss() {
 
 /// Accidents of a host during a restore: the run stops, nothing is lost, and it continues afterwards.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_full_disk_a_power_cut_and_an_agent_that_starts_etcd_lose_nothing() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5", "--disk-mb", "900"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5", "--disk-mb", "900"]);
     backed_up(&lab);
     let backup = name_of(&backup_file(&lab));
     let again = ["recover", "--from-backup", &backup, "--yes"];
@@ -274,12 +268,9 @@ fn a_full_disk_a_power_cut_and_an_agent_that_starts_etcd_lose_nothing() {
 
 /// Fewer hosts, then others; a log with a directory of its own; the revision raised above all that was seen.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_cluster_comes_back_on_fewer_and_on_other_hosts() {
     let wal = "ETCD_WAL_DIR=/var/lib/etcd/wal";
-    let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.6", "--set", wal]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.6", "--set", wal]);
     backed_up(&lab);
     let backup = name_of(&backup_file(&lab));
     let from = ["recover", "--from-backup", &backup, "--yes"];

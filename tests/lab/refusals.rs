@@ -166,11 +166,8 @@ fn swapped_ssh_lines(lab: &Lab) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn what_would_hurt_is_refused_and_changes_nothing() {
-    let Some(lab) = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.5.16"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.5.16"]);
     doors_are_their_runbooks(&lab);
     let unknown = lab.etcdops(&["add-member", "etc-4", "--yes"]);
     assert_eq!(unknown.code, Some(2), "{}", unknown.stderr);

@@ -28,11 +28,8 @@ fn markers(lab: &Lab) -> String {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn killed_at_any_record_debug_log_is_resumed_to_the_same_end() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5", "--tls", "--client-cert-auth"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5", "--tls", "--client-cert-auth"]);
     lab.etcdctl(&["put", "kept", "yes"]);
     for at in points(60, &[9, 31]) {
         for (words, level) in [(["debug-log", "on"], "debug"), (["debug-log", "off"], "")] {
@@ -54,11 +51,8 @@ fn killed_at_any_record_debug_log_is_resumed_to_the_same_end() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn one_operator_at_a_time_and_another_bastion_can_continue() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5"]);
     let other = lab.other_bastion("other");
     let restart = ["restart", "etcd-1", "etcd-2", "etcd-3", "--yes"];
     killed_at(lab.bastion(), &restart, 6);
@@ -109,11 +103,8 @@ fn one_operator_at_a_time_and_another_bastion_can_continue() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn interrupted_a_run_stops_in_order() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.4"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.4"]);
     let restart = ["restart", "etcd-1", "etcd-2", "etcd-3", "--yes"];
     let mut child = spawned(lab.bastion(), &restart);
     wait_until("a change has begun", || {
@@ -167,9 +158,7 @@ steps:
 
 #[test]
 fn a_connection_that_is_cut_in_the_middle_of_a_step_does_not_stop_it_nor_begin_it_twice() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5"]);
     let home = lab.bastion().home();
     let runbook = home.join("slow.yaml");
     let said = home.join("said");
@@ -202,9 +191,7 @@ steps:
 
 #[test]
 fn a_password_that_a_host_says_is_neither_shown_nor_recorded() {
-    let Some(lab) = Lab::up(&["--members", "1", "--etcd", "3.5", "--auth"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "1", "--etcd", "3.5", "--auth"]);
     let password = fs::read_to_string(lab.folder().join("password")).unwrap();
     let password = password.trim();
     lab.exec("etcd-1", &format!("echo 'it is {password}.' >/root/secret"));

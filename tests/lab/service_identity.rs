@@ -33,9 +33,8 @@ fn inventory(lab: &Lab, name: &str, lines: &str) -> String {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_leftover_unit_is_never_used_and_a_deliberate_move_is_possible() {
-    let Some(lab) = Lab::up(&["--layout", "template", "--condition", "stopped-unit"]) else { return };
+    let lab = Lab::up(&["--layout", "template", "--condition", "stopped-unit"]);
     lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();
     let before = HOSTS.map(|host| lab.exec(host, PACKAGE));
     let written = lab.bastion().home().join("written.yaml").display().to_string();

@@ -48,7 +48,7 @@ pub fn changes_and_rolls_back(lab: &Lab) {
 
 #[test]
 fn a_full_database_gets_a_larger_quota_and_a_bad_setting_is_rolled_back() {
-    let Some(lab) = Lab::up(&["--etcd", "3.5.35", "--set", "ETCD_QUOTA_BACKEND_BYTES=4194304"]) else { return };
+    let lab = Lab::up(&["--etcd", "3.5.35", "--set", "ETCD_QUOTA_BACKEND_BYTES=4194304"]);
     lab.exec("etcd-2", TO_FILE);
     lab.exec("etcd-3", TO_FLAG);
     lab.exec("etcd-1", OVERWRITE);

@@ -7,9 +7,7 @@ use crate::support::wait_until;
 
 #[test]
 fn hosts_are_real_and_nothing_of_them_is_left_behind() {
-    let Some(lab) = Lab::up(&["--members", "3", "--spare", "1"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--spare", "1"]);
     assert_eq!(lab.etcdctl(&["member", "list"]).lines().count(), 3);
     lab.etcdctl(&["endpoint", "health"]);
     for host in ["etcd-1", "etcd-2", "etcd-3", "etcd-4"] {
@@ -25,11 +23,8 @@ fn hosts_are_real_and_nothing_of_them_is_left_behind() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_power_cut_and_a_pulled_cable_take_one_member_away_and_give_it_back() {
-    let Some(lab) = Lab::up(&["--members", "3", "--tls", "--client-cert-auth"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--tls", "--client-cert-auth"]);
     let healthy = |endpoint: &str| {
         let endpoint = format!("--endpoints=https://{endpoint}:2379");
         lab.try_etcdctl(&[&endpoint, "--command-timeout=1s", "endpoint", "health"]).code == Some(0)
@@ -52,11 +47,8 @@ fn a_power_cut_and_a_pulled_cable_take_one_member_away_and_give_it_back() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn every_fault_can_be_made_and_undone() {
-    let Some(lab) = Lab::up(&["--members", "1", "--data-mount", "--disk-mb", "256"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "1", "--data-mount", "--disk-mb", "256"]);
     let healthy = || lab.try_etcdctl(&["--command-timeout=1s", "endpoint", "health"]).code == Some(0);
     let free = || lab.exec("etcd-1", "df --output=avail /var/lib/etcd/default | tail -n 1");
     lab.freeze("etcd-1");
@@ -73,9 +65,7 @@ fn every_fault_can_be_made_and_undone() {
 
 #[test]
 fn the_bastion_knows_the_hosts_and_each_operator_has_a_home() {
-    let Some(lab) = Lab::up(&["--members", "1", "--no-start"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "1", "--no-start"]);
     let printed = |mut command: std::process::Command| {
         let output = command.output().expect("a process");
         String::from_utf8_lossy(&output.stdout).into_owned()

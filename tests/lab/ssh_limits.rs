@@ -27,11 +27,8 @@ fn names_the_limit(finished: &Finished, code: i32, limit: &str) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn limits_of_ssh_are_adapted_to_or_named_and_never_taken_for_a_dead_host() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.5.35", "--tls"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5.35", "--tls"]);
     lab.etcdctl(&["put", "kept", "value"]);
     let path = lab.folder().join("etcdops.yaml");
     let inventory = fs::read_to_string(&path).unwrap().replacen("    data_dir:", "    api: ssh\n    data_dir:", 1);

@@ -275,16 +275,15 @@ fn a_killed_recovery_is_resumed_to_the_same_end(lab: &Lab, points: &[usize]) {
 }
 
 /// Boots a lab of this size, and prints its options for the report of a failure.
-fn lab_of(members: &str, options: &[&str]) -> Option<Lab> {
+fn lab_of(members: &str, options: &[&str]) -> Lab {
     println!("{members} members, {options:?}");
     Lab::up(&[&["--members", members], options].concat())
 }
 
 /// In etcd 3.4 an isolated member raises its term, because pre-vote is off, and a forced start keeps learners.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn stale_members_and_learners_stay_out_on_3_4() {
-    let Some(lab) = lab_of("5", &["--etcd", "3.4"]) else { return };
+    let lab = lab_of("5", &["--etcd", "3.4"]);
     the_newer_of_two_survivors_is_taken_and_old_members_stay_out(&lab);
     lab.exec("etcd-4", &format!("systemctl stop etcd && rm -r {DATA}"));
     a_peer_url_of_localhost_is_corrected_and_learners_are_removed(&lab);
@@ -292,32 +291,44 @@ fn stale_members_and_learners_stay_out_on_3_4() {
 
 #[test]
 fn a_survivor_of_the_oldest_version_recovers_also_if_the_run_is_killed() {
-    let Some(lab) = lab_of("3", &["--etcd", "3.3"]) else { return };
+    let lab = lab_of("3", &["--etcd", "3.3"]);
     a_killed_recovery_is_resumed_to_the_same_end(&lab, &[29]);
     one_of_three_becomes_three(&lab, THREE);
 }
 
 fn five_members_recover_twice(options: &[&str]) {
-    let Some(lab) = lab_of("5", options) else { return };
+    let lab = lab_of("5", options);
     two_of_five_become_three(&lab);
     one_of_three_becomes_three(&lab, ["etcd-1", "etcd-4", "etcd-5"]);
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn survivors_of_the_newest_version_recover_twice() {
     five_members_recover_twice(&["--etcd", "3.7", "--tls", "--auth", "--config", "file"]);
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
-fn survivors_of_every_other_version_recover() {
+fn survivors_of_3_5_recover_twice() {
     five_members_recover_twice(&["--etcd", "3.5", "--tls", "--client-cert-auth", "--auth"]);
+}
+
+#[test]
+fn survivors_of_3_6_recover_twice() {
     five_members_recover_twice(&["--etcd", "3.6", "--unit-in-etc", "--data-mount"]);
-    for options in [&["--etcd", "3.4", "--tls"][..], &["--etcd", "3.6", "--auth", "--config", "dropin"]] {
-        let Some(lab) = lab_of("3", options) else { continue };
-        one_of_three_becomes_three(&lab, THREE);
-    }
-    let Some(lab) = lab_of("3", &["--etcd", "3.5", "--tls"]) else { return };
+}
+
+#[test]
+fn one_of_three_becomes_three_on_3_4() {
+    one_of_three_becomes_three(&lab_of("3", &["--etcd", "3.4", "--tls"]), THREE);
+}
+
+#[test]
+fn one_of_three_becomes_three_on_3_6() {
+    one_of_three_becomes_three(&lab_of("3", &["--etcd", "3.6", "--auth", "--config", "dropin"]), THREE);
+}
+
+#[test]
+fn a_recovery_is_resumed_after_a_kill_in_each_phase() {
+    let lab = lab_of("3", &["--etcd", "3.5", "--tls"]);
     a_killed_recovery_is_resumed_to_the_same_end(&lab, &[6, 14, 21, 29, 36, 44, 53, 67]);
 }

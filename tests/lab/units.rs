@@ -40,9 +40,8 @@ fn add_drop_in(lab: &Lab, name: &str, lines: &str) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn an_instance_in_a_restart_loop_is_replaced_after_its_directories_were_removed() {
-    let Some(lab) = Lab::up(&["--layout", "two-instances"]) else { return };
+    let lab = Lab::up(&["--layout", "two-instances"]);
     lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();
     let name_unit = r#"echo '    service: {unit: etcd@main}' >>"$ETCDOPS_CONFIG""#;
     Finished::from(lab.bastion().command("sh", &["-c", name_unit]).output().unwrap()).good();
@@ -81,9 +80,8 @@ fn an_instance_in_a_restart_loop_is_replaced_after_its_directories_were_removed(
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn both_recoveries_work_with_the_default_data_directory() {
-    let Some(lab) = Lab::up(&["--layout", "moved"]) else { return };
+    let lab = Lab::up(&["--layout", "moved"]);
     lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();
     lab.etcdops(&["backup", "--yes"]).good();
     for host in HOSTS {
@@ -102,10 +100,9 @@ fn both_recoveries_work_with_the_default_data_directory() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn tools_off_the_path_are_used_and_uploads_run_despite_noexec() {
     let options = ["--layout", "kubeasz", "--etcd", "3.5.30", "--condition", "noexec-var", "--condition", "no-curl"];
-    let Some(lab) = Lab::up(&[&options[..], &["--disk-mb", "1000"]].concat()) else { return };
+    let lab = Lab::up(&[&options[..], &["--disk-mb", "1000"]].concat());
     lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();
     lab.etcdops(&["debug-log", "on", THIRD, "--for", "15s", "--yes"]).good();
     let is_reverted = || lab.try_exec("etcd-3", "test -e /run/etcdops/etcd/debug-log.lease").code == Some(1);

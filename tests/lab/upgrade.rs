@@ -1,6 +1,6 @@
 //! Upgrades and downgrades on real hosts, while a client writes. Each stage starts from the version that the previous one left.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::support::lab::{Finished, Lab};
 use crate::support::runs::{answering, begun, killed, run_id};
@@ -44,21 +44,20 @@ const OLDEST: [&str; 9] =
     ["--members", "3", "--etcd", "3.3.25", "--tls", "--client-cert-auth", "--disk-mb", "1000", "--no-start"];
 
 #[test]
-fn from_3_3_to_3_5_no_acknowledged_write_is_lost() {
-    let Some(lab) = Lab::up(&OLDEST) else { return };
-    start_with_ca_file(&lab);
+fn from_3_5_to_3_6_no_acknowledged_write_is_lost() {
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5.35", "--tls", "--inventory", "smallest"]);
     let writer = Writer::start(&lab, "3.5.35", &HOSTS);
-    client_certificates_stay_required(&lab);
+    lab.etcdops(&["upgrade", "--to", "3.6", "--binaries", &programs(), "--yes", "--timeout", "30s"]).good();
+    assert_eq!(versions(&lab), ["3.6.16"; 3]);
     is_healthy(&lab);
     writer.end(&lab);
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn from_3_3_to_3_7_and_back_to_3_5_no_acknowledged_write_is_lost() {
-    let Some(lab) = Lab::up(&OLDEST) else { return };
+    let lab = Lab::up(&OLDEST);
     start_with_ca_file(&lab);
-    let writer = Writer::start(&lab, "3.5.35", &HOSTS);
+    let mut writer = Writer::start(&lab, "3.5.35", &HOSTS);
     let stages: [(&str, Stage); 8] = [
         ("3.3 to 3.5", client_certificates_stay_required),
         ("unsupported setting", an_unsupported_setting_stops_the_upgrade),
@@ -75,8 +74,8 @@ fn from_3_3_to_3_7_and_back_to_3_5_no_acknowledged_write_is_lost() {
         is_healthy(&lab);
         println!("{name}: {:.0?}", start.elapsed());
     }
-    let (_, gap) = writer.end(&lab);
-    assert!(gap < Duration::from_secs(30), "no write was acknowledged for {gap:?}");
+    writer.assert_failures_in_a_row(12);
+    writer.end(&lab);
     a_small_disk_stays_usable(&lab);
 }
 

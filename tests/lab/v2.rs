@@ -33,10 +33,9 @@ fn ways() -> Vec<&'static [&'static str]> {
 
 /// Data of etcd's old API is in no snapshot: it comes back from the `etcdctl backup` of a stopped member.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn v2_data_comes_back_from_a_cold_copy_after_the_loss_of_everything() {
     for options in ways() {
-        let Some(lab) = Lab::up(options) else { return };
+        let lab = Lab::up(options);
         let old_api = |host: &str, words: &str| {
             let tls = "--ca-file /etc/etcd/pki/ca.crt --cert-file /etc/etcd/pki/server.crt --key-file /etc/etcd/pki/server.key";
             let (scheme, tls) = if options.contains(&"--tls") { ("https", tls) } else { ("http", "") };

@@ -60,15 +60,10 @@ fn records(lab: &Lab) -> String {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn sudo_asks_for_its_password_and_ipv6_is_a_way_like_any_other() {
     let own_log = "ETCD_LOG_OUTPUTS=/var/lib/etcd/own.log";
     let wide = "ETCD_LISTEN_CLIENT_URLS=http://[::]:2379";
-    let Some(lab) =
-        Lab::up(&["--members", "3", "--etcd", "3.5", "--sudo", "password", "--set", wide, "--set", own_log])
-    else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5", "--sudo", "password", "--set", wide, "--set", own_log]);
     let before = invocation(&lab, "etcd-1");
     let unasked = lab.etcdops(&["restart", "etcd-1", "--yes", "--timeout", "30s"]);
     assert_eq!(unasked.code, Some(3), "{unasked:#?}");
@@ -136,11 +131,8 @@ cat /dev/zero >filling 2>/dev/null; true
 ";
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn etcd_is_reached_through_ssh_and_a_full_disk_stops_a_run_in_order() {
-    let Some(lab) = Lab::up(&["--members", "3", "--etcd", "3.6", "--tls", "--client-cert-auth"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.6", "--tls", "--client-cert-auth"]);
     lab.etcdops(&["config", "check"]).good();
     let wrong = own(&lab).replace("unit: etcd", "unit: etcdd");
     let wrong = lab.etcdops(&["--config", &written(&lab, "wrong.yaml", &wrong), "config", "check"]);
@@ -222,11 +214,8 @@ fn a_hostile_text_stays_a_text(lab: &Lab) {
 
 /// The operator's ssh_config and agent: a host behind another one, a key without a file.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_host_behind_another_one_is_reached_with_a_key_that_only_the_agent_has() {
-    let Some(lab) = Lab::up(&["--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--members", "3"]);
     let ssh = lab.folder().join("ssh");
     let (config, key) = (ssh.join("config"), ssh.join("id").display().to_string());
     let text = fs::read_to_string(&config).unwrap();

@@ -69,11 +69,12 @@ pub fn holds(path: &Path, mut ask: impl FnMut(&Asked<'_>) -> Finished) {
     assert!(wrong.is_empty(), "{wrong}");
 }
 
-/// A null may have become a value, and the other way round.
+/// A null may have become a value, and the other way round. An empty list may have gained items.
 fn has(found: &[String], line: &str) -> bool {
     let path = |line: &str| line.split_once(": ").map(|(path, _)| path.to_owned());
     let same = |other: &String| {
         other == line
+            || line.strip_suffix(": a list").is_some_and(|list| other.starts_with(&format!("{list}[]")))
             || path(other).is_some_and(|other| Some(other) == path(line))
                 && (other.ends_with(": null") || line.ends_with(": null"))
     };

@@ -1,13 +1,9 @@
 //! The fixtures of release 0.2.0.
 
-use std::fs;
-
 use serde_json::Value;
 
-use super::transcript::{holds, program};
-use super::{HOSTS, Release, fixture, lab, left, text, unpack};
+use super::{Release, add_freeze_commands, lab, unpack};
 use crate::support::cli::Cli;
-use crate::support::lab::{Finished, Lab};
 use crate::support::s3::{SECRET, Storage, credentials, entries};
 
 const RELEASE: Release = Release("0.2.0");
@@ -35,15 +31,7 @@ fn backups(cli: &Cli) -> Vec<String> {
 fn the_inventory_and_the_runbook_are_read_as_before() {
     let cli = Cli::new();
     unpack(&RELEASE.file("copies.tar.gz"), &cli.work());
-    for name in ["etcdops.yaml", "notice.yaml"] {
-        cli.write(name, &text(&RELEASE.file(name)));
-    }
-    let root = cli.folder("work").parent().unwrap().display().to_string();
-    holds(&fixture(&RELEASE.file("alone.txt")), |asked| {
-        let mut ended = Finished::from(cli.program_at(&program()).args(&asked.words).output().unwrap());
-        ended.stdout = ended.stdout.replace(&root, "$ROOT");
-        ended
-    });
+    RELEASE.assert_answers_without_a_cluster(&cli);
 }
 
 #[test]
@@ -81,36 +69,11 @@ fn off_site_copies_are_listed_restored_and_pruned() {
     assert_eq!(backups(&cli), fetched);
 }
 
-/// Gives the lab's inventory the `freeze` commands that the fixtures were made with.
-fn add_freeze_commands(lab: &Lab) {
-    let freeze = "freeze: {on: touch /run/frozen, off: rm -f /run/frozen, check: test -e /run/frozen}";
-    let inventory = lab.folder().join("etcdops.yaml").display().to_string();
-    let edit = format!("s#^    hosts:#    {freeze}\\n&#");
-    assert!(lab.bastion().command("sed", &["-i", &edit, &inventory]).status().unwrap().success());
-}
-
 #[test]
-fn an_unfinished_run_is_resumed_and_a_saved_plan_is_applied() {
-    let Some(lab) = lab() else { return };
+fn on_hosts_an_unfinished_run_is_resumed_and_a_saved_plan_is_applied() {
+    let lab = lab();
     lab.etcdctl(&["put", "kept", "yes"]);
     lab.etcdctl(&["put", "later", "yes"]);
     add_freeze_commands(&lab);
-    RELEASE.put_run(&lab, "maintenance");
-    for host in HOSTS {
-        lab.exec(host, "touch /run/read");
-    }
-    let started = || lab.exec("etcd-3", "systemctl show -P ActiveEnterTimestampMonotonic etcd");
-    let before = started();
-    lab.etcdops(&["resume", &RELEASE.run(), "--yes"]).good();
-    assert_eq!(HOSTS.map(|host| lab.exec(host, "cat /etc/notice")), ["maintenance\n"; 3]);
-    assert_ne!(started(), before, "the last step restarts etcd-3");
-    assert_eq!(left(&lab), "");
-
-    let member = || lab.etcdctl(&["member", "list"]).lines().find(|line| line.contains("etcd-3")).unwrap().to_owned();
-    let before = member();
-    fs::remove_dir_all(lab.bastion().home().join(".local/state/etcdops/runs")).unwrap();
-    let plan = fixture(&RELEASE.file("replace.plan.json")).display().to_string();
-    lab.etcdops(&["apply", &plan, "--yes"]).good();
-    assert_ne!(member(), before, "etcd-3 has a new member ID");
-    assert_eq!(lab.etcdctl(&["--endpoints", "etcd-3:2379", "get", "kept", "--print-value-only"]), "yes\n");
+    RELEASE.resume_and_apply(&lab);
 }

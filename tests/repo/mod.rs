@@ -6,3 +6,4 @@ mod layering;
 mod layout;
 mod reference;
 mod sources;
+mod tiers;

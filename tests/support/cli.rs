@@ -1,23 +1,26 @@
 //! etcdops run as a command, shut off from the machine: cleared environment, private home, fixed width, no colours.
 
+use std::fs::File;
 use std::net::{Ipv4Addr, TcpListener};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::OnceLock;
 
 use tempfile::TempDir;
 
+use super::etcd::lock_file;
+
 /// A playground takes its ports from a block of this size in which nothing listens.
 const BLOCK: u16 = 40;
-
-/// Held during `playground up`. Two playgrounds that start at the same moment can choose the same block.
-static STARTING: Mutex<()> = Mutex::new(());
 
 /// A private world for commands; gone when dropped.
 pub struct Cli {
     root: TempDir,
     environment: Vec<(String, String)>,
     reserved: OnceLock<TcpListener>,
+    /// Removes the playground when its standard input closes, which also happens if the test is killed.
+    cleanup: OnceLock<Child>,
 }
 
 /// The outcome of a command.
@@ -34,7 +37,7 @@ impl Cli {
         for folder in ["home", "tmp", "work", "config", "data", "cache", "state", "runtime"] {
             std::fs::create_dir(root.path().join(folder)).unwrap();
         }
-        Self { root, environment: Vec::new(), reserved: OnceLock::new() }
+        Self { root, environment: Vec::new(), reserved: OnceLock::new(), cleanup: OnceLock::new() }
     }
 
     /// A folder of this world: `work` is the folder in which commands run.
@@ -55,9 +58,7 @@ impl Cli {
     pub fn write(&self, name: &str, content: &str) -> PathBuf {
         let path = self.work().join(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::File::create(&path)
-            .and_then(|mut file| std::io::Write::write_all(&mut file, content.as_bytes()))
-            .unwrap();
+        File::create(&path).and_then(|mut file| std::io::Write::write_all(&mut file, content.as_bytes())).unwrap();
         path
     }
 
@@ -100,10 +101,22 @@ impl Cli {
         let mut program = self.program();
         program.args(arguments);
         let starts_playground = program.get_args().take(2).eq(["playground", "up"]);
-        let _turn = starts_playground.then(|| STARTING.lock().unwrap_or_else(PoisonError::into_inner));
+        let _lock = starts_playground.then(|| self.prepare_playground());
         let output = program.output().unwrap();
         self.reserve_ports();
         self.seen(&output)
+    }
+
+    /// Returns the lock to hold during `playground up`. Two playgrounds that start at the same moment can choose the same block of ports.
+    fn prepare_playground(&self) -> File {
+        self.cleanup.get_or_init(|| {
+            let mut shell = self.program_at(Path::new("/bin/sh"));
+            shell.args(["-c", r#"read -r _; exec "$0" playground down"#]).arg(program_path());
+            shell.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
+        });
+        let lock = lock_file("playground");
+        lock.lock().unwrap();
+        lock
     }
 
     /// Listens on the last port in the block of this world's playground. While all its members are stopped, that of another test could
@@ -119,6 +132,15 @@ impl Cli {
         let text =
             |bytes: &[u8]| String::from_utf8_lossy(bytes).replace(self.root.path().to_string_lossy().as_ref(), "$ROOT");
         Ran { code: output.status.code().unwrap_or(-1), stdout: text(&output.stdout), stderr: text(&output.stderr) }
+    }
+}
+
+impl Drop for Cli {
+    fn drop(&mut self) {
+        if let Some(cleanup) = self.cleanup.get_mut() {
+            // `wait` closes the standard input first.
+            let _status = cleanup.wait();
+        }
     }
 }
 

@@ -36,6 +36,13 @@ pub fn etcdctl(folder: &Path, endpoint: &str, words: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+/// Opens a file whose lock is shared between the processes of all tests.
+pub fn lock_file(name: &str) -> File {
+    let folder = std::env::temp_dir().join(format!("etcdops-test-ports-{}", rustix::process::geteuid().as_raw()));
+    std::fs::create_dir_all(&folder).unwrap();
+    File::create(folder.join(name)).unwrap()
+}
+
 /// A port that no other test uses, held by a lock during its lifetime.
 pub struct Port {
     pub number: u16,
@@ -46,12 +53,10 @@ impl Port {
     /// Below what the playground takes, whose stopped members leave theirs free, and what the kernel gives to outgoing connections.
     pub fn take() -> Self {
         static NEXT: AtomicU16 = AtomicU16::new(0);
-        let folder = std::env::temp_dir().join(format!("etcdops-test-ports-{}", rustix::process::geteuid().as_raw()));
-        std::fs::create_dir_all(&folder).unwrap();
         let offset = u16::try_from(std::process::id() % 10_000).unwrap();
         for _ in 0..10_000 {
             let number = 10_000 + (offset + NEXT.fetch_add(1, Ordering::Relaxed)) % 10_000;
-            let held = File::create(folder.join(number.to_string())).unwrap();
+            let held = lock_file(&number.to_string());
             match held.try_lock() {
                 Ok(()) => {}
                 Err(TryLockError::WouldBlock) => continue,

@@ -1,7 +1,7 @@
 //! The lab from Rust: `Lab::up(&["--members", "3", "--tls"])` boots real hosts; dropping it takes them down.
 //!
-//! The options are those of `tests/lab/lab up`. Hosts are etcd-1, etcd-2, …, spares last. At most four labs exist at a time; more tests
-//! wait for their turn. A test that dies takes its lab with it.
+//! The options are those of `tests/lab/lab up`. Hosts are etcd-1, etcd-2, …, spares last.
+//! A test that dies takes its lab with it.
 
 #![expect(clippy::disallowed_methods, reason = "tests start processes of their own")]
 
@@ -10,15 +10,12 @@ mod hints;
 mod kubeadm;
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Condvar, Mutex, PoisonError};
 use std::{env, fs};
 
 pub use bastion::Bastion;
 use bastion::{door, run_as_root};
-
-use super::loud;
 
 const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/lab");
 const ETCDOPS: &str = env!("CARGO_BIN_EXE_etcdops");
@@ -59,25 +56,14 @@ pub struct Lab {
     folder: PathBuf,
     bastion: Bastion,
     homes: tempfile::TempDir,
-    _turn: Turn,
 }
 
 impl Lab {
     /// Boots a lab, with a healthy cluster unless `--no-start` is among the options (see `tests/lab/lab up --help`).
     ///
-    /// `None` means that this test is skipped, which was reported loudly: `ETCDOPS_NO_LAB=1` is set, or this machine could not get the etcd
-    /// version. If no lab can be made for another reason, this panics.
-    pub fn up(options: &[&str]) -> Option<Self> {
+    /// Panics if this machine cannot run the lab or lacks the etcd version.
+    pub fn up(options: &[&str]) -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
-        if env::var_os("ETCDOPS_NO_LAB").is_some_and(|value| value == "1") {
-            left_out("ETCDOPS_NO_LAB=1");
-            return None;
-        }
-        if let Some(version) = missing_version(options) {
-            left_out(&format!("etcd {version} is not on this machine"));
-            return None;
-        }
-        let turn = Turn::take();
         let owner = std::process::id().to_string();
         let name = format!("test-{owner}-{}", COUNT.fetch_add(1, Ordering::Relaxed));
         let made = Finished::from(
@@ -88,16 +74,12 @@ impl Lab {
                 .output()
                 .expect("the lab's program starts"),
         );
-        assert!(
-            made.code == Some(0),
-            "no lab on this machine (ETCDOPS_NO_LAB=1 leaves the tests on real hosts out):\n{}",
-            made.stderr
-        );
+        assert!(made.code == Some(0), "failed to start the lab:\n{}", made.stderr);
         let folder = env::var("ETCDOPS_LABS").unwrap_or_else(|_| "/run/etcdops-labs".to_owned());
         let folder = Path::new(&folder).join(&name);
         let homes = tempfile::tempdir().expect("a temporary folder");
         let bastion = Bastion::new(&folder, homes.path().join("bastion"));
-        Some(Self { name, folder, bastion, homes, _turn: turn })
+        Self { name, folder, bastion, homes }
     }
 
     /// The lab's files: `etcdops.yaml`, `ssh/config`, `pki/`, …
@@ -268,53 +250,11 @@ impl Drop for Lab {
                 .output()
                 .expect("the lab's program starts"),
         );
-        if ended.code != Some(0) {
-            loud(&format!("lab {} could not be taken down: {}", self.name, ended.stderr));
-        }
-    }
-}
-
-/// The exact version that the options ask for and this machine does not have.
-fn missing_version<'a>(options: &[&'a str]) -> Option<&'a str> {
-    let listed = Command::new(PROGRAM).arg("versions").output().ok()?.stdout;
-    let listed = String::from_utf8_lossy(&listed).into_owned();
-    let at_hand =
-        |wanted: &str| listed.lines().any(|version| version == wanted || version.starts_with(&format!("{wanted}.")));
-    options
-        .windows(2)
-        .filter_map(|pair| match pair[0] {
-            "--etcd" => Some(pair[1]),
-            "--etcd-per-host" => pair[1].split_once('=').map(|(_, version)| version),
-            _ => None,
-        })
-        .find(|version| !at_hand(version))
-}
-
-fn left_out(why: &str) {
-    let test = std::thread::current();
-    loud(&format!("LEFT OUT: {} ({why})", test.name().unwrap_or("a test on real hosts")));
-}
-
-/// One of the places for labs: much of a lab's time is waiting, for elections and starts, but two cores do not carry more.
-struct Turn;
-
-static FREE: Mutex<u32> = Mutex::new(4);
-static FREED: Condvar = Condvar::new();
-
-impl Turn {
-    fn take() -> Self {
-        let mut free = FREE.lock().unwrap_or_else(PoisonError::into_inner);
-        while *free == 0 {
-            free = FREED.wait(free).unwrap_or_else(PoisonError::into_inner);
-        }
-        *free -= 1;
-        Self
-    }
-}
-
-impl Drop for Turn {
-    fn drop(&mut self) {
-        *FREE.lock().unwrap_or_else(PoisonError::into_inner) += 1;
-        FREED.notify_one();
+        assert!(
+            ended.code == Some(0) || std::thread::panicking(),
+            "failed to remove lab {}: {}",
+            self.name,
+            ended.stderr
+        );
     }
 }

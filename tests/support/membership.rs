@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::lab::{Finished, Lab};
-use super::{say, wait_until};
+use super::wait_until;
 
 /// The members as etcd lists them: name (or `?`), whether it votes, its peer URLs.
 pub fn members(lab: &Lab) -> Vec<(String, bool, String)> {
@@ -85,5 +85,5 @@ pub fn endpoint(lab: &Lab, host: &str) -> String {
 
 pub fn tell(what: &str, (count, gap): (usize, Duration)) {
     let gap = gap.as_secs_f64();
-    say(&format!("{what}: {count} acknowledged writes, none lost, longest gap {gap:.1} s"));
+    println!("{what}: {count} acknowledged writes, none lost, longest gap {gap:.1} s");
 }

@@ -12,7 +12,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use super::lab::Lab;
-use super::{say, wait_until};
+use super::wait_until;
 
 const SCRIPT: &str = include_str!("writer.py");
 
@@ -96,13 +96,26 @@ impl Writer {
         });
     }
 
+    /// Asserts that at most `limit` writes in a row have failed so far. A write fails if it is rejected or times out.
+    #[track_caller]
+    pub fn assert_failures_in_a_row(&mut self, limit: u64) {
+        self.next_write();
+        let failed = self.events().acknowledged.windows(2).map(|pair| pair[1].0 - pair[0].0 - 1).max().unwrap();
+        assert!(failed <= limit, "{failed} writes in a row failed");
+    }
+
+    /// Waits for one more acknowledged write, and returns its number.
+    fn next_write(&mut self) -> u64 {
+        let done = self.events().acknowledged.len();
+        self.wait_for("one more write is acknowledged", |events| events.acknowledged.len() > done);
+        self.events().acknowledged[done].0
+    }
+
     /// Ends the workload after one more acknowledged write. Asserts that every acknowledged key exists, that the watcher received every
     /// acknowledged write, and that the leased key survived. Returns the number of writes and the longest time between two of them.
     #[track_caller]
     pub fn end(mut self, lab: &Lab) -> (usize, Duration) {
-        let done = self.events().acknowledged.len();
-        self.wait_for("one more write is acknowledged", |events| events.acknowledged.len() > done);
-        let (newest, _) = self.events().acknowledged[done];
+        let newest = self.next_write();
         self.wait_for("the watcher catches up", |events| events.watched.last() >= Some(&newest));
         fs::remove_file(&self.go).unwrap();
         assert!(self.child.wait().unwrap().success(), "the workload failed");
@@ -129,7 +142,7 @@ impl Drop for Writer {
         let _gone = fs::remove_file(&self.go);
         if std::thread::panicking() {
             let notes = self.events().notes;
-            say(&format!("last notes of the workload:\n{}", notes[notes.len().saturating_sub(20)..].join("\n")));
+            println!("last notes of the workload:\n{}", notes[notes.len().saturating_sub(20)..].join("\n"));
         }
     }
 }

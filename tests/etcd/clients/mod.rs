@@ -1,4 +1,4 @@
-//! Tests with real clients of etcd on loopback. They run in `make test-pods`.
+//! Tests with real clients of etcd on loopback.
 
 mod objects;
 mod values;

@@ -180,7 +180,6 @@ fn undo_a_deleted_namespace(kubernetes: &Kubernetes, etcds: &Etcds, cli: &Cli) {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make test-pods"]
 fn restored_objects_stay_restored_and_can_be_undone() {
     let etcds = serving(USUAL, &[]);
     let cli = cli_for(&etcds);

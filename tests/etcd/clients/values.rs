@@ -81,7 +81,6 @@ fn create_objects(kubernetes: &Kubernetes) {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make test-pods"]
 fn objects_are_readable_and_kubectl_applies_their_yaml() {
     let etcds = serving(USUAL, &[]);
     let kubernetes = Kubernetes::start(&etcds, &[]);

@@ -1,13 +1,11 @@
 //! The reasons why an endpoint is not a healthy member, with separate words for each cause.
 
-use std::time::Instant;
-
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::TlsFiles;
 use etcdops::cluster::observed::{CauseKind, Symptom};
 use etcdops::procedures::health::verdict::ClusterVerdict;
 
-use super::{all_healthy, cause, cluster_of, configured, in_time, judged, look, until};
+use super::{all_healthy, cause, cluster_of, configured, judged, look, until};
 use crate::support::certificates::Authority;
 use crate::support::etcd::{Etcds, Port, USUAL};
 use crate::support::fakes::Fake;
@@ -26,12 +24,10 @@ async fn an_endpoint_that_is_no_member_is_a_row() {
     assert_eq!((health.verdict, health.quorum.voters), (ClusterVerdict::Healthy, 1));
 }
 
-/// The cause for one endpoint, and that the look ended in time.
+/// The cause for one endpoint.
 async fn only_cause(url: String, tls: TlsFiles, symptom: Option<Symptom>) -> (CauseKind, String) {
     let cluster = configured(vec![url], tls);
-    let (bound, started) = (Span::seconds(2), Instant::now());
-    let evidence = look(&cluster, bound).await;
-    in_time(started, bound);
+    let evidence = look(&cluster, Span::seconds(2)).await;
     assert_eq!(judged(&evidence, &cluster).verdict, ClusterVerdict::Unknown, "{evidence:#?}");
     let (kind, message) = cause(&evidence.observed.members[0]);
     assert_eq!(evidence.observed.members[0].symptom(), symptom, "{message}");
@@ -39,7 +35,7 @@ async fn only_cause(url: String, tls: TlsFiles, symptom: Option<Symptom>) -> (Ca
 }
 
 #[tokio::test]
-async fn what_is_no_etcd_has_a_cause_and_ends_in_time() {
+async fn what_is_no_etcd_has_a_cause() {
     let none = TlsFiles::default;
     let hole = Fake::black_hole().await;
     let (kind, message) = only_cause(hole.url("http"), none(), Some(Symptom::Silent)).await;

@@ -1,7 +1,5 @@
 //! The additional information from an inventory: hosts with a silent ssh, and members that it does not list.
 
-use std::time::{Duration, Instant};
-
 use serde_json::Value;
 
 use super::{all_healthy, cluster_of, until};
@@ -9,9 +7,10 @@ use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::fakes::Fake;
 
-/// etcd's ports, its peers' ports and the hosts' ssh accept connections and never answer: the command still ends in time.
+/// etcd's ports, its peers' ports and the hosts' ssh accept connections and never answer: the command still exits.
+/// `sim::health_timeout` checks the duration on a simulated clock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_hangs_the_command_ends_in_time() {
+async fn whatever_hangs_the_command_exits_with_unknown() {
     let mut holes = Vec::new();
     for _ in 0..10 {
         holes.push(Fake::black_hole().await);
@@ -28,15 +27,7 @@ async fn whatever_hangs_the_command_ends_in_time() {
     }
     cli.write("etcdops.yaml", &inventory);
     let https = holes[0].url("https");
-    let in_time = |words: &[&str]| {
-        let started = Instant::now();
-        let ran = cli.run(words);
-        let took = started.elapsed();
-        assert!(ran.code == 12 || words.contains(&"nagios"), "{words:?}: {ran:?}");
-        // It promises 0.2 s more; the rest is for a busy machine. Two waits one after another would take 6 s.
-        assert!(took < Duration::from_secs(5), "{words:?} took {took:?}");
-        assert!(took > Duration::from_secs(2), "{words:?} took {took:?}: nothing hung");
-    };
+    let is_unknown = |words: &[&str]| drop(cli.run(words).code(if words.contains(&"nagios") { 3 } else { 12 }));
     let all: [&[&str]; 4] = [
         &["health", "--timeout", "3s"],
         &["health", "--timeout", "3s", "-o", "nagios"],
@@ -46,7 +37,7 @@ async fn whatever_hangs_the_command_ends_in_time() {
     tokio::task::block_in_place(|| {
         std::thread::scope(|scope| {
             for words in all {
-                scope.spawn(move || in_time(words));
+                scope.spawn(move || is_unknown(words));
             }
         });
     });

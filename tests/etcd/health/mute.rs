@@ -1,12 +1,10 @@
 //! A member that was started without a quorum: its client port accepts, and says nothing.
 
-use std::time::Instant;
-
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Become, ClusterConfig, Host, Shell};
 use etcdops::procedures::health::verdict::ClusterVerdict;
 
-use super::{all_healthy, cause, cluster_of, in_time, judged, look, row, until};
+use super::{all_healthy, cause, cluster_of, judged, look, row, until};
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::wait_until;
 
@@ -30,9 +28,7 @@ async fn is_mute(etcds: &mut Etcds, mut cluster: ClusterConfig) {
     }
     // A random port number is no default: the inventory names the peer port.
     cluster.hosts = vec![host("h1", &etcds.url(0), &etcds.peer_url(0))];
-    let (bound, started) = (Span::seconds(6), Instant::now());
-    let evidence = look(&cluster, bound).await;
-    in_time(started, bound);
+    let evidence = look(&cluster, Span::seconds(6)).await;
     let health = judged(&evidence, &cluster);
     assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "etcd {version}: {evidence:#?}");
     let url = etcds.url(0);

@@ -61,7 +61,6 @@ fn written_during(kubernetes: &Kubernetes, work: impl FnOnce()) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make test-pods"]
 fn an_api_server_that_keeps_running_serves_the_recovered_data() {
     let cluster = Cluster::up("3.6.16");
     let kubernetes = Kubernetes::start_with(vec![format!("--etcd-servers={}", cluster.urls.join(","))], &["key1"]);

@@ -126,19 +126,16 @@ fn the_majority_is_kept(version: &str, catch_up: &str) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn the_majority_is_kept_on_etcd_3_5() {
     the_majority_is_kept(USUAL, "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES");
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn the_majority_is_kept_on_etcd_3_7() {
     the_majority_is_kept("3.7.3", "ETCD_SNAPSHOT_CATCHUP_ENTRIES");
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn without_a_majority_the_operator_chooses_a_backup_that_is_marked_as_suspect() {
     let cluster = Diverged::up(USUAL, "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES");
     let play = &cluster.play;

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use serde_json::Value;
 
-use super::etcd;
+use super::programs;
 use super::raised::Cluster;
 use crate::support::etcd::etcdctl;
 
@@ -30,7 +30,7 @@ impl Locked {
     }
 
     fn control(&self, member: usize, words: &[&str]) -> String {
-        etcdctl(&etcd(self.version).unwrap(), &self.cluster.urls[member], &[self.login.1.as_slice(), words].concat())
+        etcdctl(&programs(self.version), &self.cluster.urls[member], &[self.login.1.as_slice(), words].concat())
     }
 
     #[track_caller]
@@ -97,7 +97,6 @@ fn versions(usual: &'static str) -> Vec<&'static str> {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_survivor_revokes_locks_with_authentication_enabled() {
     for version in versions("3.6.16") {
         let mut locked = Locked::up(version);
@@ -111,7 +110,6 @@ fn a_survivor_revokes_locks_with_authentication_enabled() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_restore_and_old_data_revoke_locks_all_leases_or_none() {
     for version in versions("3.4.23") {
         let locked = Locked::up(version);

@@ -137,7 +137,6 @@ fn after_a_loss_both_sides_are_saved_and_the_minority_can_be_restored() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn after_accepting_a_loss_the_minority_can_be_replaced() {
     let cluster = Cluster::diverged_after_a_loss();
     cluster.good(&["health", "--accept-state"]);
@@ -149,7 +148,6 @@ fn after_accepting_a_loss_the_minority_can_be_replaced() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_difference_is_remembered_and_protects_the_majority_on_3_3() {
     let cluster = Cluster::up("3.3.25");
     cluster.good(&["stop", "etcd-1", "--yes"]);
@@ -175,7 +173,6 @@ fn a_difference_is_remembered_and_protects_the_majority_on_3_3() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn only_a_stored_hash_proves_that_lost_data_is_back() {
     let cluster = Cluster::up("3.6.16");
     cluster.good(&["health", "--deep"]);

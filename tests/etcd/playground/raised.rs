@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use super::{Play, etcd};
+use super::{Play, programs};
 use crate::support::etcd::etcdctl;
 use crate::support::wait_until;
 
@@ -24,7 +24,7 @@ impl Cluster {
         let _ = play.up(version).code(0);
         let status = play.status();
         let urls = (0..3).map(|host| status["hosts"][host]["endpoint"].as_str().unwrap().to_owned()).collect();
-        Self { play, tools: etcd(version).unwrap(), urls }
+        Self { play, tools: programs(version), urls }
     }
 
     /// Runs a command that must succeed, and returns all its output on one line.
@@ -84,7 +84,6 @@ fn versions(usual: &'static str) -> Vec<&'static str> {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_survivor_that_is_behind_is_raised_before_it_starts() {
     for version in versions("3.4.23") {
         let cluster = Cluster::up(version);
@@ -100,7 +99,6 @@ fn a_survivor_that_is_behind_is_raised_before_it_starts() {
 
 /// The database is older than the WAL, as after a power failure.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_survivor_applies_its_wal_before_it_is_raised() {
     for version in versions("3.6.16") {
         let cluster = Cluster::up(version);

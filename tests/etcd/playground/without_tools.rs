@@ -2,13 +2,12 @@
 
 use std::fs;
 
-use super::{Play, etcd};
+use super::{Play, programs};
 use crate::support::etcd::etcdctl;
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_backup_is_restored_and_rehearsed_with_nothing_but_etcd() {
-    let (play, tools) = (Play::new(), etcd("3.6.16").unwrap());
+    let (play, tools) = (Play::new(), programs("3.6.16"));
     let alone = play.cli.work().join("etcd-alone");
     fs::create_dir(&alone).unwrap();
     fs::copy(tools.join("etcd"), alone.join("etcd")).unwrap();

@@ -27,7 +27,6 @@ pub(super) fn wiped(play: &Play, hosts: &[&str]) {
 
 /// All data is intact: there must be a way back without loss, and each of its steps must be shown.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_recovery_that_is_given_up_leaves_a_way_back_that_loses_nothing() {
     let play = Play::up();
     play.control(&["put", "early", "1"]);
@@ -64,7 +63,6 @@ steps:
 
 /// Its plan knows the old cluster, and would take the new one for an accident.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_failed_run_from_before_a_recovery_is_not_carried_on() {
     let play = Play::up();
     play.control(&["put", "kept", "1"]);
@@ -87,7 +85,6 @@ fn a_failed_run_from_before_a_recovery_is_not_carried_on() {
 
 /// Two losses in one night, and no backup in between: the one from before is still there, and is shown.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_second_loss_finds_the_backup_from_before_the_first_one() {
     let play = Play::up();
     play.control(&["put", "kept", "1"]);
@@ -110,7 +107,6 @@ fn a_second_loss_finds_the_backup_from_before_the_first_one() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn the_newest_backup_is_restored_after_the_cluster_was_rebuilt_under_its_name() {
     let play = Play::up();
     play.control(&["put", "old", "1"]);
@@ -130,7 +126,6 @@ fn the_newest_backup_is_restored_after_the_cluster_was_rebuilt_under_its_name() 
 
 /// The file has no cluster ID, and its member IDs are those from before the first restore.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_second_restore_of_a_file_shows_what_was_written_since_the_first() {
     let play = Play::up();
     play.control(&["put", "kept", "1"]);
@@ -157,7 +152,6 @@ fn the_menu_leads_to_the_plan_of_the_chosen_option() {
 
 /// etcd reports revision 1 for a database that stores revision 0, which must not look like a rollback.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_stopped_cluster_that_never_had_a_key_is_started() {
     let play = Play::up();
     let _ = play.run(&["health"]).code(0);
@@ -168,7 +162,6 @@ fn a_stopped_cluster_that_never_had_a_key_is_started() {
 
 /// A member was stopped for a reason. The copy is also taken without a quorum, and none of it stays on the host.
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn a_cold_copy_of_a_stopped_member_starts_nothing() {
     let play = Play::up();
     play.control(&["put", "kept", "1"]);

@@ -6,7 +6,6 @@ use crate::support::keys::key;
 use crate::support::s3::{SECRET, Storage, credentials};
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn the_cluster_comes_back_from_a_copy_when_the_library_is_lost() {
     let play = Play::up();
     let storage = Storage::start();

@@ -21,7 +21,6 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
 fn the_backup_of_an_upgrade_is_restored_from_its_host() {
     let play = Play::up();
     play.control(&["put", "before-upgrade", "1"]);

@@ -44,12 +44,12 @@ pub struct Site {
 }
 
 impl Site {
-    /// Boots a layout with its conditions, and writes five keys. `None` as in `Lab::up`.
-    pub fn up(setup: &str, options: &[&str]) -> Option<Self> {
+    /// Boots a layout with its conditions, and writes five keys.
+    pub fn up(setup: &str, options: &[&str]) -> Self {
         let words: Vec<&str> = setup.split(' ').collect();
         let mut arguments = [&["--settled", "--layout", words[0]], options].concat();
         arguments.extend(words[1..].iter().flat_map(|condition| ["--condition", *condition]));
-        let lab = Lab::up(&arguments)?;
+        let lab = Lab::up(&arguments);
         let layout = serde_json::from_str(&fs::read_to_string(lab.folder().join("layout.json")).unwrap()).unwrap();
         let conditions = words[1..].iter().map(ToString::to_string).collect();
         let mut site = Self { lab, layout, conditions, keys: 5, invariants: Vec::new() };
@@ -57,7 +57,7 @@ impl Site {
             site.put(&format!("/chain/{key}")).unwrap();
         }
         site.invariants = site.on_all(&site.layout.invariants).unwrap();
-        Some(site)
+        site
     }
 
     pub fn has_inventory(&self) -> bool {

@@ -8,7 +8,7 @@ use crate::lab::kubelet::{ends, nothing_is_left, said};
 use crate::support::lab::{Finished, Lab};
 use crate::support::membership::{change, healthy_with, names};
 use crate::support::runs::{begun, killed, run_id};
-use crate::support::{say, wait_until};
+use crate::support::wait_until;
 
 const NODE: &str = "etcd-1";
 const NODES: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -18,11 +18,17 @@ const UPGRADE_BACKUP: &str = "/etc/kubernetes/tmp/kubeadm-backup-etcd-2026-03-01
 const STOPPED: &str = "new/swap";
 
 #[test]
-#[ignore = "needs Kubernetes: make test-pods"]
+fn one_node_is_restored_from_a_backup() {
+    let lab = Lab::up(&["--kubeadm", "--members", "1"]);
+    let backup = Backup::take(&lab, "one", || lab.etcdops(&["backup", "--yes"]));
+    ends(&lab, &["recover", "--from-backup", "--yes"], 0);
+    backup.assert_restored(&lab, &[NODE]);
+    healthy_with(&lab, &[NODE]);
+}
+
+#[test]
 fn one_node_recovers_from_expired_certificates_a_crash_loop_and_an_interrupted_restore() {
-    let Some(lab) = Lab::up(&["--kubeadm", "--members", "1"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--kubeadm", "--members", "1"]);
     assert_eq!(lab.bastion().command("which", &["etcdutl"]).output().unwrap().status.code(), Some(1));
     lab.install_etcdops(NODE);
     init_needs_only_the_name_of_a_node(&lab);
@@ -34,11 +40,8 @@ fn one_node_recovers_from_expired_certificates_a_crash_loop_and_an_interrupted_r
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak"]
 fn three_nodes_recover_from_a_replacement_a_restore_a_reset_and_the_loss_of_quorum() {
-    let Some(lab) = Lab::up(&["--kubeadm", "--members", "3"]) else {
-        return;
-    };
+    let lab = Lab::up(&["--kubeadm", "--members", "3"]);
     let plan = ends(&lab, &["replace-member", "etcd-2", "--no-backup", "--plan"], 0);
     assert!(plan.contains("API server on etcd-2"), "{plan}");
     change(&lab, &["replace-member", "etcd-2"]);
@@ -136,7 +139,7 @@ fn assert_control_plane_works(lab: &Lab, nodes: &[&str], namespace: &str) {
 fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
     let began = Instant::now();
     let result = work();
-    say(&format!("{what}: {:.1} s", began.elapsed().as_secs_f64()));
+    println!("{what}: {:.1} s", began.elapsed().as_secs_f64());
     result
 }
 

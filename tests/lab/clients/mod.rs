@@ -1,3 +1,3 @@
-//! Tests with real clients of etcd on the lab. They run in `make test-pods` or `make soak`.
+//! Tests with real clients of etcd on the lab.
 
 mod kubeadm;

@@ -24,7 +24,6 @@ fn pg2_leads(patroni: &Patroni) {
 }
 
 #[test]
-#[ignore = "needs Patroni: make test-pods"]
 fn a_recovery_does_not_promote_a_lagging_replica() {
     let cluster = Cluster::up("3.5.35");
     let patroni = Patroni::start(&cluster.urls);
