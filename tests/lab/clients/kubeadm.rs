@@ -179,7 +179,8 @@ fn expire(lab: &Lab, name: &str, file: &str) {
         "kubernetesVersion": "$(kubeadm version -o short)", "certificateValidityPeriod": "1s"}"#;
     lab.exec(NODE, &format!("cat >/root/short.json <<END\n{config}\nEND\n"));
     lab.exec(NODE, &format!("kubeadm certs renew {name} --config /root/short.json"));
-    wait_until("the certificate has expired", || !is_valid_in(lab, file, -1));
+    // etcdops derives the host's time from the start time and age of etcd. Both are rounded down to seconds.
+    wait_until("the certificate has expired", || !is_valid_in(lab, file, -4));
 }
 
 /// Whether a certificate in kubeadm's directory expires more than `seconds` from now.
