@@ -21,7 +21,7 @@ quick:
 	cargo test --lib --test main --no-run
 	cargo test --lib -- --skip host::tests::links --skip host::tests::foreign_ --skip host::tests::upgrade
 	cargo nextest run --test main --filterset "$$(tests/tiers quick)"
-	ETCDOPS_SWEEP='restart  on' cargo nextest run --test main sim::safety::every_embedded_runbook
+	ETCDOPS_SWEEP=restart cargo nextest run --test main sim::safety::every_embedded_runbook
 
 # tests/tiers says which tests the next three targets run. FILTER=REGEX selects tests by name, and PART=k/n one of n parts.
 

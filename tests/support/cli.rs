@@ -111,7 +111,9 @@ impl Cli {
     fn prepare_playground(&self) -> File {
         self.cleanup.get_or_init(|| {
             let mut shell = self.program_at(Path::new("/bin/sh"));
-            shell.args(["-c", r#"read -r _; exec "$0" playground down"#]).arg(program_path());
+            // `down` fails if a step that was still running starts a member meanwhile.
+            let script = r#"read -r _; for _ in 1 2 3; do "$0" playground down && break; done"#;
+            shell.args(["-c", script]).arg(program_path());
             shell.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
         });
         let lock = lock_file("playground");
