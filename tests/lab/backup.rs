@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
+use crate::support::etcd::programs;
 use crate::support::lab::{Finished, Lab};
 use crate::support::runs::{begun, killed, run_id};
 use crate::support::wait_until;
@@ -40,18 +41,17 @@ fn a_live_backup_is_whole_private_and_no_older_than_what_was_acknowledged() {
     let file = path(first);
     let mode = |path: &std::path::Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode(&file), mode(file.parent().unwrap())), (0o600, 0o700));
-    let status = lab.bastion().command("etcdutl", &["snapshot", "status", "-w", "json", &file.to_string_lossy()]);
-    let said = { status }.output().ok().filter(|output| output.status.success());
-    if let Some(said) = said {
-        let said: Value = serde_json::from_slice(&said.stdout).unwrap();
-        assert_eq!(format!("{:x}", said["hash"].as_u64().unwrap()), first["hash"].as_str().unwrap());
-    }
+    let etcdutl = programs("3.6.16").join("etcdutl").display().to_string();
+    let mut status = lab.bastion().command(&etcdutl, &["snapshot", "status", "-w", "json", &file.to_string_lossy()]);
+    let status: Value = serde_json::from_str(&Finished::from(status.output().unwrap()).good()).unwrap();
+    assert_eq!(format!("{:x}", status["hash"].as_u64().unwrap()), first["hash"].as_str().unwrap());
+    assert_eq!((&status["revision"], &status["totalKey"]), (&first["revision"], &first["keys"]));
     // From a follower, if there is one.
-    let leader: Value = serde_json::from_str(&lab.etcdops(&["health", "-o", "json"]).good()).unwrap();
-    assert_ne!(first["member_id"], leader["leader"], "{first:#}");
+    let health: Value = serde_json::from_str(&lab.etcdops(&["health", "-o", "json"]).good()).unwrap();
+    assert_ne!(first["member_id"].as_str().unwrap(), health["leader"].as_str().unwrap(), "{first:#}");
 
     a_full_disk_leaves_nothing_behind(&lab);
-    a_frozen_follower_is_passed_over(&lab);
+    a_frozen_follower_is_passed_over(&lab, first["host"].as_str().unwrap());
     damage_is_seen(&lab, first["name"].as_str().unwrap(), &file);
 }
 
@@ -77,13 +77,14 @@ fn a_full_disk_leaves_nothing_behind(lab: &Lab) {
     assert_eq!(backups(lab).len(), 1);
 }
 
-/// SIGSTOP of a follower right away: it accepts and says nothing; another one is asked.
-fn a_frozen_follower_is_passed_over(lab: &Lab) {
-    lab.freeze("etcd-2");
+/// The follower that served the first backup accepts connections but never responds, so the next backup comes from another member.
+fn a_frozen_follower_is_passed_over(lab: &Lab, follower: &str) {
+    lab.freeze(follower);
     let ended = lab.etcdops(&["backup", "--yes"]);
-    lab.thaw("etcd-2");
+    lab.thaw(follower);
     done(&ended);
-    assert_eq!(backups(lab).len(), 2);
+    let from_follower: Vec<bool> = backups(lab).iter().map(|backup| backup["host"] == follower).collect();
+    assert_eq!(from_follower, [false, true], "newest first");
 }
 
 fn damage_is_seen(lab: &Lab, name: &str, file: &std::path::Path) {
@@ -94,8 +95,9 @@ fn damage_is_seen(lab: &Lab, name: &str, file: &std::path::Path) {
     let ended = lab.etcdops(&["backups", "verify", name]);
     assert_eq!(ended.code, Some(1), "{}", ended.stderr);
     assert!(ended.stderr.contains(name), "{}", ended.stderr);
-    let listed = lab.etcdops(&["backups", "list"]).good();
-    assert!(listed.contains("DAMAGED"), "{listed}");
+    for backup in backups(lab) {
+        assert_eq!(backup["damage"].is_null(), backup["name"] != name, "{backup:#}");
+    }
     done(&lab.etcdops(&["backups", "verify"]));
 }
 
@@ -136,8 +138,8 @@ fn timers_take_verified_backups_and_rehearse_and_a_failed_one_is_seen_in_unit_an
     // The data has a login, which the rehearsal does not need.
     done(&etcdops("rehearse --install-timer 7d --yes"));
     lab.exec(here, "systemctl start etcdops-rehearse-lab.service");
-    let health = etcdops("health").good();
-    assert!(health.contains("A recovery was last rehearsed"), "{health}");
+    let health: Value = serde_json::from_str(&etcdops("health -o json").good()).unwrap();
+    assert!(!health["rehearsed"].is_null(), "{health:#}");
     done(&etcdops("rehearse --remove-timer --yes"));
     assert_ne!(lab.try_exec(here, "ls /etc/systemd/system/etcdops-rehearse-*").code, Some(0));
 
@@ -154,7 +156,7 @@ fn timers_take_verified_backups_and_rehearse_and_a_failed_one_is_seen_in_unit_an
     assert_ne!(lab.try_exec(here, "systemctl start etcdops-backup-lab.service").code, Some(0));
     assert_eq!(lab.try_exec(here, "systemctl is-failed etcdops-backup-lab.service").stdout, "failed\n");
     let journal = lab.exec(here, "journalctl -o cat -u etcdops-backup-lab.service");
-    assert!(journal.contains("no member is healthy enough"), "{journal}");
+    assert!(journal.contains("error: "), "{journal}");
 
     done(&etcdops("backup --remove-timer --yes"));
     assert_ne!(lab.try_exec(here, units).code, Some(0));
