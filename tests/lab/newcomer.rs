@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use crate::support::lab::{Finished, Lab};
+use crate::support::membership::names;
 use crate::support::terminal::{MENU, Terminal, keys, screen};
 
 const ETCDOPS: &str = env!("CARGO_BIN_EXE_etcdops");
@@ -37,9 +38,11 @@ impl Newcomer<'_> {
         shown
     }
 
-    /// Without a terminal; what was said, on one line.
-    fn runs(&self, line: &str) -> String {
+    /// Runs a command without a terminal, and asserts its exit code. Returns its standard error as one line.
+    #[track_caller]
+    fn runs(&self, line: &str, code: u8) -> String {
         let ended: Finished = self.command(line).output().unwrap().into();
+        assert!(ended.stdout.ends_with(&format!("code={code}.\n")), "{ended:#?}");
         ended.stderr.split_whitespace().collect::<Vec<_>>().join(" ")
     }
 }
@@ -53,7 +56,7 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
     );
     let file = lab.bastion().home().join(".config/etcdops/etcdops.yaml");
     let mut newcomer = Newcomer { lab: &lab, questions: 0, lines: 0 };
-    let first = newcomer.runs("");
+    let first = newcomer.runs("", 2);
     assert!(first.contains("etcdops init"), "{first}");
 
     // Left at the last question, and without a terminal: nothing is written.
@@ -61,21 +64,21 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
     let name = "Cluster name [main]: ";
     let write = "[y/N] ";
     newcomer.types(&way, &[(name, ""), (spare, ""), (write, "n")], 4);
-    let unasked = newcomer.runs(&way);
+    let unasked = newcomer.runs(&way, 3);
     assert!(unasked.contains("--yes"), "{unasked}");
     assert!(!file.exists());
     (newcomer.questions, newcomer.lines) = (0, 0);
 
     let began = Instant::now();
     let shown = newcomer.types(&way, &[(name, "etcd"), (spare, "etcd-4"), (write, "y")], 0);
-    assert!(shown.contains("3 of 3 members up"), "{shown}");
+    assert!(shown.contains("3 of 3"), "init ends with a health check: {shown}");
     let text = std::fs::read_to_string(&file).unwrap();
     assert!(text.contains("  etcd:\n") && text.contains("etcd-4: {peer_url:"), "{text}");
     lab.kill("etcd-3");
     newcomer.types("health", &[], 10);
     let answers = [(MENU, "3"), (MENU, "4"), ("p: full plan] ", "y")];
-    let shown = newcomer.types("replace-member --write-inventory", &answers, 0);
-    assert!(shown.contains("etcd-4"), "{shown}");
+    newcomer.types("replace-member --write-inventory", &answers, 0);
+    assert_eq!(names(&lab), ["etcd-1", "etcd-2", "etcd-4"]);
     let text = std::fs::read_to_string(&file).unwrap();
     assert!(text.contains("etcd-3: {peer_url:"), "the unfenced host stays in the inventory: {text}");
     newcomer.types("health", &[], 0);
@@ -102,16 +105,16 @@ fn a_host_is_enough_to_begin_with_as_kubeadm_sets_it_up() {
     let answers = [("[y/N] ", "y"), ("Cluster name [main]: ", ""), ("Enter: none): ", ""), ("[y/N] ", "y")];
     let shown = newcomer.types(&way, &answers, 0);
     assert!(shown.contains("etcd-1:/etc/etcd/pki/healthcheck-client.key"), "{shown}");
-    assert!(shown.contains("1 of 1 member up"), "{shown}");
+    newcomer.runs("health", 0);
     assert_eq!(std::fs::read_to_string(pki.join("etcd-1/ca.crt")).unwrap(), "other\n");
     assert!(pki.join("etcd-1-2/client.key").exists());
 }
 
 fn is_never_overwritten(newcomer: &Newcomer, way: &str, file: &Path) {
     let text = std::fs::read_to_string(file).unwrap();
-    let again = newcomer.runs(&format!("{way} --yes"));
-    assert!(again.contains("--yes never changes an existing file"), "{again}");
-    let again = newcomer.runs(way);
-    assert!(again.contains("cannot add the cluster: it is already in"), "{again}");
+    let again = newcomer.runs(&format!("{way} --yes"), 3);
+    assert!(again.contains("etcdops --config FILE init --yes"), "{again}");
+    let again = newcomer.runs(way, 3);
+    assert!(again.contains("etcdops --cluster etcd config check"), "{again}");
     assert_eq!(std::fs::read_to_string(file).unwrap(), text);
 }
