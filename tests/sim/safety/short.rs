@@ -34,9 +34,8 @@ fn the_short_plan_has_every_loss_and_fits_on_a_screen() {
     let wanted = |it: &Outline| it.version == Version::new(3, 5, 35) && it.size <= 3 && !it.refused;
     let (mut shown, mut lines, mut wrong) = (0, 0, Vec::new());
     for scenario in scenarios::build(&catalogue, Clusters::All, wanted) {
-        let Ok(plan) = scenario.job().plan(&scenario.world.fork(), 1) else {
-            continue;
-        };
+        let planned = scenario.job().plan(&scenario.world.fork(), 1);
+        let plan = planned.unwrap_or_else(|refusals| panic!("{scenario}: {refusals:#?}"));
         let text = short::render(&plan, &View::new(80, Paint::PLAIN), true);
         println!("# {scenario}, {} steps\n{text}\n", plan.steps.len());
         let words = joined(&text);
