@@ -105,7 +105,8 @@ fn measured(keys: Size) -> Vec<(String, u64)> {
         &["backups", "keys", "large", "-o", "json"],
         &["backups", "get", &one, "--from", "large"],
         &["backups", "diff", "large", "other"],
-        &["restore-keys", "--prefix", "/registry/", "--from", "large", "--plan"],
+        // All keys of the largest backup would exceed etcd's quota.
+        &["restore-keys", "--prefix", "/registry/", "--from", "large", "--plan", "--accept", "room"],
         &["restore-keys", "--namespace", "namespace-07", "--from", "large", "--yes"],
     ];
     let figures = commands.iter().map(|words| {
