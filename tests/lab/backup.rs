@@ -95,6 +95,8 @@ fn damage_is_seen(lab: &Lab, name: &str, file: &std::path::Path) {
     let ended = lab.etcdops(&["backups", "verify", name]);
     assert_eq!(ended.code, Some(1), "{}", ended.stderr);
     assert!(ended.stderr.contains(name), "{}", ended.stderr);
+    let listed = lab.etcdops(&["backups", "list"]).good();
+    assert!(listed.contains("DAMAGED"), "{listed}");
     for backup in backups(lab) {
         assert_eq!(backup["damage"].is_null(), backup["name"] != name, "{backup:#}");
     }
@@ -156,7 +158,7 @@ fn timers_take_verified_backups_and_rehearse_and_a_failed_one_is_seen_in_unit_an
     assert_ne!(lab.try_exec(here, "systemctl start etcdops-backup-lab.service").code, Some(0));
     assert_eq!(lab.try_exec(here, "systemctl is-failed etcdops-backup-lab.service").stdout, "failed\n");
     let journal = lab.exec(here, "journalctl -o cat -u etcdops-backup-lab.service");
-    assert!(journal.contains("error: "), "{journal}");
+    assert!(journal.contains("no member is healthy enough"), "{journal}");
 
     done(&etcdops("backup --remove-timer --yes"));
     assert_ne!(lab.try_exec(here, units).code, Some(0));

@@ -71,13 +71,14 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
 
     let began = Instant::now();
     let shown = newcomer.types(&way, &[(name, "etcd"), (spare, "etcd-4"), (write, "y")], 0);
-    assert!(shown.contains("3 of 3"), "init ends with a health check: {shown}");
+    assert!(shown.contains("3 of 3 members up"), "{shown}");
     let text = std::fs::read_to_string(&file).unwrap();
     assert!(text.contains("  etcd:\n") && text.contains("etcd-4: {peer_url:"), "{text}");
     lab.kill("etcd-3");
     newcomer.types("health", &[], 10);
     let answers = [(MENU, "3"), (MENU, "4"), ("p: full plan] ", "y")];
-    newcomer.types("replace-member --write-inventory", &answers, 0);
+    let shown = newcomer.types("replace-member --write-inventory", &answers, 0);
+    assert!(shown.contains("etcd-4"), "{shown}");
     assert_eq!(names(&lab), ["etcd-1", "etcd-2", "etcd-4"]);
     let text = std::fs::read_to_string(&file).unwrap();
     assert!(text.contains("etcd-3: {peer_url:"), "the unfenced host stays in the inventory: {text}");
@@ -105,6 +106,7 @@ fn a_host_is_enough_to_begin_with_as_kubeadm_sets_it_up() {
     let answers = [("[y/N] ", "y"), ("Cluster name [main]: ", ""), ("Enter: none): ", ""), ("[y/N] ", "y")];
     let shown = newcomer.types(&way, &answers, 0);
     assert!(shown.contains("etcd-1:/etc/etcd/pki/healthcheck-client.key"), "{shown}");
+    assert!(shown.contains("1 of 1 member up"), "{shown}");
     newcomer.runs("health", 0);
     assert_eq!(std::fs::read_to_string(pki.join("etcd-1/ca.crt")).unwrap(), "other\n");
     assert!(pki.join("etcd-1-2/client.key").exists());

@@ -166,7 +166,8 @@ fn init_needs_only_the_name_of_a_node(lab: &Lab) {
 }
 
 fn the_node_needs_no_inventory(lab: &Lab) {
-    on_node(lab, "", 0);
+    let overview = said(&on_node(lab, "", 0));
+    assert!(overview.contains("kubernetes is healthy"), "{overview}");
     let health: Value = serde_json::from_str(&on_node(lab, "health -o json", 0).stdout).unwrap();
     assert_eq!([&health["cluster"], &health["verdict"]], ["kubernetes", "healthy"]);
     on_node(lab, "--config /root/inventory.yaml init --yes", 0);
