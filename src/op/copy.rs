@@ -84,6 +84,8 @@ pub struct WalEnd {
     pub offset: u64,
     /// The checksum of that record.
     pub crc: u32,
+    /// An incomplete record follows it.
+    pub torn: bool,
     /// The member's vote in its current term.
     pub vote: u64,
     /// The request ID of the last entry, or 0.

@@ -53,6 +53,9 @@ impl DataCopy {
 impl State {
     pub(super) fn append_wal(&mut self, host: usize, append: &op::AppendWal) -> Result<(), (Fault, String)> {
         assert!(self.hosts[host].process.is_none(), "the WAL of a running member was changed");
+        if !self.hosts[host].unit.fenced {
+            return Err((Fault::Refused, "etcd is not fenced here any more".to_owned()));
+        }
         let place = self.copy_in_place(host).ok_or((Fault::Missing, "the WAL segment was not found".to_owned()))?;
         let (copy, appendix) = (&mut self.copies[place], &append.appendix);
         let kept = usize::try_from(appendix.first).unwrap() - 1;

@@ -1,6 +1,7 @@
-//! Appends records to the WAL of a stopped member.
+//! Appends records to the WAL of a stopped and fenced member.
 
 use super::Op;
+use super::old_data::on_data;
 use super::script::Script;
 use crate::base::frame::encode_base64;
 use crate::cluster::host::Host;
@@ -9,6 +10,7 @@ use crate::op::copy::WalEnd;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct AppendWal {
+    pub data_dir: String,
     pub end: WalEnd,
     pub appendix: Appendix,
 }
@@ -18,9 +20,10 @@ impl Op for AppendWal {
         format!("append to {}", self.end.segment)
     }
 
-    fn script(&self, _host: &Host) -> Result<Script, String> {
-        let script = Script::new(&[include_str!("append_wal.sh")], "op_append_wal");
-        Ok(script.with("path", &self.end.segment).with("offset", self.end.offset))
+    fn script(&self, host: &Host) -> Result<Script, String> {
+        let (log, segment) = self.end.segment.rsplit_once('/').ok_or("the path of the WAL is not known")?;
+        let script = on_data(host, (include_str!("append_wal.sh"), "op_append_wal"), &self.data_dir, Some(log));
+        Ok(script.with("segment", segment).with("offset", self.end.offset).with("torn", self.end.torn.to_string()))
     }
 
     fn input(&self) -> Result<Option<String>, String> {

@@ -6,13 +6,7 @@ op_patch_database() {
   at_end 'rm -rf -- "$scratch"'
   cat >"$scratch/patch" || fail disk-full "cannot write $scratch/patch"
   [ "$(digest "$scratch/patch")" = "$sha256" ] || fail lost 'only a part of the new pages arrived'
-  enter 5 "$data/member/snap"
-  [ -f /proc/self/fd/5/db ] || fail missing "$data/member/snap/db does not exist"
-  # From here on the file is named by its descriptor, so that no link can take its place.
-  exec 6</proc/self/fd/5/db
-  if [ "$(stat -c %d:%i /proc/self/fd/5/db)" != "$(stat -L -c %d:%i /proc/self/fd/6)" ]; then
-    fail refused "$data/member/snap/db is a symbolic link: nothing was changed"
-  fi
+  open_in_place "$data/member/snap" db
   if [ "$(head -c "$((page_size * 2))" /proc/self/fd/6 | sha256sum | cut -d' ' -f1)" != "$metas" ]; then
     fail refused "$data/member/snap/db has changed since it was read: nothing was changed"
   fi

@@ -59,6 +59,15 @@ pack_to() {
   tar --format=gnu --sort=name --hard-dereference --totals --transform='s,^([^./][^/]*|[.][^/]+)/,./member/wal/,xS' -cf "$to" -C "$in" "$@"
 }
 packed_size() { pack_to /dev/null 2>&1 | sed -n 's/^Total bytes written: \([0-9]*\).*/\1/p'; }
+# Opens the directory $1 as descriptor 5 and its file $2 as descriptor 6, so that no link can take the place of either.
+open_in_place() {
+  enter 5 "$1"
+  [ -f "/proc/self/fd/5/$2" ] || fail missing "$1/$2 does not exist"
+  exec 6<"/proc/self/fd/5/$2"
+  if [ "$(stat -c %d:%i "/proc/self/fd/5/$2")" != "$(stat -L -c %d:%i /proc/self/fd/6)" ]; then
+    fail refused "$1/$2 is a symbolic link: nothing was changed"
+  fi
+}
 # The fence is in place, the unit is stopped, and no process has any of the files open.
 stopped_for_good() {
   fenced || fail refused "etcd is not fenced here any more: nothing was $1"

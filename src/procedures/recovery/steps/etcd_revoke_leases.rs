@@ -87,7 +87,8 @@ impl Action for EtcdRevokeLeases {
     fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let copy = seen.ask(site.host_name(), op::ReadCopy).ok()?;
         let appendix = self.missing(site, copy)?;
-        Some(observation::on_host(site, op::AppendWal { end: copy.wal_end.clone(), appendix }))
+        let data_dir = copy.data_dir.clone()?;
+        Some(observation::on_host(site, op::AppendWal { data_dir, end: copy.wal_end.clone(), appendix }))
     }
 
     fn repeatable(&self) -> bool {

@@ -27,6 +27,7 @@ pub(super) fn fill(copy: &mut CopySeen, folder: &MemberFolder<'_>, judged: &Judg
         segment: format!("{}/{}", folder.log, log.end.0),
         offset: log.end.1,
         crc: log.crc,
+        torn: log.torn.is_some(),
         vote: log.state.vote,
         request: log.last_request,
     };

@@ -6,7 +6,9 @@ use std::path::Path;
 
 use super::*;
 use crate::base::hash::sha256_hex;
+use crate::etcd_files::wal::Appendix;
 use crate::op;
+use crate::op::copy::WalEnd;
 use crate::op::host::OldDataSeen;
 use crate::transport::process;
 
@@ -133,6 +135,43 @@ async fn old_data_is_complete_on_the_other_host_before_it_is_deleted() {
     refused(old.delete(&sha256, "more").await, "is not any more what was sent");
     fs::remove_file(old.world.path("data/member/more")).unwrap();
     old.is_there();
+}
+
+#[tokio::test]
+async fn a_wal_is_appended_to_only_if_it_is_unused_and_unchanged_and_keeps_its_size() {
+    let old = Old::new();
+    let (segment, later) = (format!("{}/0.wal", old.log), format!("{}/1.wal", old.log));
+    let appendix = Appendix { first: 2, requests: vec![b"request".to_vec()], ..Appendix::default() };
+    let append = async |segment: &str, torn: bool, key: &str| {
+        let end = WalEnd { segment: segment.to_owned(), offset: 8, torn, ..WalEnd::default() };
+        old.world
+            .change(op::AppendWal { data_dir: old.data.clone(), end, appendix: appendix.clone() }.into(), key)
+            .await
+    };
+    let preallocated = |mut bytes: Vec<u8>| {
+        bytes.resize(1 << 20, 0);
+        bytes
+    };
+    let before = preallocated(vec![1; 4096]);
+    write(&segment, &before);
+
+    refused(append(&segment, true, "unfenced").await, "not fenced");
+    old.fence();
+    let open = fs::File::open(&segment).unwrap();
+    refused(append(&segment, true, "open").await, "has the data directory open");
+    drop(open);
+    refused(append(&segment, false, "longer").await, "has changed since it was read");
+    symlink(&segment, &later).unwrap();
+    refused(append(&segment, true, "rotated").await, "has changed since it was read");
+    refused(append(&later, true, "link").await, "is a symbolic link");
+    fs::remove_file(&later).unwrap();
+    fs::set_permissions(old.world.path("data/member"), fs::Permissions::from_mode(0o777)).unwrap();
+    symlink(&old.log, old.world.path("data/member/wal")).unwrap();
+    refused(append(&old.world.path("data/member/wal/0.wal"), true, "parent").await, "is not followed");
+    assert!(fs::read(&segment).unwrap() == before);
+
+    append(&segment, true, "torn").await.unwrap();
+    assert!(fs::read(&segment).unwrap() == preallocated([vec![1; 8], appendix.frames(0)].concat()));
 }
 
 #[tokio::test]
