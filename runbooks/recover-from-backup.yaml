@@ -116,6 +116,13 @@ steps:
               done: Stopped and fenced etcd on ${{ stopped }}
             include: parts/stop-and-fence
             with: {hosts: "${{ facts.restore.stopped }}", last: "${{ cluster.leader.host if cluster.leader else none }}"}
+          - id: final
+            when: facts.restore.revoke is not none
+            do:
+              recovery.refresh_patroni:
+                revoke: ${{ facts.restore.revoke }}
+                among: ${{ facts.restore.stopped }}
+                known: ${{ cluster.known }}
           - id: moved_off
             phase:
               title: Move the old data to ${{ old_data_on }}
@@ -184,7 +191,7 @@ steps:
           - id: revoke
             when: facts.restore.revoke is not none
             hosts: ${{ members }}
-            do: {etcd.revoke_leases: {revoke: "${{ facts.restore.revoke }}"}}
+            do: {etcd.revoke_leases: {revoke: "${{ steps.final.revoke }}", backup: "${{ backup }}"}}
           - id: start
             when: not facts.restore.in_turn
             hosts: ${{ members }}

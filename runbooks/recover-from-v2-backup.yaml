@@ -80,6 +80,13 @@ steps:
               done: Stopped and fenced etcd on ${{ stopped | sort | join(', ') }}
             include: parts/stop-and-fence
             with: {hosts: "${{ stopped }}"}
+          - id: final
+            when: facts.restore.revoke is not none
+            do:
+              recovery.refresh_patroni:
+                revoke: ${{ facts.restore.revoke }}
+                among: ${{ facts.restore.stopped }}
+                known: ${{ cluster.known }}
           - id: alone
             phase:
               title: Start ${{ chosen }} as a single-member cluster (force-new-cluster)
@@ -90,7 +97,9 @@ steps:
               - id: new
                 include: parts/use-restored-data
                 with: {hosts: ["${{ chosen }}"], initial_cluster: "${{ facts.etcd.as_member }}"}
-              - {id: revoke, when: facts.restore.revoke is not none, do: {etcd.revoke_leases: {revoke: "${{ facts.restore.revoke }}", alone: true}}}
+              - id: revoke
+                when: facts.restore.revoke is not none
+                do: {etcd.revoke_leases: {revoke: "${{ steps.final.revoke }}", backup: "${{ backup }}", alone: true}}
               - id: forced
                 hold: {service.override: {name: force-new-cluster, settings: "${{ snapped }}"}}
                 steps:

@@ -22,7 +22,8 @@ pub struct ClientData {
     /// The keys that kube-apiserver needs to decrypt the current values.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub encryption_keys: Vec<Encryption>,
-    /// A key had a lease at some revision. `LibraryOp::LeasedKeys` reads the names, which may be confidential.
+    /// A key had a lease at some revision, or may be Patroni's. `LibraryOp::LeasedKeys` reads the names, which
+    /// may be confidential.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub leased: bool,
 }
@@ -52,7 +53,7 @@ impl ClientDataReader {
     /// `hash` identifies the key. The entry of a deletion has no value.
     pub(super) fn add(&mut self, hash: u64, entry: &KeyValue<'_>) {
         self.kubernetes |= entry.key.starts_with(KUBERNETES);
-        self.leased |= entry.lease != 0;
+        self.leased |= entry.lease != 0 || entry.key.ends_with(b"/initialize");
         match Encryption::of(entry.value).and_then(|key| self.number_of(key)) {
             Some(number) => self.encrypted.insert(hash, number),
             None => self.encrypted.remove(&hash),

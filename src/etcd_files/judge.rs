@@ -230,8 +230,16 @@ fn leased_json(leased: &Leased) -> String {
     let lock = |Lock { key, lease, holder }: &Lock| {
         object(&[("key", &quoted(key)), ("lease", lease), ("holder", &quoted(holder))])
     };
-    let patroni = |Patroni { prefix, system, optime, ttl }: &Patroni| {
-        object(&[("prefix", &quoted(prefix)), ("system", system), ("optime", optime), ("ttl", ttl)])
+    let patroni = |Patroni { prefix, system, optime, ttl, values, .. }: &Patroni| {
+        let values: Vec<String> = values.iter().map(|(name, value)| format!("\"{name}\":{}", quoted(value))).collect();
+        let values = format!("{{{}}}", values.join(","));
+        object(&[
+            ("prefix", &quoted(prefix)),
+            ("system", system),
+            ("optime", optime),
+            ("ttl", ttl),
+            ("values", &values),
+        ])
     };
     let keys = |KeyList { count, names }: &KeyList| object(&[("count", count), ("names", &list(names, pair_json))]);
     object(&[

@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::bolt::Database;
+use super::bolt::{Bucket, Database};
 use super::damage::Damage;
 use super::key_value::{KeyValue, Revision};
 use super::proto;
@@ -15,10 +15,15 @@ use super::source::ReadAt;
 const MAX_LISTED: usize = 4;
 /// Patroni's default `ttl` in seconds.
 const DEFAULT_TTL: u64 = 30;
+/// A WAL position that no replica has reached. Patroni's own arithmetic needs it to fit a signed 64-bit number.
+pub const UNREACHED: u64 = 1 << 62;
 /// Patroni's default `namespace`.
 const DEFAULT_NAMESPACE: &str = "/service/";
 
-/// The leases of a database and their keys. The only value that it contains is the name of a Patroni leader.
+/// Patroni's keys that limit the candidates of an election, apart from its WAL position.
+const RULE_KEYS: [&str; 5] = ["config", "failsafe", "history", "initialize", "sync"];
+
+/// The leases of a database and their keys. The only values that it contains are Patroni's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(not(etcdops_reader), derive(serde::Deserialize), serde(default))]
 pub struct Leased {
@@ -57,7 +62,7 @@ pub struct Lock {
 
 /// A Patroni cluster, or one group of a Citus cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[cfg_attr(not(etcdops_reader), derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(not(etcdops_reader), derive(serde::Deserialize))]
 pub struct Patroni {
     /// The prefix of its keys, such as `/service/demo/`.
     pub prefix: String,
@@ -67,6 +72,16 @@ pub struct Patroni {
     pub optime: u64,
     /// The TTL of its leases in seconds.
     pub ttl: u64,
+    /// The keys that limit the candidates of an election, by name. `config` may contain secrets and is never stored.
+    pub values: BTreeMap<String, String>,
+    /// The WAL may have later values.
+    #[cfg_attr(not(etcdops_reader), serde(skip))]
+    pub unsettled: bool,
+}
+
+/// The prefix of the cluster, if this can be one of the keys in [`Patroni::values`].
+pub(super) fn rule_prefix(key: &[u8]) -> Option<&[u8]> {
+    RULE_KEYS.iter().find_map(|name| key.strip_suffix(name.as_bytes())).filter(|prefix| prefix.ends_with(b"/"))
 }
 
 impl Leased {
@@ -75,18 +90,29 @@ impl Leased {
         let database = Database::open(source)?;
         let mut visited = database.nothing_visited();
         let mut scan = LeaseScan::default();
-        for bucket in &database.buckets(&mut visited)? {
+        let buckets = database.buckets(&mut visited)?;
+        for bucket in &buckets {
             database.each(bucket, &mut visited, |_, key, value| {
                 scan.add(&bucket.name, key, value);
                 Ok(())
             })?;
         }
-        Ok(scan.finish())
+        scan.finish(&database, &buckets)
     }
 
-    /// Adds requests that only the WAL has: each put with its lease, and each grant with an empty key.
+    pub fn patroni_at(&self, prefix: &str) -> Option<&Patroni> {
+        self.patroni.iter().find(|cluster| cluster.prefix == prefix)
+    }
+
+    /// Adds requests that only the WAL has: each put with its lease or 0, and each grant with an empty key.
     pub fn add_unapplied(&mut self, requests: &[(String, u64)]) {
         for (key, lease) in requests {
+            if *lease == 0 {
+                for cluster in &mut self.patroni {
+                    cluster.unsettled |= rule_prefix(key.as_bytes()) == Some(cluster.prefix.as_bytes());
+                }
+                continue;
+            }
             if !self.leases.contains(lease) {
                 self.leases.push(*lease);
             }
@@ -120,6 +146,8 @@ pub struct LeaseScan {
     keys: BTreeMap<Vec<u8>, LeasedKey>,
     /// The numbers in Patroni's keys `initialize`, `status` and `optime/leader`.
     numbers: BTreeMap<Vec<u8>, u64>,
+    /// The revisions of keys that are named like [`RULE_KEYS`]. Only Patroni's values are read, at the end.
+    rules: BTreeMap<Vec<u8>, Revision>,
     alarms: Vec<(u64, u64)>,
 }
 
@@ -128,8 +156,8 @@ impl LeaseScan {
     pub fn add(&mut self, bucket: &[u8], key: &[u8], value: &[u8]) {
         match bucket {
             b"key" => {
-                if let (Some((_, deleted)), Some(entry)) = (Revision::read(key), KeyValue::read(value)) {
-                    self.add_key(&entry, deleted);
+                if let (Some((revision, deleted)), Some(entry)) = (Revision::read(key), KeyValue::read(value)) {
+                    self.add_key(&entry, revision, deleted);
                 }
             }
             b"lease" => self.ttls.extend(proto::numbers::<2>(value).map(|[id, ttl]| (id, ttl))),
@@ -138,12 +166,16 @@ impl LeaseScan {
         }
     }
 
-    fn add_key(&mut self, entry: &KeyValue<'_>, deleted: bool) {
+    fn add_key(&mut self, entry: &KeyValue<'_>, revision: Revision, deleted: bool) {
         let KeyValue { key, value, lease, .. } = *entry;
         self.keys.remove(key);
         self.numbers.remove(key);
+        self.rules.remove(key);
         if deleted {
             return;
+        }
+        if rule_prefix(key).is_some() {
+            self.rules.insert(key.to_vec(), revision);
         }
         if lease != 0 {
             let leader = key.ends_with(b"/leader").then(|| String::from_utf8_lossy(value).chars().take(64).collect());
@@ -154,8 +186,27 @@ impl LeaseScan {
         }
     }
 
-    pub fn finish(self) -> Leased {
-        let mut clusters: BTreeMap<&str, u64> = BTreeMap::new();
+    /// `database` and `buckets` are the source of the entries.
+    pub fn finish<S: ReadAt + ?Sized>(self, database: &Database<'_, S>, buckets: &[Bucket]) -> Result<Leased, Damage> {
+        let mut leased = self.recognize();
+        let Some(bucket) = buckets.iter().find(|bucket| bucket.name == b"key") else { return Ok(leased) };
+        for cluster in &mut leased.patroni {
+            for name in RULE_KEYS {
+                let Some(revision) = self.rules.get(format!("{}{name}", cluster.prefix).as_bytes()) else { continue };
+                let stored = database.get(bucket, &revision.written())?;
+                let entry = stored.as_deref().and_then(KeyValue::read);
+                let entry = entry.ok_or_else(|| Damage::file(format!("revision {} was not found", revision.main)))?;
+                cluster.values.insert(name.to_owned(), String::from_utf8_lossy(entry.value).into_owned());
+            }
+        }
+        Ok(leased)
+    }
+
+    fn recognize(&self) -> Leased {
+        // A cluster whose nodes are all down has no leased key.
+        let prefixes = self.numbers.keys().filter_map(|key| std::str::from_utf8(key).ok()?.strip_suffix("initialize"));
+        let mut clusters: BTreeMap<&str, u64> =
+            prefixes.filter(|prefix| self.position(prefix).is_some()).map(|prefix| (prefix, 0)).collect();
         let mut locks: Vec<Lock> = Vec::new();
         for (key, leased) in &self.keys {
             let Ok(key) = std::str::from_utf8(key) else { continue };
@@ -198,9 +249,14 @@ impl LeaseScan {
         Patroni {
             prefix: prefix.to_owned(),
             system: self.number(prefix, "initialize").unwrap_or(0),
-            optime: self.number(prefix, "status").or_else(|| self.number(prefix, "optime/leader")).unwrap_or(0),
+            optime: self.position(prefix).unwrap_or(0),
             ttl: self.ttls.get(&lease).copied().unwrap_or(DEFAULT_TTL),
+            ..Patroni::default()
         }
+    }
+
+    fn position(&self, prefix: &str) -> Option<u64> {
+        self.number(prefix, "status").filter(|at| *at != UNREACHED).or_else(|| self.number(prefix, "optime/leader"))
     }
 
     fn number(&self, prefix: &str, name: &str) -> Option<u64> {
@@ -260,7 +316,7 @@ mod tests {
             scan.add(b"key", &revision, &entry.written());
         }
         scan.add(b"lease", b"", &[0x08, 1, 0x10, 20]);
-        scan.finish()
+        scan.recognize()
     }
 
     fn locks(found: &Leased) -> Vec<(&str, &str)> {
@@ -279,13 +335,16 @@ mod tests {
             ("/x/citus/1/members/work2", NODE, 4),
             ("/x/leaderless/members/pg9", NODE, 5),
             ("/service/other/leader", "a", 6),
+            ("/x/stopped/initialize", "78", 0),
+            ("/x/stopped/optime/leader", "9", 0),
+            ("/app/initialize", "1", 0),
         ]);
         assert_eq!(
             locks(&found),
             [("/db/demo/leader", "pg1"), ("/service/other/leader", "a"), ("/x/citus/1/leader", "work1")]
         );
         let prefixes: Vec<&str> = found.patroni.iter().map(|cluster| cluster.prefix.as_str()).collect();
-        assert_eq!(prefixes, ["/db/demo/", "/x/citus/1/", "/x/leaderless/"]);
+        assert_eq!(prefixes, ["/db/demo/", "/x/citus/1/", "/x/leaderless/", "/x/stopped/"]);
         assert_eq!((found.patroni[0].system, found.patroni[0].optime), (77, 500));
         assert_eq!((found.with_locks.count, found.others.count, found.leases), (1, 3, vec![1]));
     }
@@ -318,9 +377,10 @@ mod tests {
     #[test]
     fn locks_that_only_the_wal_has_are_added() {
         let mut found = scan(&[("/db/demo/members/pg1", NODE, 1)]);
-        let requests = [("", 9), ("/db/demo/leader", 1), ("/lock/9", 9), ("/other", 9)];
+        let requests = [("", 9), ("/db/demo/leader", 1), ("/lock/9", 9), ("/other", 9), ("/db/demo/sync", 0)];
         found.add_unapplied(&requests.map(|(key, lease)| (key.to_owned(), lease)));
         assert_eq!(locks(&found), [("/db/demo/leader", ""), ("/lock/9", "")]);
         assert_eq!(found.leases, [1, 9]);
+        assert!(found.patroni[0].unsettled);
     }
 }

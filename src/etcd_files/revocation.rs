@@ -1,12 +1,13 @@
-//! The Raft requests that revoke leases in recovered data, and that make Patroni hold a fair election.
+//! The Raft requests that revoke leases in recovered data, and that keep Patroni from promoting a stale node.
+
+use std::collections::BTreeMap;
 
 use prost::Message;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
-use super::leased::Patroni;
+use super::leased::{Leased, Patroni, UNREACHED};
 
-/// A WAL position that no replica has reached. Patroni's own arithmetic needs it to fit a signed 64-bit number.
-const UNREACHED: u64 = 1 << 62;
 /// `AlarmRequest.action`.
 const DEACTIVATE: u64 = 2;
 
@@ -19,7 +20,60 @@ pub struct Revocation {
     /// The IDs of the leases that are revoked.
     pub leases: Vec<u64>,
     /// The Patroni clusters whose election is reset.
-    pub patroni: Vec<Patroni>,
+    pub patroni: Vec<Election>,
+}
+
+/// The changes to the keys of one Patroni cluster. The first four fields are those of [`Patroni`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Election {
+    pub prefix: String,
+    pub system: u64,
+    pub optime: u64,
+    pub ttl: u64,
+    /// `None` only in runs that version 0.3 started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules: Option<Rules>,
+}
+
+/// The limits on the nodes that Patroni may promote. Only values that differ from the recovered data are written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Rules {
+    /// The values of keys such as `sync`.
+    pub keys: BTreeMap<String, String>,
+    /// Settings in the key `config`. Null removes a setting.
+    pub settings: BTreeMap<String, Value>,
+    /// Only the operator may promote a node.
+    pub manual: bool,
+}
+
+impl Patroni {
+    /// Its dynamic configuration. `None`: the key is missing or invalid, and each node uses its own last copy.
+    pub fn config(&self) -> Option<Map<String, Value>> {
+        serde_json::from_str(self.values.get("config")?).ok()
+    }
+}
+
+impl Rules {
+    /// The keys that must be written to the recovered data, with their values.
+    pub fn writes(&self, recovered: Option<&Patroni>) -> Vec<(&str, String)> {
+        let changed =
+            self.keys.iter().filter(|&(name, value)| recovered.and_then(|it| it.values.get(name)) != Some(value));
+        let mut writes: Vec<_> = changed.map(|(name, value)| (name.as_str(), value.clone())).collect();
+        let Some(old) = recovered.and_then(Patroni::config) else { return writes };
+        let mut config = old.clone();
+        for (name, value) in &self.settings {
+            match value {
+                Value::Null => config.shift_remove(name),
+                value => config.insert(name.clone(), value.clone()),
+            };
+        }
+        if self.manual {
+            config.insert("pause".to_owned(), Value::Bool(true));
+        }
+        writes.extend((config != old).then(|| ("config", Value::Object(config).to_string())));
+        writes
+    }
 }
 
 impl Revocation {
@@ -28,7 +82,7 @@ impl Revocation {
     }
 
     /// The encoded requests. Their IDs are `base + 1`, `base + 2` and so on, and so are those of new leases.
-    pub fn requests(&self, base: u64) -> Vec<Vec<u8>> {
+    pub fn requests(&self, base: u64, recovered: &Leased) -> Vec<Vec<u8>> {
         let disarm = self.alarms.iter().map(|&(member, kind)| Request {
             alarm: Some(Numbers { first: DEACTIVATE, second: member, third: kind }),
             ..Request::default()
@@ -37,7 +91,11 @@ impl Revocation {
             .leases
             .iter()
             .map(|&id| Request { revoke: Some(Numbers { first: id, ..Numbers::default() }), ..Request::default() });
-        let reset = self.patroni.iter().zip(base + 1..).flat_map(|(cluster, lease)| reset_election(cluster, lease));
+        let reset = self
+            .patroni
+            .iter()
+            .zip(base + 1..)
+            .flat_map(|(cluster, lease)| reset_election(cluster, recovered.patroni_at(&cluster.prefix), lease));
         let all = disarm.chain(revoke).chain(reset).zip(base + 1..);
         // With authentication enabled, etcd checks the user when it applies a request. `root` exists then, and a request
         // is rejected only if its auth revision is older than the store's.
@@ -46,23 +104,32 @@ impl Revocation {
     }
 }
 
-/// Removes the keys that would decide an election by outdated facts, and keeps replicas out of it for one TTL.
+/// Replaces the keys that would decide an election by outdated facts, and keeps replicas out of it for one TTL.
 ///
-/// `failover` names a candidate and `sync` limits the candidates, whatever their lag. A replica takes part only if it is
+/// `failover` names a candidate, whatever its lag. A replica takes part only if it is
 /// close to the position in `status`, but that position is old. It also ignores nodes that do not respond, such as a
 /// primary that is restarting because it lost etcd. So `status` gets an unreachable position on a lease. A running
 /// primary skips that check, takes the lock and overwrites the key. Otherwise the key expires, Patroni falls back to
 /// `optime/leader`, and all nodes have had time to register and to report their positions.
-fn reset_election(cluster: &Patroni, lease: u64) -> Vec<Request> {
+fn reset_election(cluster: &Election, recovered: Option<&Patroni>, lease: u64) -> Vec<Request> {
     let entry = |name: &str, value: String, lease| KeyValue { key: format!("{}{name}", cluster.prefix), value, lease };
     let delete = |name: &str| Request { delete: Some(entry(name, String::new(), 0)), ..Request::default() };
     let put = |name: &str, value, lease| Request { put: Some(entry(name, value, lease)), ..Request::default() };
-    let mut requests = vec![delete("leader"), delete("failover"), delete("sync")];
-    if cluster.optime > 0 {
+    let mut requests = vec![delete("leader"), delete("failover")];
+    match &cluster.rules {
+        Some(rules) => requests.extend(rules.writes(recovered).into_iter().map(|(name, value)| put(name, value, 0))),
+        // Other members may have this entry already, and all WALs must agree.
+        None => requests.push(delete("sync")),
+    }
+    let unreached = format!("{{\"optime\":{UNREACHED}}}");
+    if cluster.rules.as_ref().is_some_and(|rules| rules.manual) && recovered.and_then(Patroni::config).is_none() {
+        // A `config` with only `pause` would erase all other settings. This blocks replicas until there is a primary.
+        requests.push(put("status", unreached, 0));
+    } else if cluster.optime > 0 {
         requests.extend([
             put("optime/leader", cluster.optime.to_string(), 0),
             Request { grant: Some(Numbers { first: cluster.ttl, second: lease, third: 0 }), ..Request::default() },
-            put("status", format!("{{\"optime\":{UNREACHED}}}"), lease),
+            put("status", unreached, lease),
         ]);
     }
     requests

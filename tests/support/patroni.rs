@@ -1,4 +1,4 @@
-//! Two real Patroni nodes with PostgreSQL on loopback. `tests/setup pods` installs them.
+//! Three real Patroni nodes with PostgreSQL on loopback. `tests/setup pods` installs them.
 
 #![expect(clippy::disallowed_methods, reason = "tests start Patroni themselves")]
 
@@ -12,15 +12,22 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::etcd::Port;
+use super::lab::Bastion;
 use super::wait_until;
 
-const NAMES: [&str; 2] = ["pg1", "pg2"];
+const NAMES: [&str; 3] = ["pg1", "pg2", "pg3"];
+/// In seconds. A cycle of Patroni takes one.
+const TTL: usize = 12;
 
 /// The directory of the newest PostgreSQL server.
 fn postgres_binaries() -> PathBuf {
     let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let found = versions.map(|version| version.path().join("bin")).filter(|bin| bin.join("postgres").exists()).max();
     found.filter(|_| Path::new("/usr/bin/patroni").exists()).expect("Patroni not found: run `tests/setup pods`")
+}
+
+fn index(name: &str) -> usize {
+    NAMES.iter().position(|known| *known == name).unwrap()
 }
 
 struct Node {
@@ -30,29 +37,84 @@ struct Node {
 }
 
 /// The cluster `demo` in the namespace `/db/`. Its nodes are stopped when it is dropped.
-pub struct Patroni {
-    nodes: [Node; 2],
+pub struct Patroni<'a> {
+    nodes: [Node; 3],
     directory: TempDir,
+    /// The nodes run in the network of this lab.
+    bastion: Option<&'a Bastion>,
 }
 
-impl Patroni {
-    /// Starts `pg1` as the primary and `pg2` as its replica. `urls`: etcd's client URLs.
-    pub fn start(urls: &[String]) -> Self {
+impl<'a> Patroni<'a> {
+    /// Starts `pg1` as the primary, `pg2` as its synchronous standby, and `pg3` as an asynchronous replica. `urls`:
+    /// etcd's client URLs.
+    pub fn start(urls: &[String], bastion: Option<&'a Bastion>) -> Self {
         let directory = tempfile::Builder::new().prefix("etcdops-patroni-").tempdir_in("/tmp").unwrap();
         fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o1777)).unwrap();
         let nodes = NAMES.map(|_| Node { process: None, api: Port::take(), database: Port::take() });
-        let mut patroni = Self { nodes, directory };
-        for (index, name) in NAMES.into_iter().enumerate() {
+        let mut patroni = Self { nodes, directory, bastion };
+        for name in NAMES {
             let path = patroni.path(&format!("{name}.yml"));
             fs::write(&path, patroni.configuration(name, urls).to_string()).unwrap();
             fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
-            let log = File::create(patroni.path(&format!("{name}.log"))).unwrap();
-            let mut command = patroni.command(Path::new("/usr/bin/patroni"));
-            command.arg(path).stdout(log.try_clone().unwrap()).stderr(log);
-            patroni.nodes[index].process = Some(command.spawn().unwrap());
+            patroni.start_node(name);
             wait_until(&format!("{name} runs"), || patroni.role(name).is_some());
+            if name == "pg2" {
+                patroni.await_role(name, "Sync Standby");
+            }
         }
         patroni
+    }
+
+    pub fn start_node(&mut self, name: &str) {
+        let log = File::options().create(true).append(true).open(self.path(&format!("{name}.log"))).unwrap();
+        // In a lab, the child may be sudo.
+        let mut command = self.command(Path::new("/bin/sh"));
+        command.args(["-c", "echo $$ >$0.pid && exec /usr/bin/patroni $0.yml", name]);
+        command.stdout(log.try_clone().unwrap()).stderr(log);
+        self.nodes[index(name)].process = Some(command.spawn().unwrap());
+    }
+
+    /// Kills Patroni and PostgreSQL on a node.
+    pub fn kill(&mut self, name: &str) {
+        self.signal(name, Signal::KILL);
+        let _status = self.nodes[index(name)].process.take().as_mut().map(Child::wait);
+        let _removed = fs::remove_file(self.path(&format!("{name}.pid")));
+        let mut stop = self.command(&postgres_binaries().join("pg_ctl"));
+        let _stopped = stop.args(["stop", "-m", "immediate", "-D", name]).output();
+    }
+
+    pub fn await_role(&self, name: &str, role: &str) {
+        wait_until(&format!("{name} is the {role}"), || self.role(name).as_deref() == Some(role));
+    }
+
+    pub fn await_primary(&self, name: &str) {
+        self.await_role(name, "Leader");
+        wait_until(&format!("{name} accepts writes"), || self.in_recovery(name) == Some(false));
+    }
+
+    pub fn in_recovery(&self, name: &str) -> Option<bool> {
+        self.sql(name, "select pg_is_in_recovery()").map(|result| result == "t")
+    }
+
+    pub fn is_paused(&self) -> bool {
+        let mut config = String::new();
+        wait_until("Patroni's configuration is read", || {
+            config = self.control(&["show-config"]);
+            config.contains("loop_wait")
+        });
+        config.contains("pause: true")
+    }
+
+    /// Asserts that a node stays a replica without a leader for more cycles than fit in one TTL.
+    #[track_caller]
+    pub fn is_not_promoted(&self, name: &str) {
+        let before = self.log(name).len();
+        wait_until(&format!("{name} keeps declining the leader key"), || {
+            assert_ne!(self.in_recovery(name), Some(false), "{name} was promoted");
+            let declines =
+                |line: &&str| line.contains("not the healthiest") || line.ends_with(&format!("I am ({name})"));
+            self.log(name)[before..].lines().filter(declines).count() > TTL + 4
+        });
     }
 
     fn configuration(&self, name: &str, urls: &[String]) -> Value {
@@ -67,7 +129,8 @@ impl Patroni {
             "etcd3": {"hosts": hosts},
             "bootstrap": {
                 "dcs": {
-                    "ttl": 12, "loop_wait": 1, "retry_timeout": 4,
+                    "ttl": TTL, "loop_wait": 1, "retry_timeout": 4,
+                    "synchronous_mode": true, "synchronous_mode_strict": true,
                     "postgresql": {"parameters": {"shared_buffers": "16MB", "fsync": "off"}},
                 },
                 "initdb": [{"wal-segsize": "1"}, "no-sync"],
@@ -94,17 +157,22 @@ impl Patroni {
     }
 
     fn node(&self, name: &str) -> &Node {
-        &self.nodes[NAMES.iter().position(|known| *known == name).unwrap()]
+        &self.nodes[index(name)]
     }
 
     /// PostgreSQL does not run as root.
     fn command(&self, binary: &Path) -> Command {
-        let mut command = Command::new("/usr/bin/setpriv");
+        let mut command =
+            self.bastion.map_or_else(|| Command::new("setpriv"), |bastion| bastion.command("setpriv", &[]));
         if rustix::process::geteuid().is_root() {
             command.args(["--reuid=postgres", "--regid=postgres", "--init-groups"]);
         }
-        command.arg(binary).env_clear().env("PATH", "/usr/bin:/bin").env("LANG", "C.UTF-8");
-        command.env("HOME", self.directory.path()).current_dir(self.directory.path()).stdin(Stdio::null());
+        command.args(["env", "-i", "PATH=/usr/bin:/bin", "LANG=C.UTF-8"]);
+        command
+            .arg(format!("HOME={}", self.directory.path().display()))
+            .arg(binary)
+            .current_dir(self.directory.path())
+            .stdin(Stdio::null());
         command
     }
 
@@ -136,20 +204,19 @@ impl Patroni {
     }
 
     /// Sends a signal to the Patroni process of a node.
-    pub fn signal(&self, name: &str, signal: Signal) {
+    fn signal(&self, name: &str, signal: Signal) {
+        let written = fs::read_to_string(self.path(&format!("{name}.pid"))).unwrap_or_default();
         if let Some(process) = &self.node(name).process {
-            let _exited = kill_process(Pid::from_child(process), signal);
+            let pid = written.trim().parse().ok().and_then(Pid::from_raw);
+            let _exited = kill_process(pid.unwrap_or_else(|| Pid::from_child(process)), signal);
         }
     }
 }
 
-impl Drop for Patroni {
+impl Drop for Patroni<'_> {
     fn drop(&mut self) {
-        for (index, name) in NAMES.into_iter().enumerate() {
-            self.signal(name, Signal::KILL);
-            let _status = self.nodes[index].process.as_mut().map(Child::wait);
-            let mut stop = self.command(&postgres_binaries().join("pg_ctl"));
-            let _stopped = stop.args(["stop", "-m", "immediate", "-D", name]).output();
+        for name in NAMES {
+            self.kill(name);
             if std::thread::panicking() {
                 let log = self.log(name);
                 let last: Vec<&str> = log.lines().rev().take(30).collect();

@@ -26,7 +26,13 @@ impl World {
         self.state().leased = Leased {
             leases: vec![1, 2],
             locks: vec![Lock { key: "/service/demo/leader".to_owned(), lease: 1, holder: "pg1".to_owned() }],
-            patroni: vec![Patroni { prefix: "/service/demo/".to_owned(), system: 7, optime: 100, ttl: 30 }],
+            patroni: vec![Patroni {
+                prefix: "/service/demo/".to_owned(),
+                system: 7,
+                optime: 100,
+                ttl: 30,
+                ..Patroni::default()
+            }],
             with_locks: KeyList { count: 1, names: vec![("/service/demo/members/pg1".to_owned(), 1)] },
             others: KeyList { count: 1, names: vec![("/service/demo/members/pg2".to_owned(), 1)] },
             ..Leased::default()

@@ -91,6 +91,7 @@ pub static ACTIONS: &[ActionKind] = &[
     steps::recovery_from_backup::KIND,
     steps::recovery_from_survivor::KIND,
     steps::recovery_from_v2_backup::KIND,
+    steps::recovery_refresh_patroni::KIND,
     backup_take::KIND,
     backup_copy::KIND,
     backup_fetch::KIND,

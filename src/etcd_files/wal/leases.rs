@@ -1,5 +1,6 @@
 //! Reads what a request to the v3 store says about leases.
 
+use super::super::leased::rule_prefix;
 use super::super::proto::{FieldValue, fields, first_bytes, number};
 
 /// The deepest nesting of transactions that is followed.
@@ -10,7 +11,8 @@ pub(super) fn request_id(request: &[u8]) -> u64 {
     first_bytes(request, 100).and_then(|header| number(header, 1)).unwrap_or(0)
 }
 
-/// Adds each key that the request may attach to a lease, and an empty key for a lease that it grants.
+/// Adds each key that the request may attach to a lease, and an empty key for a lease that it grants. A key that
+/// may limit Patroni's candidates is added with the lease 0.
 pub(super) fn collect(request: &[u8], found: &mut Vec<(String, u64)>) {
     for (field, message) in messages(request) {
         match field {
@@ -30,7 +32,8 @@ fn messages(message: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
 }
 
 fn put(message: &[u8], found: &mut Vec<(String, u64)>) {
-    if let (Some(key), Some(lease @ 1..)) = (first_bytes(message, 1), number(message, 3)) {
+    let lease = number(message, 3).unwrap_or(0);
+    if let Some(key) = first_bytes(message, 1).filter(|key| lease != 0 || rule_prefix(key).is_some()) {
         found.push((String::from_utf8_lossy(key).into_owned(), lease));
     }
 }
@@ -51,7 +54,8 @@ fn transaction(message: &[u8], depth: u8, found: &mut Vec<(String, u64)>) {
 mod tests {
     #[test]
     fn grants_and_leased_puts_are_found_also_in_transactions() {
-        let requests: [&[u8]; 4] = [
+        let requests: [&[u8]; 5] = [
+            b"\x22\x07\x0a\x05/sync",
             b"\x42\x04\x08\x1e\x10\x07",
             b"\x22\x05\x0a\x01a\x18\x07",
             b"\x22\x03\x0a\x01b",
@@ -61,6 +65,6 @@ mod tests {
         for request in requests {
             super::collect(request, &mut found);
         }
-        assert_eq!(found, [(String::new(), 7), ("a".to_owned(), 7), ("c".to_owned(), 8)]);
+        assert_eq!(found, [("/sync".to_owned(), 0), (String::new(), 7), ("a".to_owned(), 7), ("c".to_owned(), 8)]);
     }
 }

@@ -23,7 +23,7 @@ impl Op for AppendWal {
     fn script(&self, host: &Host) -> Result<Script, String> {
         let (log, segment) = self.end.segment.rsplit_once('/').ok_or("the path of the WAL is not known")?;
         let script = on_data(host, (include_str!("append_wal.sh"), "op_append_wal"), &self.data_dir, Some(log));
-        Ok(script.with("segment", segment).with("offset", self.end.offset).with("torn", self.end.torn.to_string()))
+        Ok(script.with("segment", segment).with("offset", self.end.offset).with("torn", self.end.torn))
     }
 
     fn input(&self) -> Result<Option<String>, String> {

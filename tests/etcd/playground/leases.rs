@@ -10,9 +10,17 @@ use super::raised::Cluster;
 use crate::support::etcd::etcdctl;
 
 const NODE: &str = r#"{"conn_url":"postgres://db/postgres"}"#;
-/// The keys that remain if only the locks are revoked. The others are `leader`, `members/pg1`, `sync`, `failover` and the mutex.
-const UNLOCKED: [&str; 5] =
-    ["/app/session", "/db/demo/initialize", "/db/demo/members/pg2", "/db/demo/optime/leader", "/db/demo/status"];
+const PAUSED: &str = r#"{"password":"hidden","pause":true}"#;
+/// The keys that remain if only the locks are revoked. The others are `leader`, `members/pg1`, `failover` and the mutex.
+const UNLOCKED: [&str; 7] = [
+    "/app/session",
+    "/db/demo/config",
+    "/db/demo/initialize",
+    "/db/demo/members/pg2",
+    "/db/demo/optime/leader",
+    "/db/demo/status",
+    "/db/demo/sync",
+];
 
 /// A playground with the keys of Patroni, a mutex and another leased key.
 struct Locked {
@@ -43,6 +51,7 @@ impl Locked {
         let [pg1, pg2, mutex, session] = [grant(), grant(), grant(), grant()];
         let mutex_key = format!("/jobs/lock/{}", mutex.trim_start_matches('0'));
         for (key, value, lease) in [
+            ("/db/demo/config", r#"{"password":"hidden"}"#, "0"),
             ("/db/demo/initialize", "77", "0"),
             ("/db/demo/status", r#"{"optime":500}"#, "0"),
             ("/db/demo/sync", r#"{"leader":"pg1","sync_standby":"pg2"}"#, "0"),
@@ -121,17 +130,25 @@ fn a_restore_and_old_data_revoke_locks_all_leases_or_none() {
         let backup = list["backups"][0]["name"].as_str().unwrap();
 
         locked.control(0, &["put", "/db/demo/status", r#"{"optime":900}"#]);
+        let sync = r#"{"leader":"pg2","sync_standby":"pg3"}"#;
+        locked.control(0, &["put", "/db/demo/sync", sync]);
+        locked.control(0, &["put", "/db/demo/config", r#"{"password":"other","pause":true}"#]);
         // A snapshot makes etcd write its pending changes to the database.
         locked.run("backup --yes");
         locked.unlocks(&format!("recover --from-backup {backup} --bump-revision --yes"));
         assert_eq!(locked.value("/db/demo/optime/leader"), "900", "{version}: the later position is kept");
+        assert_eq!(locked.value("/db/demo/config"), PAUSED, "{version}");
 
         let said = locked.run(&format!("restore-keys --prefix / --from {backup} --leased --no-backup --yes"));
         assert!(said.contains("election keys are skipped") && said.contains("never expire: /app/session"), "{said}");
-        assert_eq!(["/db/demo/leader", "/db/demo/sync"].map(|key| locked.value(key)), ["", ""], "{version}");
+        assert_eq!(["/db/demo/leader", "/db/demo/sync"].map(|key| locked.value(key)), ["", sync], "{version}");
 
         locked.run(&format!("recover --from-backup {backup} --revoke-leases --yes"));
-        assert_eq!(locked.keys(), ["/db/demo/initialize", "/db/demo/optime/leader", "/db/demo/status"], "{version}");
+        assert_eq!(
+            locked.keys(),
+            ["/db/demo/config", "/db/demo/initialize", "/db/demo/optime/leader", "/db/demo/status", "/db/demo/sync"],
+            "{version}"
+        );
 
         let said = locked.run(&format!("recover --from-backup {backup} --keep-leases --yes"));
         assert!(said.contains("Old locks are held again"), "{said}");
@@ -148,6 +165,7 @@ fn a_restore_and_old_data_revoke_locks_all_leases_or_none() {
         locked.run("health");
         locked.cluster.lose(&[1, 2, 3]);
         locked.unlocks("recover --put-back --yes");
+        assert_eq!(locked.value("/db/demo/config"), PAUSED, "{version}");
     }
 }
 

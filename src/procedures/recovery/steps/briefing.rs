@@ -26,11 +26,12 @@ pub(super) struct Briefing<'a> {
     warnings: Vec<String>,
     /// Each text with its command, which may be empty.
     next_steps: Vec<(String, String)>,
+    pub(super) has_patroni: bool,
 }
 
 impl<'a> Briefing<'a> {
     pub(super) fn new(site: &'a Site<'a>, remains: &'a Remains<'a>, loss: &'a Loss) -> Self {
-        Self { site, remains, loss, warnings: loss.warnings(), next_steps: Vec::new() }
+        Self { site, remains, loss, warnings: loss.warnings(), next_steps: Vec::new(), has_patroni: false }
     }
 
     pub(super) fn warn(&mut self, text: impl Into<String>) {
@@ -126,14 +127,18 @@ impl<'a> Briefing<'a> {
         }
     }
 
-    pub(super) fn restart_clients(&mut self) {
+    pub(super) fn restart_clients(&mut self, kubernetes: bool) {
         if self.remains.has_control_plane {
             self.next(
                 "Restart other clients that saw later data, such as kubelet on workers and API servers elsewhere.",
                 "",
             );
-        } else {
+        } else if kubernetes {
             self.next("Restart clients that saw later data, such as kube-apiserver.", "");
+        } else if self.has_patroni {
+            self.next("Restart other clients that saw later data. Patroni needs no restart.", "");
+        } else {
+            self.next("Restart clients that saw later data.", "");
         }
     }
 

@@ -4,19 +4,23 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::counted::counted;
+use crate::etcd_files::leased::Leased;
 use crate::etcd_files::revocation::Revocation;
 use crate::etcd_files::wal::{Appendix, HardState};
 use crate::op::{self, Call, CopySeen, Observations};
-use crate::step::{Action, ActionKind, Probe, Site, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Deferred, Probe, Site, Undone, conflict, not_yet, observation};
 
-/// Appends lease revocations to the WAL of a stopped member. etcd applies them at its next start, before it serves
-/// clients. This needs no credentials.
+/// Appends lease revocations to the WAL of a stopped and fenced member. etcd applies them at its next start, before
+/// it serves clients. This needs no credentials.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EtcdRevokeLeases {
     /// The output `revoke` of a `recovery.*` action.
-    #[schemars(with = "Value")]
-    pub revoke: Revocation,
+    #[schemars(with = "Deferred<Value>")]
+    pub revoke: Deferred<Revocation>,
+    /// The backup that the member was restored from. Patroni's keys are read from it if the host cannot read them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
     /// Commit the entries and remove the other voters, for a start with `force-new-cluster`. Otherwise the next leader
     /// commits them.
     #[serde(default)]
@@ -29,11 +33,23 @@ pub struct EtcdRevokeLeases {
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRevokeLeases>("etcd.revoke_leases");
 
 impl EtcdRevokeLeases {
+    /// The keys that the requests change. They must be the same on all members of a restore.
+    fn recovered<'a>(&self, copy: &'a CopySeen, seen: &'a Observations) -> Result<&'a Leased, Undone> {
+        let has_rules = |revoke: &Revocation| revoke.patroni.iter().any(|election| election.rules.is_some());
+        if copy.unread.is_none() || !self.revoke.known().is_some_and(has_rules) {
+            return Ok(&copy.leased);
+        }
+        let library = seen.library()?;
+        let backup = self.backup.as_ref().and_then(|name| library.find(name));
+        let backup = backup.ok_or_else(|| Undone::Conflict("Patroni's keys could not be read".to_owned()))?;
+        Ok(seen.leased_keys(backup)?)
+    }
+
     /// The entries that the WAL still needs. `None`: it has all of them.
-    fn missing(&self, site: &Site<'_>, copy: &CopySeen) -> Option<Appendix> {
+    fn missing(&self, site: &Site<'_>, copy: &CopySeen, recovered: &Leased) -> Option<Appendix> {
         // The request IDs are the same on all hosts, and identify this run's entries after an interruption.
         let base = u64::from(crc32c::crc32c(site.run.as_str().as_bytes())) << 30;
-        let requests = self.revoke.requests(base);
+        let requests = self.revoke.known()?.requests(base, recovered);
         let count = requests.len() as u64;
         let written = copy.wal_end.request.checked_sub(base).filter(|written| *written <= count).unwrap_or(0);
         let is_settled = copy.term >= copy.last_term && (!self.alone || copy.commit == copy.last_index);
@@ -64,8 +80,9 @@ impl EtcdRevokeLeases {
 
 impl Action for EtcdRevokeLeases {
     fn describe(&self, _site: &Site<'_>) -> String {
-        let leases = counted(self.revoke.leases.len() as u64, "lease", "leases");
-        let patroni = if self.revoke.patroni.is_empty() { "" } else { " and reset Patroni's election" };
+        let Some(revoke) = self.revoke.known() else { return "revoke leases in the WAL".to_owned() };
+        let leases = counted(revoke.leases.len() as u64, "lease", "leases");
+        let patroni = if revoke.patroni.is_empty() { "" } else { " and reset Patroni's election" };
         format!("revoke {leases}{patroni} in the WAL")
     }
 
@@ -78,7 +95,9 @@ impl Action for EtcdRevokeLeases {
             let why = copy.damage.first().map_or("it is empty", String::as_str);
             return conflict(format!("the data directory is not intact: {why}"));
         }
-        if self.revoke.is_empty() || self.missing(site, copy).is_none() {
+        let recovered = self.recovered(copy, seen)?;
+        if self.revoke.known().is_some_and(|revoke| revoke.is_empty() || self.missing(site, copy, recovered).is_none())
+        {
             return Ok(json!({}));
         }
         not_yet("the WAL does not revoke the leases yet")
@@ -86,7 +105,7 @@ impl Action for EtcdRevokeLeases {
 
     fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
         let copy = seen.ask(site.host_name(), op::ReadCopy).ok()?;
-        let appendix = self.missing(site, copy)?;
+        let appendix = self.missing(site, copy, self.recovered(copy, seen).ok()?)?;
         let data_dir = copy.data_dir.clone()?;
         Some(observation::on_host(site, op::AppendWal { data_dir, end: copy.wal_end.clone(), appendix }))
     }
@@ -103,7 +122,8 @@ mod tests {
     use crate::step::membership::tests::site_on;
 
     fn action(alone: bool) -> EtcdRevokeLeases {
-        EtcdRevokeLeases { revoke: Revocation { leases: vec![7, 8], ..Revocation::default() }, alone, term: 0 }
+        let revoke = Deferred::Known(Revocation { leases: vec![7, 8], ..Revocation::default() });
+        EtcdRevokeLeases { revoke, backup: None, alone, term: 0 }
     }
 
     /// A member with two uncommitted entries, whose database is ahead of the commit index in its WAL.
@@ -123,7 +143,7 @@ mod tests {
     #[test]
     fn a_survivor_commits_the_entries_after_those_that_it_has_applied() {
         site_on("etcd-1", |site| {
-            let appendix = action(true).missing(site, &killed()).unwrap();
+            let appendix = action(true).missing(site, &killed(), &Leased::default()).unwrap();
             assert_eq!((appendix.first, appendix.removed, appendix.state.commit), (12, vec![2, 3], 15));
         });
     }
@@ -132,13 +152,13 @@ mod tests {
     fn an_interrupted_append_is_repeated_at_the_same_index() {
         site_on("etcd-1", |site| {
             let base = u64::from(crc32c::crc32c(site.run.as_str().as_bytes())) << 30;
-            let first = action(false).missing(site, &killed()).unwrap();
+            let first = action(false).missing(site, &killed(), &Leased::default()).unwrap();
             assert_eq!((first.first, first.state.commit), (14, 10));
             let mut copy = killed();
             (copy.last_index, copy.wal_end.request) = (14, base + 1);
-            assert_eq!(action(false).missing(site, &copy), Some(first));
+            assert_eq!(action(false).missing(site, &copy, &copy.leased), Some(first));
             (copy.last_index, copy.wal_end.request) = (15, base + 2);
-            assert_eq!(action(false).missing(site, &copy), None);
+            assert_eq!(action(false).missing(site, &copy, &copy.leased), None);
         });
     }
 }

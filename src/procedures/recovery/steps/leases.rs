@@ -4,12 +4,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::briefing::Briefing;
+use super::patroni::{self, Decision, LastState};
 use crate::base::counted::{counted, grouped};
 use crate::base::printable::one_line;
 use crate::etcd_files::StoredBackup;
-use crate::etcd_files::leased::{KeyList, Leased, Lock, Patroni};
+use crate::etcd_files::leased::{KeyList, Leased, Lock};
 use crate::etcd_files::revocation::Revocation;
-use crate::op::{CopySeen, Observations};
+use crate::op::Observations;
 use crate::step::{Output, Undone};
 
 pub(super) const REVOKE: Output =
@@ -29,9 +30,15 @@ pub enum Revoke {
 }
 
 /// The leased keys of a backup. The file is read only if its manifest does not rule them out.
-pub(super) fn of_backup(seen: &Observations, backup: &StoredBackup, revoke: Revoke) -> Result<Leased, Undone> {
+pub(super) fn of_backup(
+    seen: &Observations,
+    backup: &StoredBackup,
+    revoke: Revoke,
+    last: &LastState<'_>,
+) -> Result<Leased, Undone> {
+    let is_needed = revoke == Revoke::All || last.has_patroni();
     let known = backup.manifest.content.clients.as_ref();
-    if backup.manifest.content.keys == 0 || known.is_some_and(|clients| !clients.leased) && revoke != Revoke::All {
+    if backup.manifest.content.keys == 0 || known.is_some_and(|clients| !clients.leased) && !is_needed {
         return Ok(Leased::default());
     }
     // The condition `backup` refuses a backup that is missing, corrupt or cannot be decrypted.
@@ -39,7 +46,7 @@ pub(super) fn of_backup(seen: &Observations, backup: &StoredBackup, revoke: Revo
     let is_readable = kept.manifest.is_good() && kept.undecryptable.is_none();
     // The summary of an older manifest covers only a backup that has a snapshot's form.
     let may_have_leases = kept.manifest.content.clients.as_ref().is_none_or(|clients| clients.leased);
-    if is_readable && (may_have_leases || revoke == Revoke::All) {
+    if is_readable && (may_have_leases || is_needed) {
         return Ok(seen.leased_keys(kept)?.clone());
     }
     Ok(Leased::default())
@@ -50,16 +57,12 @@ pub(super) fn of_backup(seen: &Observations, backup: &StoredBackup, revoke: Revo
 pub(super) struct LeasePlan {
     revocation: Revocation,
     warnings: Vec<String>,
+    patroni: Vec<Decision>,
 }
 
 impl LeasePlan {
-    /// `rewinds`: the data may go back in time. `copies`: the data on all hosts, which may have a later position of a Patroni primary.
-    pub(super) fn new<'a>(
-        leased: &Leased,
-        revoke: Revoke,
-        rewinds: bool,
-        copies: impl Iterator<Item = &'a CopySeen>,
-    ) -> Self {
+    /// `rewinds`: the data may go back in time.
+    pub(super) fn new(leased: &Leased, revoke: Revoke, rewinds: bool, last: &LastState<'_>) -> Self {
         // If no write is lost, every lock still has its rightful holder.
         if !rewinds && revoke != Revoke::All {
             return Self::default();
@@ -76,23 +79,17 @@ impl LeasePlan {
         };
         ids.sort_unstable();
         ids.dedup();
-        let everywhere: Vec<&Patroni> = copies.flat_map(|copy| &copy.leased.patroni).collect();
-        let patroni = leased.patroni.iter().map(|cluster| {
-            let same =
-                everywhere.iter().filter(|other| other.prefix == cluster.prefix && other.system == cluster.system);
-            Patroni { optime: same.map(|other| other.optime).fold(cluster.optime, u64::max), ..cluster.clone() }
-        });
-        let revocation = Revocation { alarms: leased.alarms.clone(), leases: ids, patroni: patroni.collect() };
-        Self { revocation, warnings: warnings(leased, revoke) }
+        let patroni = last.decide(leased);
+        let elections = patroni.iter().map(|decision| decision.election.clone()).collect();
+        let revocation = Revocation { alarms: leased.alarms.clone(), leases: ids, patroni: elections };
+        Self { revocation, warnings: warnings(leased, revoke), patroni }
     }
 
-    /// Adds the warnings, and the next step for Patroni.
+    /// Adds the warnings, and the next steps for Patroni.
     pub(super) fn brief(&self, briefing: &mut Briefing<'_>) {
+        patroni::brief(&self.patroni, briefing);
         for warning in &self.warnings {
             briefing.warn(warning.clone());
-        }
-        if !self.revocation.patroni.is_empty() {
-            briefing.next("Check that Patroni has a leader", "patronictl list");
         }
     }
 
@@ -126,13 +123,11 @@ fn warnings(leased: &Leased, revoke: Revoke) -> Vec<String> {
             _ => format!("The leases of old locks are revoked: {locks}. That also deletes {shared}."),
         });
     }
-    let ttl = leased.patroni.iter().map(|cluster| cluster.ttl).max();
-    warnings.extend(ttl.filter(|_| revoke != Revoke::None).map(|ttl| {
-        format!(
-            "Patroni's sync, failover and status keys are reset, and its replicas wait {ttl}s before an election. Make sure \
-             that its latest primary is up."
-        )
-    }));
+    if revoke == Revoke::None && !leased.patroni.is_empty() {
+        let warning = "Patroni's keys go back in time, including sync and pause. PostgreSQL loses every commit that a \
+                       promoted replica lacks.";
+        warnings.push(warning.to_owned());
+    }
     let (count, keys) = (counted(leased.others.count, "leased key", "leased keys"), key_names(&leased.others));
     match (revoke, leased.others.count) {
         (Revoke::All, 0) if !leased.leases.is_empty() => warnings.push("All leases are revoked.".to_owned()),
@@ -173,24 +168,23 @@ fn with_rest(names: impl Iterator<Item = String>, rest: u64) -> String {
 mod tests {
     use super::*;
 
-    fn data(system: u64, optime: u64) -> Leased {
+    fn data() -> Leased {
         Leased {
             leases: vec![1, 2, 3],
             locks: vec![Lock { key: "/service/demo/leader".to_owned(), lease: 1, holder: "pg1".to_owned() }],
-            patroni: vec![Patroni { prefix: "/service/demo/".to_owned(), system, optime, ttl: 30 }],
             others: KeyList { count: 1, names: vec![("/app/session".to_owned(), 1)] },
             ..Leased::default()
         }
     }
 
-    fn plan(revoke: Revoke, rewinds: bool, copies: &[CopySeen]) -> LeasePlan {
-        LeasePlan::new(&data(7, 100), revoke, rewinds, copies.iter())
+    fn plan(revoke: Revoke, rewinds: bool) -> LeasePlan {
+        LeasePlan::new(&data(), revoke, rewinds, &LastState::default())
     }
 
     #[test]
     fn the_choice_decides_which_leases_are_revoked_and_the_keys_are_always_listed() {
         for (revoke, leases) in [(Revoke::Locks, vec![1]), (Revoke::All, vec![1, 2, 3]), (Revoke::None, vec![])] {
-            let plan = plan(revoke, true, &[]);
+            let plan = plan(revoke, true);
             let text = plan.warnings.join(" ");
             assert_eq!(plan.revocation.leases, leases);
             assert_eq!(plan.revoke().is_null(), revoke == Revoke::None);
@@ -200,14 +194,8 @@ mod tests {
 
     #[test]
     fn a_recovery_without_loss_revokes_only_on_request() {
-        let unasked = plan(Revoke::Locks, false, &[]);
+        let unasked = plan(Revoke::Locks, false);
         assert!(unasked.revoke().is_null() && unasked.warnings.is_empty());
-        assert_eq!(plan(Revoke::All, false, &[]).revocation.leases, [1, 2, 3]);
-    }
-
-    #[test]
-    fn the_latest_position_of_the_same_database_is_kept() {
-        let copies = [data(7, 900), data(8, 5000)].map(|leased| CopySeen { leased, ..CopySeen::default() });
-        assert_eq!(plan(Revoke::Locks, true, &copies).revocation.patroni[0].optime, 900);
+        assert_eq!(plan(Revoke::All, false).revocation.leases, [1, 2, 3]);
     }
 }

@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
 use super::builders::{Builders, Inspected};
 use super::leases::{self, LeasePlan, REVOKE, Revoke};
+use super::patroni::LastState;
 use super::remains::{HostRemains, Remains};
 use super::revisions::Revisions;
 use super::{enable_auth, recovery_dead};
 use crate::base::counted::{counted, grouped};
 use crate::cluster::observed::Remembered;
-use crate::etcd_files::leased::Leased;
 use crate::etcd_files::{ClientData, StoredBackup};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::renamed::has_gate;
@@ -19,7 +19,7 @@ use crate::op::Observations;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::actions::service_inspect::member::{as_member, is_configured};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, Undone, conflict};
 
 /// Assigns each host its role in a restore, and computes the data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -96,8 +96,7 @@ impl Action for RecoveryFromBackup {
         let backup = remains.backup(&self.backup)?;
         let clients = client_data(backup, seen);
         let revisions = Revisions::of(self, site, &remains, backup, clients.kubernetes);
-        let leased = leases::of_backup(seen, backup, self.leases)?;
-        Ok(Restoration { wanted: self, site, remains, backup, clients, revisions }.output(seen, &leased))
+        Restoration { wanted: self, site, remains, backup, clients, revisions }.output(seen)
     }
 }
 
@@ -118,7 +117,19 @@ struct Restoration<'a> {
 }
 
 impl Restoration<'_> {
-    fn output(&self, seen: &Observations, leased: &Leased) -> Value {
+    fn lease_plan(&self, seen: &Observations, loss: &Loss) -> Result<LeasePlan, Undone> {
+        let assessment = self.remains.assess(self.site, &self.wanted.known);
+        let last = LastState::of(&assessment, self.may_take_writes(), None);
+        // The preview of `--from-copy` has no backup to read yet.
+        let previewed = self.wanted.copy_of.as_deref().filter(|_| self.backup.manifest.content.keys == 0);
+        let leased = match previewed.and_then(|host| assessment.copies().on(host)) {
+            Some(copy) => copy.leased.clone(),
+            None => leases::of_backup(seen, self.backup, self.wanted.leases, &last)?,
+        };
+        Ok(LeasePlan::new(&leased, self.wanted.leases, !loss.is_nothing(), &last))
+    }
+
+    fn output(&self, seen: &Observations) -> Probe {
         let builders = self.builders(seen);
         let (able, helper) = match &builders {
             Builders::Hosts { able, helper } => (able.clone(), *helper),
@@ -137,10 +148,10 @@ impl Restoration<'_> {
             briefing.warn(warning);
         }
         self.warnings(&mut briefing);
-        let lease_plan = LeasePlan::new(leased, self.wanted.leases, !loss.is_nothing(), self.remains.copies());
+        let lease_plan = self.lease_plan(seen, &loss)?;
         lease_plan.brief(&mut briefing);
         self.next_steps(&mut briefing);
-        briefing.add_to(json!({
+        Ok(briefing.add_to(json!({
             "stopped": self.members().chain(self.others()).collect::<Vec<_>>(),
             "other_data": others_with(|service| service.data_dir.is_some()),
             "other_logs": others_with(|service| service.wal_dir.is_some()),
@@ -155,7 +166,7 @@ impl Restoration<'_> {
             "bump": self.revisions.bump,
             "revision": self.revisions.after,
             "revoke": lease_plan.revoke(),
-        }))
+        })))
     }
 
     fn members(&self) -> impl Iterator<Item = &str> {
@@ -287,7 +298,7 @@ impl Restoration<'_> {
         }
         briefing.unfenced_hosts(recovery_dead::have_quorum(self.site, known, Some(self.backup), self.remains.copies()));
         if !self.revisions.passes_clients() {
-            briefing.restart_clients();
+            briefing.restart_clients(self.clients.kubernetes);
         } else if self.clients.kubernetes {
             briefing.check_controllers();
         }

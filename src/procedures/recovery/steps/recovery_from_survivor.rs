@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
 use super::leases::{LeasePlan, REVOKE, Revoke};
+use super::patroni::LastState;
 use super::remains::{HostRemains, Remains};
 use super::{recovery_dead, revisions};
 use crate::cluster::observed::Remembered;
@@ -86,7 +87,8 @@ impl Action for RecoveryFromSurvivor {
             return conflict(recovery_dead::cannot_take_part(name));
         };
         let unread = CopySeen::default();
-        Ok(Rebuild::new(self, site, &remains, &assessment, survivor, survivor.copy.unwrap_or(&unread)).output())
+        let last = LastState::of(&assessment, false, survivor.copy.ok());
+        Ok(Rebuild::new(self, site, &remains, &assessment, survivor, survivor.copy.unwrap_or(&unread)).output(&last))
     }
 }
 
@@ -142,14 +144,13 @@ impl<'a> Rebuild<'a> {
         (self.wanted.raise && self.has_stale_caches()).then(raised)
     }
 
-    fn output(&self) -> Value {
+    fn output(&self, last: &LastState<'_>) -> Value {
         let joiners = self.joiners();
         let next = joiners
             .iter()
             .zip(1..)
             .map(|(host, after)| ((*host).to_owned(), json!(joiners.get(after..=after).unwrap_or_default())));
-        let leases =
-            LeasePlan::new(&self.copy.leased, self.wanted.leases, !self.loss.is_nothing(), self.remains.copies());
+        let leases = LeasePlan::new(&self.copy.leased, self.wanted.leases, !self.loss.is_nothing(), last);
         self.briefing(&leases).add_to(json!({
             "revoke": leases.revoke(),
             "survivor": self.survivor.name,
@@ -191,7 +192,7 @@ impl<'a> Rebuild<'a> {
         if self.raise_to().is_some() {
             briefing.check_controllers();
         } else if !self.loss.is_nothing() {
-            briefing.restart_clients();
+            briefing.restart_clients(self.has_stale_caches());
         }
         let members = [&[name], self.joiners()].concat();
         let fenced: Vec<&str> = self.stopped.iter().copied().filter(|host| !members.contains(host)).collect();

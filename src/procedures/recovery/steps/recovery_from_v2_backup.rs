@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
 use super::leases::{self, LeasePlan, REVOKE, Revoke};
+use super::patroni::LastState;
 use super::recovery_dead;
 use super::remains::Remains;
 use crate::base::quote::quote;
@@ -75,11 +76,13 @@ impl Action for RecoveryFromV2Backup {
         let mut briefing = Briefing::new(site, &remains, &loss);
         briefing.replaces_data(backup);
         briefing.unfenced_hosts(recovery_dead::have_quorum(site, &self.known, Some(backup), remains.copies()));
-        let leased = leases::of_backup(seen, backup, self.leases)?;
-        let lease_plan = LeasePlan::new(&leased, self.leases, !loss.is_nothing(), remains.copies());
+        let assessment = remains.assess(site, &self.known);
+        let last = LastState::of(&assessment, remains.model.has_quorum(), None);
+        let leased = leases::of_backup(seen, backup, self.leases, &last)?;
+        let lease_plan = LeasePlan::new(&leased, self.leases, !loss.is_nothing(), &last);
         lease_plan.brief(&mut briefing);
         briefing.next("Check the v2 keys", "ETCDCTL_API=2 etcdctl ls --recursive");
-        briefing.restart_clients();
+        briefing.restart_clients(remains.suggests_kubernetes());
         briefing.grow_back(&recovered, members.len(), &fenced);
         briefing
             .next("Take a backup that includes the v2 data", format!("etcdops backup --offline {}", quote(&self.host)));

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
 use super::leases::{LeasePlan, REVOKE, Revoke};
+use super::patroni::LastState;
 use super::remains::{Remains, history};
 use super::revisions;
 use crate::cluster::member::Member;
@@ -97,8 +98,9 @@ impl Action for RecoveryPutBack {
             None => FirstVoters::of(old, &copies.read).ok_or_else(|| "no old data was found".to_owned())?,
         };
         // Nothing may have recorded the writes after the data was set aside, so its locks are never trusted.
-        let rewinds = !old.loss.is_nothing() || !first.leased.locks.is_empty();
-        let mut leases = LeasePlan::new(first.leased, self.leases, rewinds, copies.read.iter().map(|(_, copy)| *copy));
+        let rewinds = !old.loss.is_nothing() || !first.leased.locks.is_empty() || !first.leased.patroni.is_empty();
+        let last = LastState::of(&assessment, false, None).distrusted();
+        let mut leases = LeasePlan::new(first.leased, self.leases, rewinds, &last);
         leases.keep_alarms();
         if !is_stale && leases.is_empty() {
             return Ok(output);
@@ -112,7 +114,7 @@ impl Action for RecoveryPutBack {
         let Some((host, data, member)) = raised else {
             if is_stale {
                 briefing.kubernetes_caches(None);
-                briefing.restart_clients();
+                briefing.restart_clients(true);
             }
             return Ok(briefing.add_to(output));
         };

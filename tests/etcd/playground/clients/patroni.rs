@@ -1,77 +1,117 @@
-//! Recoveries under a real Patroni whose former leader is now a lagging replica.
-
-use rustix::process::Signal;
+//! Recoveries under a real Patroni whose former leader is now a replica that lacks commits.
 
 use super::super::raised::Cluster;
 use crate::support::patroni::Patroni;
 use crate::support::wait_until;
 
 const ROWS: &str = "select count(*) from orders";
-const IN_RECOVERY: &str = "select pg_is_in_recovery()";
 
-fn is_primary(patroni: &Patroni, name: &str) -> bool {
-    patroni.role(name).as_deref() == Some("Leader") && patroni.sql(name, IN_RECOVERY).as_deref() == Some("f")
+/// Takes a backup, and returns the command that restores it.
+fn back_up(cluster: &Cluster) -> String {
+    cluster.run("backup --yes");
+    let list: serde_json::Value =
+        serde_json::from_str(&cluster.play.run(&["backups", "list", "-o", "json"]).stdout).unwrap();
+    format!("recover --from-backup {} --yes", list["backups"][0]["name"].as_str().unwrap())
 }
 
-/// Waits for a primary. It must be `pg2` with all rows, and `pg1` must never have been promoted.
-#[track_caller]
-fn pg2_leads(patroni: &Patroni) {
-    wait_until("Patroni has a primary", || is_primary(patroni, "pg2") || is_primary(patroni, "pg1"));
-    assert!(!patroni.log("pg1").contains("promoted self"), "the lagging replica was promoted");
-    assert_eq!(patroni.sql("pg2", ROWS).as_deref(), Some("20000"));
-    wait_until("pg1 follows", || patroni.role("pg1").as_deref() == Some("Replica"));
-    assert!(is_primary(patroni, "pg2"));
+/// Makes `pg2` the primary and `pg3` its synchronous standby. `pg1` is down, and lacks the table `orders`. Its lag is
+/// below `maximum_lag_on_failover`.
+fn leave_pg1_behind(patroni: &mut Patroni<'_>) {
+    wait_until("pg2 is the primary", || {
+        patroni.control(&["switchover", "--master", "pg1", "--candidate", "pg2", "--force"]);
+        patroni.in_recovery("pg2") == Some(false)
+    });
+    wait_until("both replicas stream", || {
+        patroni.sql("pg2", "select count(*) from pg_stat_replication where state = 'streaming'").as_deref() == Some("2")
+    });
+    patroni.kill("pg1");
+    patroni.await_role("pg3", "Sync Standby");
+    patroni.sql("pg2", "create table orders as select generate_series(1, 100)").unwrap();
+}
+
+/// Only `pg1` is up afterwards.
+fn lose_the_synchronous_nodes(patroni: &mut Patroni<'_>) {
+    patroni.kill("pg3");
+    patroni.kill("pg2");
+    patroni.start_node("pg1");
+    patroni.await_role("pg1", "Replica");
+}
+
+/// Follows the next steps of a recovery that has paused Patroni.
+fn fail_over_to_pg3(patroni: &mut Patroni<'_>) {
+    assert!(patroni.is_paused());
+    patroni.start_node("pg3");
+    wait_until("PostgreSQL runs on pg3", || {
+        patroni.control(&["restart", "demo", "pg3", "--force"]);
+        patroni.in_recovery("pg3").is_some()
+    });
+    wait_until("pg3 is promoted", || {
+        patroni.control(&["failover", "--candidate", "pg3", "--force"]);
+        patroni.in_recovery("pg3") == Some(false)
+    });
+    patroni.control(&["resume"]);
+    patroni.await_role("pg1", "Sync Standby");
+    assert!(!patroni.is_paused());
+    assert_eq!(patroni.sql("pg3", ROWS).as_deref(), Some("100"));
 }
 
 #[test]
 fn a_recovery_does_not_promote_a_lagging_replica() {
     let cluster = Cluster::up("3.5.35");
-    let patroni = Patroni::start(&cluster.urls);
-    cluster.run("backup --yes");
-    let list: serde_json::Value =
-        serde_json::from_str(&cluster.play.run(&["backups", "list", "-o", "json"]).stdout).unwrap();
-    let backup = list["backups"][0]["name"].as_str().unwrap();
-    // Neither the backup nor etcd-1 learns of the switchover, after which pg1 receives no WAL.
+    let mut patroni = Patroni::start(&cluster.urls, None);
+    let restore = back_up(&cluster);
+    leave_pg1_behind(&mut patroni);
+    lose_the_synchronous_nodes(&mut patroni);
+
+    let said = cluster.run(&restore);
+    patroni.is_not_promoted("pg1");
+    assert!(said.contains("only pg2 or pg3") && !said.contains("kube-apiserver"), "{said}");
+    assert!(!patroni.is_paused());
+
+    cluster.lose(&[1, 2, 3]);
+    let said = cluster.run(&restore);
+    patroni.is_not_promoted("pg1");
+    assert!(said.contains("PostgreSQL loses") && said.contains("patronictl resume"), "{said}");
+    fail_over_to_pg3(&mut patroni);
+}
+
+#[test]
+fn a_survivor_that_missed_a_switchover_leaves_the_failover_to_the_operator() {
+    let cluster = Cluster::up("3.5.35");
+    let mut patroni = Patroni::start(&cluster.urls, None);
     cluster.run("stop etcd-1 --yes");
-    wait_until("pg2 is the primary", || {
-        patroni.control(&["switchover", "--master", "pg1", "--candidate", "pg2", "--force"]);
-        is_primary(&patroni, "pg2")
-    });
-    wait_until("pg1 streams", || {
-        patroni.sql("pg2", "select count(*) from pg_stat_replication").as_deref() == Some("1")
-    });
-    for statement in [
-        "alter role repl nologin",
-        "select pg_terminate_backend(pid, 60000) from pg_stat_replication",
-        "create table orders as select g, repeat('x', 200) from generate_series(1, 20000) g",
-    ] {
-        assert!(patroni.sql("pg2", statement).is_some(), "{statement}");
-    }
-
-    // The worst moment: the primary has demoted itself, and does not respond when etcd returns.
+    leave_pg1_behind(&mut patroni);
+    lose_the_synchronous_nodes(&mut patroni);
     cluster.lose(&[2, 3]);
-    wait_until("pg2 demotes itself", || patroni.sql("pg2", IN_RECOVERY).as_deref() == Some("t"));
-    patroni.signal("pg2", Signal::STOP);
-    let before = patroni.log("pg1").len();
-    let said = std::thread::scope(|scope| {
-        scope.spawn(|| {
-            wait_until("pg1 finds no leader", || {
-                let log = patroni.log("pg1");
-                ["not the healthiest node", "promoted self"].iter().any(|line| log[before..].contains(line))
-            });
-            patroni.signal("pg2", Signal::CONT);
-        });
-        cluster.run("recover --from-survivor etcd-1 --yes")
+    cluster.run("recover --from-survivor etcd-1 --yes");
+    patroni.is_not_promoted("pg1");
+    fail_over_to_pg3(&mut patroni);
+}
+
+#[test]
+fn a_running_primary_leads_again_unless_old_leases_are_kept() {
+    let cluster = Cluster::up("3.5.35");
+    let mut patroni = Patroni::start(&cluster.urls, None);
+    let restore = back_up(&cluster);
+    leave_pg1_behind(&mut patroni);
+
+    // A paused primary does not demote itself. It must replace the `sync` key that admits no node.
+    patroni.control(&["pause", "--wait"]);
+    cluster.lose(&[1, 2, 3]);
+    cluster.run(&restore);
+    assert!(patroni.is_paused());
+    patroni.await_primary("pg2");
+    patroni.await_role("pg3", "Sync Standby");
+    patroni.control(&["resume", "--wait"]);
+
+    cluster.run(&format!("{restore} --bump-revision"));
+    let leads = |name: &&str| patroni.role(name).as_deref() == Some("Leader");
+    wait_until("a node with all rows leads", || {
+        ["pg2", "pg3"].into_iter().find(leads).and_then(|name| patroni.sql(name, ROWS)).as_deref() == Some("100")
     });
-    assert!(said.contains("/db/demo/leader (pg1)"), "{said}");
-    pg2_leads(&patroni);
 
-    let said = cluster.run(&format!("recover --from-backup {backup} --bump-revision --yes"));
-    assert!(said.contains("/db/demo/leader (pg1)"), "{said}");
-    pg2_leads(&patroni);
-
-    // The same restore loses the rows if the old lock is held again.
-    cluster.run(&format!("recover --from-backup {backup} --keep-leases --yes"));
-    wait_until("pg1 is promoted", || is_primary(&patroni, "pg1"));
+    lose_the_synchronous_nodes(&mut patroni);
+    cluster.run(&format!("{restore} --keep-leases"));
+    patroni.await_primary("pg1");
     assert_eq!(patroni.sql("pg1", ROWS), None);
 }

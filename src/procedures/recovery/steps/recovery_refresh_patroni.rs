@@ -1,0 +1,59 @@
+//! The action `recovery.refresh_patroni`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::leases::REVOKE;
+use super::patroni::rules_of;
+use crate::cluster::observed::Remembered;
+use crate::etcd_files::revocation::Revocation;
+use crate::op::Observations;
+use crate::procedures::recovery::assess::{Assessment, History};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
+
+/// Reads Patroni's keys again after etcd has stopped, so that a restore keeps a pause or failover that followed its
+/// plan. Read-only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecoveryRefreshPatroni {
+    /// The output `revoke` of a `recovery.*` action.
+    #[schemars(with = "Value")]
+    pub revoke: Revocation,
+    /// The stopped hosts. Their old data must still be in place.
+    #[schemars(extend("x-host" = true))]
+    pub among: Vec<String>,
+    /// The last known state of the cluster: `cluster.known`.
+    #[schemars(with = "Value")]
+    pub known: Remembered,
+}
+
+pub const KIND: ActionKind =
+    ActionKind::of::<RecoveryRefreshPatroni>("recovery.refresh_patroni").gives(&[REVOKE, Output::SAYS]);
+
+impl Action for RecoveryRefreshPatroni {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "read the final state of any Patroni cluster".to_owned()
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (mut revoke, mut output) = (self.revoke.clone(), json!({}));
+        for election in &mut revoke.patroni {
+            let Some(rules) = election.rules.as_mut().filter(|rules| !rules.manual) else { continue };
+            let assessment = Assessment::ask(site.cluster, seen, &self.among, History::of(&self.known));
+            let last = assessment.survivor().and_then(|(_, copy)| copy.leased.patroni_at(&election.prefix));
+            if let Some(last) = last.filter(|last| last.system == election.system && !last.unsettled) {
+                *rules = rules_of(last);
+                election.optime = election.optime.max(last.optime);
+            } else {
+                rules.manual = true;
+                output[SAYS] = json!("Patroni will be paused, because its final state could not be read");
+            }
+        }
+        output[REVOKE.name] = json!(revoke);
+        Ok(output)
+    }
+}

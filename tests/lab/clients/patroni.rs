@@ -1,0 +1,62 @@
+//! Recoveries of etcd on real hosts, under a real Patroni with synchronous replication.
+
+use crate::support::lab::Lab;
+use crate::support::patroni::Patroni;
+use crate::support::runs::{begun, stilled};
+use crate::support::wait_until;
+
+const ROWS: &str = "select count(*) from orders";
+
+fn urls(members: usize) -> Vec<String> {
+    (1..=members).map(|number| format!("http://etcd-{number}:2379")).collect()
+}
+
+#[track_caller]
+fn wal_is_preallocated(lab: &Lab, host: &str) {
+    let stat = lab.exec(host, "stat -c '%s %b' /var/lib/etcd/default/member/wal/*.wal");
+    let numbers: Vec<u64> = stat.split_whitespace().map(|number| number.parse().unwrap()).collect();
+    assert!(numbers[0] == 64_000_000 && numbers[1] * 512 >= numbers[0], "{stat}");
+}
+
+#[test]
+fn a_survivor_recovery_promotes_only_a_synchronous_node() {
+    let lab = Lab::up(&["--members", "3"]);
+    let mut patroni = Patroni::start(&urls(3), Some(lab.bastion()));
+    patroni.sql("pg1", "create table orders as select generate_series(1, 10)").unwrap();
+    wait_until("pg3 has the first rows", || patroni.sql("pg3", ROWS).as_deref() == Some("10"));
+    patroni.kill("pg3");
+    patroni.sql("pg1", "insert into orders select generate_series(11, 100)").unwrap();
+    let sync = || lab.etcdctl(&["--endpoints", &urls(3)[2], "get", "/db/demo/sync"]);
+    patroni.kill("pg2");
+    patroni.kill("pg1");
+    let before = sync();
+    lab.kill("etcd-1");
+    lab.kill("etcd-2");
+
+    lab.etcdops(&["recover", "--force-new-cluster", "etcd-3", "--dead", "etcd-1", "--dead", "etcd-2", "--yes"]).good();
+    patroni.start_node("pg3");
+    patroni.is_not_promoted("pg3");
+    assert_eq!(sync(), before);
+    wal_is_preallocated(&lab, "etcd-3");
+
+    patroni.start_node("pg1");
+    patroni.await_primary("pg1");
+    wait_until("pg3 has all rows", || patroni.sql("pg3", ROWS).as_deref() == Some("100"));
+}
+
+#[test]
+fn a_restore_keeps_a_pause_that_follows_its_plan() {
+    let lab = Lab::up(&["--members", "1"]);
+    let patroni = Patroni::start(&urls(1), Some(lab.bastion()));
+    lab.etcdops(&["backup", "--yes"]).good();
+    let mut run = begun(lab.bastion(), &["recover", "--from-backup", "--yes"], "upload");
+    stilled(&run, || {
+        patroni.control(&["pause", "--wait"]);
+        assert!(patroni.is_paused());
+    });
+    assert!(run.wait().unwrap().success());
+    assert!(patroni.is_paused());
+    patroni.await_primary("pg1");
+    patroni.await_role("pg2", "Sync Standby");
+    wal_is_preallocated(&lab, "etcd-1");
+}
