@@ -129,5 +129,8 @@ fn remaining_steps(stored: &Stored, state: &State) -> String {
             lines.push(format!("  Failed, will be retried: {what}\n    {}", plan.in_names(why)));
         }
     }
+    for broken in &stored.state.broken {
+        lines.push(format!("  Broken promise, will be verified again: {}\n    {}", broken.promised, broken.found));
+    }
     lines.join("\n")
 }

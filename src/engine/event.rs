@@ -3,12 +3,14 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::engine::plan::promises::{Before, Shortfall};
 use crate::engine::plan::types::Plan;
 use crate::op::host::Life;
 
 /// The format of journals, named in their first line. Format 2 omits the commands of the inventory, and refers to secrets by their source.
-pub const FORMAT: u32 = 2;
-pub const SCHEMA: &str = "etcdops/journal/v2";
+/// Format 3 adds the records `baseline`, `verified` and `reverting`.
+pub const FORMAT: u32 = 3;
+pub const SCHEMA: &str = "etcdops/journal/v3";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
@@ -55,6 +57,26 @@ pub enum EventKind {
     Locked {
         hosts: Vec<String>,
         unreachable: Vec<String>,
+    },
+    /// The state of the cluster that the promises of the plan refer to.
+    Baseline {
+        before: Before,
+    },
+    /// The cluster was compared with the promises after this step.
+    Verified {
+        step: String,
+        /// A broken promise fails the run.
+        enforced: bool,
+        broken: Vec<Shortfall>,
+        unverified: Vec<Shortfall>,
+        /// The revision that later verifications require.
+        revision: Option<u64>,
+    },
+    /// A finished call is about to be reverted, because it broke a promise. A resumed run makes it again.
+    Reverting {
+        step: String,
+        host: String,
+        text: String,
     },
     StepStarted {
         step: String,
@@ -122,6 +144,19 @@ pub enum EventKind {
 }
 
 impl EventKind {
+    /// The messages for the operator. A promise that fails the run is part of its ending instead.
+    pub fn warnings(&self) -> Vec<String> {
+        match self {
+            Self::Said { text } | Self::HoldLost { text, .. } | Self::Reverting { text, .. } => vec![text.clone()],
+            Self::Verified { enforced, broken, unverified, .. } => {
+                let broken = broken.iter().filter(|_| !enforced).map(|one| ("Broken promise", one));
+                let all = broken.chain(unverified.iter().map(|one| ("Not verified", one)));
+                all.map(|(label, one)| format!("{label}: {}. {}", one.promised, one.found)).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
     /// Shown, but not recorded in the journal.
     pub fn is_transient(&self) -> bool {
         matches!(self, Self::Waiting { .. } | Self::Progress { .. } | Self::Output { .. })

@@ -116,6 +116,21 @@ pub async fn compare_voters(cluster: &ClusterConfig, transport: &dyn Transport, 
     found
 }
 
+/// Compares the healthy voters without recording the result. `None`: there are fewer than two.
+pub async fn compare_healthy(
+    evidence: &Evidence,
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+    bound: Span,
+) -> Option<Comparison> {
+    let mut observed = evidence.observed.clone();
+    observed.members.retain(|seen| votes(seen) && seen.standing == Standing::Healthy);
+    if observed.members.len() < 2 {
+        return None;
+    }
+    by_hash(&Evidence { observed, ..Evidence::default() }, cluster, transport, bound, true).await
+}
+
 /// Compares the majority again at its latest revision.
 async fn up_to_latest(found: Comparison, observed: &Observed, transport: &dyn Transport, bound: Span) -> Comparison {
     let Some((most, others)) = found.majority() else {

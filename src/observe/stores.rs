@@ -57,9 +57,12 @@ async fn of_member(
     if let (Standing::Unreachable, Some(cause)) = (seen.standing, &seen.cause) {
         return (place, Err(cause.message.clone()));
     }
-    let hashing = Duration::from_secs(seen.db_size.unwrap_or(0) / HASHED_A_SECOND);
-    let bound = Span(bound.0 + hashing);
-    (place, store(&seen.endpoint, revision, transport, bound).await)
+    (place, store(&seen.endpoint, revision, transport, time_limit(seen, bound)).await)
+}
+
+/// The time limit of a query that may read the member's whole database.
+pub fn time_limit(seen: &MemberSeen, usual: Span) -> Span {
+    Span(usual.0 + Duration::from_secs(seen.db_size.unwrap_or(0) / HASHED_A_SECOND))
 }
 
 async fn store(endpoint: &str, revision: u64, transport: &dyn Transport, bound: Span) -> Result<StoreSeen, String> {

@@ -9,17 +9,17 @@ use crate::op::{Look, Observations};
 const CLIENT_PORT: u16 = 2379;
 
 /// An API server that stores its data in this cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ApiServer<'a> {
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct ApiServer {
     /// The host that it runs on.
-    pub host: &'a str,
+    pub host: String,
     /// For each of its endpoints, the host of that member. `None`: the host is unknown, as behind a load balancer.
-    backends: Vec<Option<&'a str>>,
+    backends: Vec<Option<String>>,
 }
 
-impl<'a> ApiServer<'a> {
+impl ApiServer {
     /// The API server on this host. `None`: there is none, it uses another etcd cluster, or the host was not inspected.
-    pub fn on(cluster: &'a ClusterConfig, name: &str, seen: &Observations) -> Option<Self> {
+    pub fn on(cluster: &ClusterConfig, name: &str, seen: &Observations) -> Option<Self> {
         let service = |host: &Host| seen.peek::<ServiceSeen>(&Look::service(&host.name));
         let own = cluster.host(name)?;
         let addresses: Vec<Address> =
@@ -32,26 +32,26 @@ impl<'a> ApiServer<'a> {
                 let is_named = address.host == host.name || known.iter().any(|known| known.host == address.host);
                 has_port && if address.is_loopback() { host.name == own.name } else { is_named }
             };
-            cluster.hosts.iter().find(serves).map(|host| host.name.as_str())
+            cluster.hosts.iter().find(serves).map(|host| host.name.clone())
         };
-        let backends: Vec<Option<&str>> = addresses.iter().map(backend).collect();
+        let backends: Vec<Option<String>> = addresses.iter().map(backend).collect();
         let mut endpoints = cluster.endpoints.iter().filter_map(|url| parse_url(url));
         let is_listed = endpoints.any(|endpoint| {
             addresses
                 .iter()
                 .any(|address| !address.is_loopback() && address.host_and_port() == endpoint.host_and_port())
         });
-        (is_listed || backends.iter().any(Option::is_some)).then_some(Self { host: &own.name, backends })
+        (is_listed || backends.iter().any(Option::is_some)).then(|| Self { host: own.name.clone(), backends })
     }
 
     /// Whether it fails while the member on its own host is down.
     pub fn uses_only_local_member(&self) -> bool {
-        self.backends.iter().all(|backend| *backend == Some(self.host))
+        self.backends.iter().all(|backend| backend.as_ref() == Some(&self.host))
     }
 
     /// Whether it can work with the members on these hosts.
     pub fn is_served_by(&self, members: &[String]) -> bool {
-        let is_member = |host: &&str| members.iter().any(|member| member == host);
+        let is_member = |host: &String| members.contains(host);
         self.backends.iter().flatten().any(is_member) || self.backends.iter().all(Option::is_none)
     }
 }

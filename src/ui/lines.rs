@@ -258,12 +258,19 @@ impl Lines {
             EventKind::Interrupted { how } => {
                 self.timed(event.at, &format!("{}: {how}", self.ui.paint().yellow("interrupted")));
             }
-            EventKind::Said { text } | EventKind::HoldLost { text, .. } => self.timed(event.at, &harmless(text)),
+            EventKind::Verified { broken, unverified, .. }
+                if broken.is_empty() && unverified.is_empty() && !self.ui.manner.quiet =>
+            {
+                self.timed(event.at, "verified the promises of the plan");
+            }
             EventKind::Ended { outcome, text } => self.run_ended(event.at, *outcome, text),
             EventKind::Abandoned { operator } => {
                 self.timed(event.at, &format!("{} by {}", self.ui.paint().yellow("abandoned"), operator.who));
             }
             _ => {}
+        }
+        for warning in event.kind.warnings() {
+            self.timed(event.at, &harmless(&warning));
         }
     }
 
@@ -274,6 +281,8 @@ impl Lines {
                 &event.kind,
                 EventKind::CallEnded { end: CallEnd::Failed { .. } | CallEnd::InDoubt { .. }, .. }
                     | EventKind::Said { .. }
+                    | EventKind::Verified { .. }
+                    | EventKind::Reverting { .. }
                     | EventKind::Interrupted { .. }
                     | EventKind::Ended { .. }
             )

@@ -261,6 +261,9 @@ impl Renderer for Progress {
             }
             EventKind::StepEnded { outcome, .. } => self.step_ended(event.at, &plan, *outcome),
             EventKind::Waiting { host, text, .. } if self.is_live() => {
+                if self.current.is_none() && host.is_none() {
+                    self.ui.bars.heading("Verifying the cluster");
+                }
                 self.ui.bars.reason(host.as_deref().unwrap_or_default(), &plan.in_names(text));
             }
             EventKind::Waiting { host, text, .. } => self.waiting(event.at, host.as_deref(), text),
@@ -270,9 +273,12 @@ impl Renderer for Progress {
             EventKind::Progress { host, done, total, .. } => {
                 self.waiting(event.at, host.as_deref(), &step_output::transferred(*done, *total));
             }
-            EventKind::Said { text } | EventKind::HoldLost { text, .. } => self.warn(text),
             EventKind::Ended { outcome, .. } => self.ended(event.at, *outcome),
+            EventKind::Verified { .. } => self.ui.bars.end(""),
             _ => {}
+        }
+        for warning in event.kind.warnings() {
+            self.warn(&warning);
         }
     }
 }

@@ -167,15 +167,14 @@ fn facts(stored: &Stored) -> Vec<(&'static str, String)> {
 
 /// The warnings of the run, and the reason for its end unless a step shows it.
 fn messages(stored: &Stored) -> Vec<String> {
-    let has_cause = stored.state.calls.values().any(|call| call.output().is_none());
+    let has_cause = stored.state.broken.is_empty() && stored.state.calls.values().any(|call| call.output().is_none());
     let last = stored.events.iter().rposition(|event| matches!(event.kind, EventKind::Ended { .. }));
-    let texts = stored.events.iter().enumerate().filter_map(|(index, event)| match &event.kind {
-        EventKind::Said { text } | EventKind::HoldLost { text, .. } => Some(text.clone()),
-        EventKind::Ended { outcome: RunOutcome::Done, .. } => None,
+    let texts = stored.events.iter().enumerate().flat_map(|(index, event)| match &event.kind {
+        EventKind::Ended { outcome: RunOutcome::Done, .. } => Vec::new(),
         EventKind::Ended { text, .. } if Some(index) == last && stored.state.ended.is_some() && !has_cause => {
-            Some(text.clone())
+            vec![text.clone()]
         }
-        _ => None,
+        kind => kind.warnings(),
     });
     texts.collect()
 }

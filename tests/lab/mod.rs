@@ -35,6 +35,7 @@ mod peer_links;
 mod peers;
 mod places;
 mod pods;
+mod promises;
 mod reboot;
 mod recovery;
 mod refusals;

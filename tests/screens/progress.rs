@@ -78,17 +78,21 @@ struct Run {
 
 impl Run {
     fn without_phases() -> Self {
+        Self::of("service", &BTreeMap::new())
+    }
+
+    fn of(name: &str, parameters: &BTreeMap<String, serde_json::Value>) -> Self {
         let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("service.yaml"), MAINTENANCE).unwrap();
         let catalogue = Catalogue::open(directory.path()).unwrap();
-        let document = catalogue.load("service").unwrap();
+        let document = catalogue.load(name).unwrap();
         let request = Request {
-            name: "service",
+            name,
             runbook: &document.runbook,
-            includes: &|name: &str| Err(name.to_owned()),
+            includes: &|name: &str| Ok(catalogue.load(name).unwrap().runbook.clone()),
             cluster: &cluster,
-            parameters: &BTreeMap::new(),
+            parameters,
             run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 7),
             dead: &[],
             remembered: &Remembered::default(),
@@ -185,6 +189,17 @@ impl Run {
 #[test]
 fn a_run_without_phases_shows_each_step() {
     insta::assert_snapshot!(Run::without_phases().screen(&|_, _| {}));
+}
+
+#[test]
+fn a_broken_promise() {
+    let run = Run::of("restart", &BTreeMap::from([("hosts".to_owned(), "etcd-2,etcd-3".into())]));
+    insta::assert_snapshot!(run.screen(&|step, _| {
+        if step.ends_with("/back") {
+            run.world.fail_dials_of_etcd("etcd-2", "etcd-3");
+        }
+    }));
+    insta::assert_snapshot!("broken_promise_runs_show", run.shown());
 }
 
 #[test]

@@ -14,6 +14,7 @@ mod meanwhile;
 mod moving;
 mod next_start;
 mod peer_links;
+mod promises;
 mod raised;
 mod records;
 mod recovery;

@@ -188,6 +188,7 @@ fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
     sweep.mishaps();
     sweep.kills_beside_troubles();
     sweep.old_members_return();
+    sweep.ignored_changes(&world.changes_of_steps(first));
 }
 
 /// A hold that a step inside it already gives back.

@@ -157,6 +157,8 @@ impl Builder {
             pace: self.pace,
             cuts: BTreeSet::new(),
             blocked: BTreeSet::new(),
+            failing_dials: BTreeSet::new(),
+            changes_of_steps: Vec::new(),
             bastion_cuts: BTreeSet::new(),
             schedule: Vec::new(),
             stirred: 0,

@@ -122,6 +122,11 @@ impl World {
         }
     }
 
+    /// The control plane on this host crashes, and does not start again by itself.
+    pub fn crash_control_plane(&self, host: &str) {
+        self.touch(host, |state, place| state.hosts[place].control_plane.as_mut().unwrap().pods = Pods::BackingOff);
+    }
+
     /// The running hosts on which the manifests of the control plane are moved away.
     pub fn held_control_planes(&self) -> Vec<String> {
         let state = self.state();

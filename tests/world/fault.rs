@@ -8,7 +8,7 @@ use super::trace::{describe, place};
 use super::upgrade::programs;
 use super::{World, milliseconds};
 use etcdops::base::id::RunId;
-use etcdops::op::host::{DetachedState, HostAnswer, Marker, RunOutput};
+use etcdops::op::host::{DetachedState, HostAnswer, HostOp, Marker, RunOutput};
 use etcdops::op::{Call, CallError, Fault, LibraryOp, Reply, To};
 
 /// Before or after the change has had its effect.
@@ -23,6 +23,8 @@ pub enum When {
 pub enum Mishap {
     /// The call fails and has changed nothing (`When::After` makes no sense).
     Refused,
+    /// The call reports success and has changed nothing.
+    Ignored,
     /// No answer; whether the change has happened is `When`'s word.
     Silence,
     /// The host loses power, and returns after this time, if ever.
@@ -58,6 +60,11 @@ impl World {
         self.state().changes
     }
 
+    /// The numbers of the changes from `first` on, without bookkeeping.
+    pub fn changes_of_steps(&self, first: usize) -> Vec<usize> {
+        self.state().changes_of_steps.iter().copied().filter(|change| *change >= first).collect()
+    }
+
     /// Undoes every misfortune: power, network, space, rights, other operators. What has happened has happened.
     pub fn heal_all(&self) {
         let mut state = self.state();
@@ -65,6 +72,7 @@ impl World {
         state.bastion_cuts.clear();
         state.cuts.clear();
         state.blocked.clear();
+        state.failing_dials.clear();
         state.schedule.retain(|(_, what)| {
             matches!(what, Later::JobEnds(..) | Later::Lease(..) | Later::Agent(_) | Later::StartAgain(_))
         });
@@ -109,6 +117,15 @@ impl State {
         let mut due: Vec<(When, Mishap)> =
             self.mishaps.iter().filter(|(at, _, _)| *at == now).map(|(_, when, mishap)| (*when, *mishap)).collect();
         due.extend(self.news(call));
+        if !matches!(
+            call.to,
+            To::Host { op: HostOp::WriteMarker(_) | HostOp::ClearMarker(_) | HostOp::AppendJournal(_), .. }
+        ) {
+            self.changes_of_steps.push(now);
+        }
+        if due.contains(&(When::Before, Mishap::Ignored)) {
+            return self.pretend(call);
+        }
         for (_, mishap) in due.iter().filter(|(when, _)| *when == When::Before) {
             if let Some(error) = self.strike(call, *mishap, When::Before) {
                 return Err(error);
@@ -123,6 +140,16 @@ impl State {
             if let Some(error) = self.strike(call, *mishap, When::After) {
                 return Err(error);
             }
+        }
+        reply
+    }
+
+    /// The reply that the change would get. Only the host's record of its success remains.
+    fn pretend(&mut self, call: &Call) -> Result<Reply, CallError> {
+        let mut changed = self.clone();
+        let reply = changed.effect(call);
+        for (host, changed) in self.hosts.iter_mut().zip(changed.hosts) {
+            host.jobs = changed.jobs;
         }
         reply
     }

@@ -4,6 +4,7 @@ use etcdops::cluster::inventory::address::parse_url;
 use etcdops::cluster::member::Id;
 use etcdops::host::service::{LinkFault, PeerLinkSeen, PeerReply, ServiceSeen};
 use etcdops::op::InspectWithLinks;
+use etcdops::op::host::search_log::{RecentLine, RecentLog};
 
 use super::World;
 use super::state::State;
@@ -16,9 +17,43 @@ impl World {
             state.blocked.insert((source, destination));
         });
     }
+
+    /// Makes etcd's own connections fail in one direction, as a firewall rule for its user does.
+    pub fn fail_dials_of_etcd(&self, from: &str, to: &str) {
+        self.touch(from, |state, source| {
+            let destination = state.find(to).unwrap();
+            state.failing_dials.insert((source, destination));
+        });
+    }
 }
 
 impl State {
+    /// Each running peer of the host's member, and whether the member has a stream to it.
+    fn streams(&self, host: usize) -> impl Iterator<Item = (Id, bool)> {
+        (0..self.hosts.len()).filter(move |other| *other != host).filter_map(move |other| {
+            let (own, peer) = (self.hosts[host].process.as_ref()?, self.hosts[other].process.as_ref()?);
+            Some((Id(peer.member), own.links.contains_key(&other) && !self.failing_dials.contains(&(host, other))))
+        })
+    }
+
+    pub(super) fn active_peers_metric(&self, host: usize, own: Id) -> String {
+        let line = |(peer, is_open)| {
+            format!("etcd_network_active_peers{{Local=\"{own}\",Remote=\"{peer}\"}} {}\n", u8::from(is_open))
+        };
+        self.streams(host).map(line).collect()
+    }
+
+    pub(super) fn stream_log(&self, host: usize) -> RecentLog {
+        let line = |(peer, is_open)| {
+            let event = if is_open { "established a" } else { "lost the" };
+            RecentLine {
+                age: 0,
+                text: format!("{event} TCP streaming connection with peer {peer} (stream Message reader)"),
+            }
+        };
+        RecentLog { lines: self.streams(host).map(line).collect() }
+    }
+
     pub(super) fn can_connect(&self, from: usize, to: usize) -> bool {
         self.hosts_reach(from, to) && !self.blocked.contains(&(from, to))
     }

@@ -70,6 +70,9 @@ impl State {
             return fail(Fault::Refused, text);
         };
         let mut copy = founder(&listed, mine, &restore.token, snapshot.version);
+        let members: Vec<_> = listed.into_iter().collect();
+        copy.cluster =
+            etcdops::etcd_files::restore::cluster_id(&members, &restore.token).map_err(|why| (Fault::Refused, why))?;
         let writes = snapshot.writes.iter().copied().map(Change::Write);
         let bump = snapshot.bumped + restore.bump;
         for change in writes.chain((bump > 0).then_some(Change::Bump(bump))) {

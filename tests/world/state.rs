@@ -33,6 +33,8 @@ pub(super) struct State {
     pub(super) cuts: BTreeSet<(usize, usize)>,
     /// Pairs (source, destination) of hosts between which a firewall drops only new peer connections.
     pub(super) blocked: BTreeSet<(usize, usize)>,
+    /// Pairs (source, destination) of hosts between which only etcd's own connections fail. A probe from a shell works.
+    pub(super) failing_dials: BTreeSet<(usize, usize)>,
     /// Hosts that the bastion does not reach.
     pub(super) bastion_cuts: BTreeSet<usize>,
     pub(super) schedule: Vec<(u64, Later)>,
@@ -57,6 +59,8 @@ pub(super) struct State {
     pub(super) mishaps: Vec<(usize, When, Mishap)>,
     pub(super) news: Option<News>,
     pub(super) changes: usize,
+    /// The numbers of the changes that are not markers or copies of the journal.
+    pub(super) changes_of_steps: Vec<usize>,
     /// A voter has died since the members were asked last.
     pub(super) unnoticed: bool,
     pub(super) killed: bool,

@@ -2,6 +2,7 @@
 
 use super::machine::refused;
 use super::state::State;
+use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
 use etcdops::host::settings::quota;
 use etcdops::op::{CallError, Fault, HttpAnswer, HttpRequest};
@@ -99,7 +100,9 @@ impl State {
             ("GET", "/debug/vars") => answer(200, "{\"cmdline\":[\"/usr/bin/etcd\"]}"),
             ("GET", "/metrics") => {
                 let quota = quota::in_force(process.setting(quota::SETTING));
-                answer(200, &format!("etcd_server_quota_backend_bytes {quota}\n"))
+                let own = Id(process.member);
+                let peers = if version.has_learners() { self.active_peers_metric(host, own) } else { String::new() };
+                answer(200, &format!("etcd_server_quota_backend_bytes {quota}\n{peers}"))
             }
             _ => answer(404, "404 page not found\n"),
         }

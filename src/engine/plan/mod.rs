@@ -8,6 +8,7 @@ mod hosts;
 pub mod impact;
 pub mod parameters;
 mod phases;
+pub mod promises;
 pub mod quorum;
 mod redescribe;
 pub mod request;

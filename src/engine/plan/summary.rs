@@ -20,6 +20,9 @@ pub struct Summary {
     pub downtime: Option<String>,
     /// The writes that clients lose.
     pub data_loss: Option<String>,
+    /// A user's runbook fails if it breaks a promise. Omitted if false, so that plans without it keep their hash.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub enforce: bool,
     /// The outcome of a successful run, in the past tense and without a period.
     pub result: Option<String>,
     pub next_steps: Vec<NextStep>,

@@ -10,6 +10,7 @@ use futures_util::StreamExt;
 
 use crate::base::duration::Span;
 use crate::engine::event::{CallEnd, EventKind, Operator, Outcome, RunOutcome};
+use crate::engine::plan::promises::Promises;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::op::host::Life;
 use crate::op::{self, Call, CallError, Fault, Reply, Watch};
@@ -24,6 +25,7 @@ use super::left;
 use super::lock::{self, LockLost, Locked};
 use super::next::{Next, next};
 use super::recorder::Recorder;
+use super::verify::Outage;
 
 /// Carries out one consented plan.
 pub struct Driver<'a, 'r> {
@@ -33,7 +35,9 @@ pub struct Driver<'a, 'r> {
     pub(super) interrupt: &'a Interrupt,
     /// This process, as its markers name it.
     life: Life,
-    locked: Locked,
+    pub(super) locked: Locked,
+    pub(super) promises: Promises,
+    pub(super) outage: Outage,
     /// By host: the part of the journal that its copy still lacks, as first sequence number and lines. The mutex is held while copies are
     /// sent, so that they arrive in order.
     missing_copies: tokio::sync::Mutex<BTreeMap<String, (u64, String)>>,
@@ -54,6 +58,8 @@ impl<'a, 'r> Driver<'a, 'r> {
             interrupt,
             life: operator.life(),
             locked,
+            promises: Promises::of(consent.plan()),
+            outage: Outage::default(),
             missing_copies: tokio::sync::Mutex::default(),
             recent: recent::Recent::default(),
         }
@@ -67,6 +73,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             self.prove_holds().await?;
             self.prove_services().await?;
             self.prove_restores().await?;
+            self.record_baseline().await?;
             self.all_steps().await
         });
         self.ended(end.await).await
@@ -155,12 +162,15 @@ impl<'a, 'r> Driver<'a, 'r> {
             if self.interrupt.stop_after_this() && !self.recorder.with_state(|state| state.stopping) {
                 self.recorder.record(EventKind::Interrupted { how: "after the current step".to_owned() })?;
             }
-            match self.recorder.with_state(|state| next(self.plan, state)) {
-                Next::Step(place) => match self.step(&self.plan.steps[place]).await {
-                    Err(Halt::Stop) => {}
-                    other => other?,
-                },
-                Next::End(outcome) => return Ok(outcome),
+            let next = self.recorder.with_state(|state| next(self.plan, state));
+            let end = match (self.recorder.with_state(|state| self.due(state, next)), next) {
+                (Some(checkpoint), _) => Box::pin(self.verify(checkpoint)).await,
+                (None, Next::Step(place)) => self.watched(place, self.step(&self.plan.steps[place])).await,
+                (None, Next::End(outcome)) => return Ok(outcome),
+            };
+            match end {
+                Err(Halt::Stop) => {}
+                other => other?,
             }
         }
     }

@@ -22,4 +22,6 @@ pub mod recorder;
 mod reverted;
 pub mod state;
 pub mod store;
+mod streams;
 mod transition;
+mod verify;

@@ -16,7 +16,7 @@ pub enum Next {
 
 pub fn next(plan: &Plan, state: &State) -> Next {
     let worst = plan.steps.iter().filter_map(|step| state.steps.get(&step.path)).max();
-    let worst = worst.copied().unwrap_or(Outcome::Done);
+    let worst = worst.copied().max((!state.broken.is_empty()).then_some(Outcome::Failed)).unwrap_or(Outcome::Done);
     if worst != Outcome::Done || state.stopping {
         if let Some(place) = owed_give_back(plan, state) {
             return Next::Step(place);
@@ -62,7 +62,7 @@ pub(super) fn owed_give_backs<'p>(plan: &'p Plan, state: &State) -> Vec<&'p Plan
 }
 
 fn only_give_backs_failed(plan: &Plan, state: &State) -> bool {
-    plan.steps.iter().all(|step| state.is_done(&step.path) || step.gives_back())
+    state.broken.is_empty() && plan.steps.iter().all(|step| state.is_done(&step.path) || step.gives_back())
 }
 
 /// The paths of the steps that remain, for `resume` to show.

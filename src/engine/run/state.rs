@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::engine::event::{CallEnd, Event, EventKind, Operator, Outcome, RunOutcome};
+use crate::engine::plan::promises::{Before, Shortfall};
 use crate::engine::plan::types::{Hold, Plan, PlannedCall, PlannedStep, StepCall};
 use crate::step::deferred::Slot;
 
@@ -111,6 +112,14 @@ pub struct State {
     pub steps: BTreeMap<String, Outcome>,
     /// A call was started that may have changed something.
     pub changes_began: bool,
+    /// The cluster before the first change, with the revision of the last verification.
+    pub before: Option<Before>,
+    /// The step after which the promises last held.
+    pub verified: Option<String>,
+    /// The run was resumed since the last verification.
+    pub is_verification_outdated: bool,
+    /// The promises that have failed this life of the run.
+    pub broken: Vec<Shortfall>,
     pub stopping: bool,
     pub ended: Option<RunOutcome>,
     pub abandoned: bool,
@@ -166,11 +175,20 @@ impl State {
             EventKind::StepEnded { step, outcome } => {
                 self.open = None;
                 self.steps.insert(step.clone(), *outcome);
-                let goes_well = self.steps.values().all(|outcome| *outcome == Outcome::Done);
-                if goes_well && !self.stopping {
+                if self.goes_well() {
                     self.take_again(plan);
                 }
             }
+            EventKind::Baseline { before } => self.before = Some(before.clone()),
+            EventKind::Verified { step, enforced, broken, revision, .. } => {
+                self.broken = if *enforced { broken.clone() } else { Vec::new() };
+                self.verified = self.broken.is_empty().then(|| step.clone());
+                self.is_verification_outdated = false;
+                if let Some(before) = &mut self.before {
+                    before.revision = before.revision.max(*revision);
+                }
+            }
+            EventKind::Reverting { step, host, .. } => self.undo_with_waits(plan, step, host),
             EventKind::HoldLost { step, host, .. } => self.undo(step, host.as_deref()),
             EventKind::Resumed { operator, .. } => self.resumed(plan, operator),
             EventKind::Interrupted { .. } => self.stopping = true,
@@ -190,6 +208,8 @@ impl State {
         self.ended = None;
         self.open = None;
         self.stopping = false;
+        self.broken.clear();
+        self.is_verification_outdated = true;
         self.steps.retain(|_, outcome| *outcome == Outcome::Done);
         let stops = self.calls.iter().filter(|(_, call)| call.is_reverted());
         let again = stops.flat_map(|((step, host), _)| reverted::preparations(plan, step, host.as_deref()));
@@ -223,8 +243,28 @@ impl State {
 
     /// A finished call is made again.
     fn undo(&mut self, step: &str, host: Option<&str>) {
+        self.verified = None;
         self.steps.remove(step);
         self.reset_calls(|path, on| path == step && on.as_deref() == host);
+    }
+
+    /// A reverted call is made again, and so are the waits for its member.
+    fn undo_with_waits(&mut self, plan: &Plan, reverted: &str, host: &str) {
+        self.undo(reverted, Some(host));
+        let later = plan.calls().skip_while(|(step, _)| step.path != reverted);
+        for (step, call) in later.filter(|(_, call)| call.action.name == "wait") {
+            self.undo(&step.path, call.host.as_deref());
+        }
+    }
+
+    /// Nothing has failed in this life of the run, and the operator has not interrupted it.
+    pub(super) fn goes_well(&self) -> bool {
+        !self.stopping && self.broken.is_empty() && self.steps.values().all(|outcome| *outcome == Outcome::Done)
+    }
+
+    /// Whether a call of the step has ever been started or ended.
+    pub(super) fn has_record(&self, step: &PlannedStep) -> bool {
+        self.calls_of(&step.path).next().is_some()
     }
 
     /// A hold that was given back before its work was done is taken again.

@@ -72,6 +72,12 @@ impl State {
             EventKind::CallEnded { step, host, .. } => self.open_call(plan, (step, host.as_deref())).map(drop),
             EventKind::StepEnded { step, outcome } => self.allows_step_end(plan, step, *outcome),
             EventKind::HoldLost { step, host, .. } => self.allows_loss(step, host.as_deref()),
+            EventKind::Verified { step, .. } | EventKind::Reverting { step, .. } if !self.is_done(step) => {
+                Err(format!("step {step} is verified or reverted although it is not done"))
+            }
+            EventKind::Ended { outcome: RunOutcome::Done, .. } if !self.broken.is_empty() => {
+                Err("the run cannot be done: a promise is broken".to_owned())
+            }
             EventKind::Ended { outcome: RunOutcome::Done, .. } => {
                 match plan.steps.iter().find(|step| !self.is_done(&step.path)) {
                     Some(step) => Err(format!("the run cannot be done: step {} is not", step.path)),

@@ -44,6 +44,11 @@ pub fn build<S: ReadAt + ?Sized>(backup: &S, wanted: &Restoration<'_>) -> Result
     archive(&files).map_err(|error| error.to_string())
 }
 
+/// The ID of a cluster that is restored with these members and this token, by etcdops or by etcd's own tools.
+pub fn cluster_id(members: &[(String, Vec<String>)], token: &str) -> Result<u64, String> {
+    Ok(members::cluster_id(&members::members(members, token)?))
+}
+
 fn archive(files: &[(String, Vec<u8>)]) -> io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
     for (name, content) in files {

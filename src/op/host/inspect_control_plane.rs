@@ -39,6 +39,10 @@ pub enum Readiness {
     Unverified(&'static str),
 }
 
+impl Readiness {
+    pub const ABSENT: Self = Self::Unverified("kubelet has no manifest of the API server");
+}
+
 impl Op for InspectControlPlane {
     fn what(&self) -> String {
         "check the control plane".to_owned()
@@ -67,7 +71,7 @@ impl Query for InspectControlPlane {
 
 fn readiness(records: &Frame) -> Option<Readiness> {
     if records.text("api_server")? != "yes" {
-        return Some(Readiness::Unverified("kubelet has no manifest of the API server"));
+        return Some(Readiness::ABSENT);
     }
     if records.yes("no_client") {
         return Some(Readiness::Unverified("the host has neither curl nor openssl"));

@@ -17,19 +17,28 @@ pub const RECENT: u64 = 40;
 /// The same for a member that has exited because it could not join. Its peers logged their side only once.
 const SINCE_FAILED_JOIN: u64 = 3600;
 
+/// The words in every message about the Raft stream that a member opens to a peer, in all log formats.
+pub const STREAM_READER: [&str; 2] = ["stream Message", "reader"];
+/// The message about a failed probe of a peer, in each log format.
+pub const FAILED_PROBE: [&str; 2] = ["prober detected unhealthy status", "health check for peer"];
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct SearchLog {
     /// The age in seconds of the oldest line to search.
     pub within: u64,
+    /// Search for the state of the peer connections instead of faults.
+    pub streams: bool,
 }
 
 impl SearchLog {
+    pub const PEER_STREAMS: Self = Self { within: 900, streams: true };
+
     /// The search that can explain an unhealthy member with this service. `None`: the inspection has all that the logs tell.
     pub fn about(service: &ServiceSeen) -> Option<Self> {
         if service.could_not_join() {
-            return Some(Self { within: SINCE_FAILED_JOIN });
+            return Some(Self { within: SINCE_FAILED_JOIN, streams: false });
         }
-        service.is_active().then_some(Self { within: RECENT })
+        service.is_active().then_some(Self { within: RECENT, streams: false })
     }
 }
 
@@ -53,9 +62,12 @@ impl Op for SearchLog {
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let functions = [manager(host).script(), FUNCTIONS, include_str!("search_log.sh")];
-        Ok(Script::new(&functions, "op_search_log")
-            .with("since", self.within)
-            .with("sign_words", signs::words_while_running()))
+        let words = if self.streams {
+            format!("{}\n{}", STREAM_READER.join("\t"), FAILED_PROBE.join("\n"))
+        } else {
+            signs::words_while_running()
+        };
+        Ok(Script::new(&functions, "op_search_log").with("since", self.within).with("sign_words", words))
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {

@@ -56,6 +56,9 @@ pub struct Impact {
     /// The client writes that are lost. If this is not empty, the operator must type the cluster name to proceed.
     #[serde(default)]
     pub data_loss: String,
+    /// Stop the run and exit with 1 if it breaks a promise of the plan. By default, your own runbooks only get a warning.
+    #[serde(default)]
+    pub enforce: bool,
 }
 
 pub const IMPACT: ActionKind = ActionKind::of::<Impact>("plan.impact");

@@ -27,6 +27,17 @@ fn one_node_is_restored_from_a_backup() {
 }
 
 #[test]
+fn a_restart_ends_only_when_the_api_server_is_ready() {
+    let lab = Lab::up(&["--kubeadm", "--members", "1"]);
+    lab.wait_for_api_server(NODE);
+    for command in [&["settings", "set", "quota-backend-bytes=4GiB"][..], &["restart", NODE, "--accept", "quorum"]] {
+        let output = ends(&lab, &[command, &["--yes"]].concat(), 0);
+        assert_eq!(lab.kubectl(NODE, &["get", "--raw", "/readyz"]), "ok", "{output}");
+    }
+    assert_control_plane_works(&lab, &[NODE], "after-restart");
+}
+
+#[test]
 fn one_node_recovers_from_expired_certificates_a_crash_loop_and_an_interrupted_restore() {
     let lab = Lab::up(&["--kubeadm", "--members", "1"]);
     assert_eq!(lab.bastion().command("which", &["etcdutl"]).output().unwrap().status.code(), Some(1));

@@ -2,6 +2,7 @@
 
 mod again;
 mod beside;
+mod ignored;
 mod left;
 mod living;
 

@@ -68,6 +68,7 @@ impl<'a> Builder<'a> {
                 let (downtime, data_loss) = (self.tidy(&impact.downtime), self.tidy(&impact.data_loss));
                 append(&mut self.summary.downtime, downtime);
                 append(&mut self.summary.data_loss, data_loss);
+                self.summary.enforce |= impact.enforce;
             }
             Declaration::Result(result) => {
                 if let Some(text) = self.tidy(&result.text).filter(|_| self.including.len() == 1) {

@@ -11,7 +11,7 @@ use crate::engine::event::CallEnd;
 use crate::engine::registry;
 use crate::engine::run::driver::Halt;
 use crate::engine::run::state::field;
-use crate::op::Observations;
+use crate::op::{Look, Observations};
 use crate::step::condition::{Condition, Unmet};
 use crate::step::deferred::{self, Slot};
 use crate::step::{Named, SAYS, Site};
@@ -72,6 +72,11 @@ impl Attempt<'_, '_, '_> {
                 // Fresh observations of the step before are reused.
                 self.driver.observe_or_recall(judge).await
             };
+            if let Some(broken) = seen.peek(&Look::Cluster).and_then(|now| self.driver.wrong_cluster(self.step, now)) {
+                let why = format!("the plan promised {}, but {}", broken.promised, broken.found.trim_end_matches('.'));
+                let hint = "check which data directory etcd uses there: etcdops config check".to_owned();
+                return Ok(CallEnd::Failed { why, hint: Some(hint) });
+            }
             match verdict {
                 Err(Objection { saw: why, .. }) => {
                     in_a_row = 0;

@@ -15,7 +15,7 @@ use crate::step::explain::missing_data_dir;
 use crate::step::{Action, Undone, observation};
 
 /// Long enough for several elections, even with an election timeout of 5 s.
-const ELECTION: Span = Span::seconds(15);
+pub(in crate::engine::run) const ELECTION: Span = Span::seconds(15);
 /// The time for the member to load its database and for the cluster to elect a leader.
 const RETURN: Span = Span::seconds(120);
 const THAW_ATTEMPTS: usize = 3;

@@ -3,6 +3,7 @@
 use super::Driver;
 use crate::base::id::RunId;
 use crate::engine::event::{CallEnd, EventKind, Outcome, RunOutcome};
+use crate::engine::plan::promises::{Promise, Shortfall};
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::run::attempt;
 use crate::engine::run::journal::JournalError;
@@ -224,6 +225,14 @@ impl Driver<'_, '_> {
     /// Names the first failed call in the headline, and the others below it.
     fn failure(&self, outcome: RunOutcome) -> Ending {
         let troubles = self.troubles();
+        let broken = self.recorder.with_state(|state| state.broken.clone());
+        if !broken.is_empty() {
+            let flags = if broken.iter().any(|one| one.promise == Promise::Data) { " --deep" } else { "" };
+            return Ending::new(outcome, "the cluster is not as the plan promised")
+                .causes(promised_and_found(&broken))
+                .causes(troubles.iter().map(|trouble| self.plan.in_names(&trouble.line())))
+                .hints([format!("find the cause: etcdops health{flags}")]);
+        }
         let Some((first, others)) = troubles.split_first() else {
             return Ending::new(outcome, "a step failed");
         };
@@ -232,6 +241,7 @@ impl Driver<'_, '_> {
             Some(why) if first.call.action.name == "wait" && first.call.host.is_none() => Ending::new(outcome, why),
             why => Ending::new(outcome, self.plan.in_names(&first.headline())).causes(why.clone()),
         };
+        let ending = ending.causes(promised_and_found(self.outage.take().as_slice()));
         ending.causes(others.iter().map(|other| self.plan.in_names(&other.line()))).hints(own_hints(&troubles))
     }
 
@@ -275,6 +285,16 @@ impl Trouble<'_> {
     fn line(&self) -> String {
         self.why.as_ref().map_or_else(|| self.headline(), |why| format!("{}: {why}", self.headline()))
     }
+}
+
+/// Each promise once, followed by its evidence.
+fn promised_and_found(broken: &[Shortfall]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for same in broken.chunk_by(|one, other| one.promised == other.promised) {
+        lines.push(format!("Promised: {}.", same[0].promised));
+        lines.extend(same.iter().map(|one| format!("Found: {}", one.found)));
+    }
+    lines
 }
 
 /// The hints of these calls, without duplicates.

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::duration::Span;
+use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
 use crate::host::service::{ServiceSeen, inside};
@@ -61,6 +62,11 @@ const OUTPUT: &[Output] = &[
 /// A unique cluster token: with that of the old cluster, old members could join.
 pub(super) fn token(site: &Site<'_>) -> String {
     format!("etcdops-{}", site.run)
+}
+
+/// The ID of the cluster that this run restores from a snapshot.
+pub fn cluster_id(site: &Site<'_>, initial_cluster: &str) -> Option<Id> {
+    crate::etcd_files::restore::cluster_id(&parse_initial_cluster(initial_cluster).ok()?, &token(site)).ok().map(Id)
 }
 
 /// The tool for archives, which are only unpacked.

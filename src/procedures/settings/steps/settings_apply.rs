@@ -101,6 +101,16 @@ impl SettingsApply {
     }
 }
 
+/// The call that restores the configuration from before this step and restarts etcd. Its error reports the outcome.
+pub fn rollback(site: &Site<'_>, why: &str) -> Call {
+    reconfigure(site, Reconfiguration::Restore { why: why.to_owned() })
+}
+
+fn reconfigure(site: &Site<'_>, what: Reconfiguration) -> Call {
+    let id = sha256_hex(site.step.as_bytes()).chars().take(12).collect();
+    observation::slow_on_host(site, op::Reconfigure { id, what }, CALL_TIMEOUT)
+}
+
 fn has_exited(service: &ServiceSeen) -> bool {
     service.main_pid.is_none() || service.is_in_restart_loop()
 }
@@ -140,8 +150,7 @@ impl Action for SettingsApply {
             Next::Apply(edits) => Reconfiguration::Apply(edits),
             Next::Restore(why) => Reconfiguration::Restore { why },
         };
-        let id = sha256_hex(site.step.as_bytes()).chars().take(12).collect();
-        Some(observation::slow_on_host(site, op::Reconfigure { id, what }, CALL_TIMEOUT))
+        Some(reconfigure(site, what))
     }
 
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {

@@ -1,0 +1,212 @@
+//! What a plan promises about the cluster, and after which steps that is verified.
+//!
+//! The promises follow from the steps and their models, so a plan of any version has them.
+
+use serde::{Deserialize, Serialize};
+
+use super::impact::DataLoss;
+use super::types::{HoldRole, Plan, PlannedCall, PlannedStep};
+use crate::cluster::member::Id;
+use crate::cluster::model::Model;
+use crate::engine::registry::action_kind;
+use crate::engine::runbook::embedded::is_built_in;
+use crate::findings::Change;
+use crate::procedures::recovery::steps::etcd_restore;
+use crate::step::Risk;
+use crate::step::api_server::ApiServer;
+
+/// A kind of promise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Promise {
+    Data,
+    Availability,
+    Quorum,
+    Clients,
+}
+
+/// A promise that is broken or could not be verified.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shortfall {
+    pub promise: Promise,
+    /// Such as `no data loss`.
+    pub promised: String,
+    /// A sentence with the evidence.
+    pub found: String,
+}
+
+/// The cluster before the first change. The problems in it do not fail the run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Before {
+    /// A revision that all responding voters had reached.
+    pub revision: Option<u64>,
+    /// Recorded if the plan has an outage, after which no other member can vouch for the data.
+    pub content: Option<Content>,
+    /// `None`: the hashes were not compared.
+    pub hashes_agree: Option<bool>,
+    /// The kinds of alarms, including a NOSPACE that the next write would raise. `None`: they are unknown.
+    pub alarms: Option<Vec<String>>,
+    /// The source and destination of each peer connection that was down.
+    pub links_down: Vec<(String, String)>,
+    /// The API servers that were ready.
+    pub api_servers: Vec<ApiServer>,
+    /// The hosts of API servers whose readiness is unknown.
+    pub unknown_api_servers: Vec<String>,
+}
+
+/// The data at one revision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Content {
+    pub revision: u64,
+    pub keys: u64,
+    /// etcd's hash, and the compact revision for which it is valid.
+    pub hash: Option<(u32, u64)>,
+}
+
+/// The data that the members must serve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Data {
+    /// Everything that the cluster had before.
+    Kept,
+    /// The same cluster, without the writes that the plan declares lost.
+    Reduced,
+    /// A backup, or the data directory of a survivor.
+    Recovered { cluster_id: Option<Id>, revision: Option<u64>, keys: Option<u64> },
+    /// The data of a new cluster.
+    Founded,
+    /// Other data directories. The plan does not know their cluster ID or their members.
+    Swapped,
+}
+
+/// A point of the plan at which the promises are verified.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Checkpoint {
+    /// The index of the step after which it is due.
+    pub after: usize,
+    /// The index of the step that has changed a member. `None`: no member has changed since the last checkpoint.
+    pub change: Option<usize>,
+}
+
+/// The promises of one plan.
+#[derive(Clone, Debug)]
+pub struct Promises {
+    pub data: Data,
+    /// A broken promise fails the run. Otherwise it is a warning.
+    pub are_enforced: bool,
+    /// In the order of the plan. A plan that changes neither the cluster nor a host has none.
+    pub checkpoints: Vec<Checkpoint>,
+    /// The index of the last step that replaces the data.
+    pub replacement: Option<usize>,
+}
+
+impl Promises {
+    pub fn of(plan: &Plan) -> Self {
+        let replaced = plan.steps.iter().enumerate().rev().find_map(|(at, step)| Some((at, replacement(plan, step)?)));
+        let data = match (replaced, plan.data_loss(&plan.open_steps(|_| false))) {
+            (Some((_, data)), _) => data,
+            (None, DataLoss::Lost(_)) => Data::Reduced,
+            (None, DataLoss::None | DataLoss::Unknown(_)) => Data::Kept,
+        };
+        let replacement = replaced.map(|(at, _)| at);
+        Self {
+            data,
+            are_enforced: is_built_in(&plan.runbook) || plan.summary.enforce,
+            checkpoints: if plan.locks_hosts() { checkpoints(plan, replacement.unwrap_or(0)) } else { Vec::new() },
+            replacement,
+        }
+    }
+
+    pub fn changes_members(&self) -> bool {
+        self.checkpoints.iter().any(|checkpoint| checkpoint.change.is_some())
+    }
+}
+
+/// One checkpoint for each changed member from the step `first` on, and one at the end.
+fn checkpoints(plan: &Plan, first: usize) -> Vec<Checkpoint> {
+    let steps = &plan.steps;
+    let changes: Vec<usize> = (first..steps.len()).filter(|at| plan.changes_member(&steps[*at])).collect();
+    let mut found = Vec::new();
+    for (number, &change) in changes.iter().enumerate() {
+        let next = changes.get(number + 1).copied().unwrap_or(steps.len());
+        let is_held = matches!(steps[change].hold, Some(HoldRole::Take { .. }));
+        let is_continued = steps.get(next).is_some_and(|next| next.service_hosts().eq(steps[change].service_hosts()))
+            && steps[change].service_hosts().next().is_some();
+        if !is_held && !is_continued {
+            // The runbook's own waits come first, because they follow the progress of a member and explain a failure.
+            let waits = |at: &usize| steps[*at].calls.iter().any(|call| !call.expect.is_empty());
+            found.push(Checkpoint { after: (change..next).rfind(waits).unwrap_or(change), change: Some(change) });
+        }
+    }
+    let last = steps.len().checked_sub(1).filter(|last| found.last().is_none_or(|known| known.after != *last));
+    found.extend(last.map(|after| Checkpoint { after, change: None }));
+    found
+}
+
+/// The data after this step, if the step replaces it.
+fn replacement(plan: &Plan, step: &PlannedStep) -> Option<Data> {
+    let call = step.calls.first()?;
+    let named = |name: &str| plan.calls().map(|(_, call)| call).find(|call| call.action.name == name);
+    match call.action.name.as_str() {
+        "etcd.swap" => Some(restored(plan, step, call)),
+        "etcd.force_new_cluster" => Some(Data::Recovered {
+            cluster_id: step.model_after.as_ref().and_then(|model| model.cluster_id),
+            revision: named("etcd.raise_revision").and_then(|raise| raise.action.with["to"].as_u64()),
+            keys: None,
+        }),
+        // A restore configures its new hosts in the same way.
+        "etcd.configure" if call.action.with["state"] == "new" && named("etcd.swap").is_none() => Some(Data::Founded),
+        "file.swap" if !step.model_before.as_ref().is_some_and(Model::has_quorum) => Some(Data::Swapped),
+        _ => None,
+    }
+}
+
+fn restored(plan: &Plan, step: &PlannedStep, swap: &PlannedCall) -> Data {
+    // An archive of a data directory keeps its IDs.
+    let is_from_snapshot = plan.calls().any(|(_, call)| match call.action.name.as_str() {
+        "etcd.restore" => call.action.with["packed"] != true && call.action.with["v2_backup"] != true,
+        name => name == "etcd.restore_for",
+    });
+    let members = swap.action.with["initial_cluster"].as_str().filter(|_| is_from_snapshot);
+    let mut expected = plan.calls().flat_map(|(_, call)| &call.expect);
+    let backup = expected.find(|condition| condition.name == "content" && condition.with["backup"].is_string());
+    Data::Recovered {
+        cluster_id: members.and_then(|members| etcd_restore::cluster_id(&plan.site(step, swap), members)),
+        revision: backup.and_then(|backup| backup.with["revision"].as_u64()).map(|revision| revision.max(1)),
+        keys: backup.and_then(|backup| backup.with["keys"].as_u64()),
+    }
+}
+
+impl Plan {
+    /// Whether the step can affect how a member serves. A custom command may do anything.
+    pub fn changes_member(&self, step: &PlannedStep) -> bool {
+        let models = || step.model_before.iter().chain(&step.model_after);
+        let has_member = |host: &str| models().any(|model| model.members.is_empty() || model.on_host(host).is_some());
+        let alters = |call: &PlannedCall| {
+            let change = action_kind(&call.action.name).and_then(|kind| kind.change);
+            matches!(change, Some(Change::Remove | Change::Promote | Change::Defragment))
+                || matches!(call.action.name.as_str(), "member.update" | "certificates.renew")
+        };
+        step.risk > Risk::Look
+            && (step.service_hosts().any(has_member) || step.calls.iter().any(alters) || self.is_opaque(step))
+    }
+
+    /// The cluster as it is expected after the step with this index.
+    pub fn model_after(&self, index: usize) -> Model {
+        let planned = self.steps.iter().take(index + 1).rev().find_map(|step| step.model_after.as_ref());
+        planned.unwrap_or(&self.baseline.model).forecast()
+    }
+}
+
+impl PlannedStep {
+    /// The hosts on which the step starts or stops etcd.
+    pub fn service_hosts(&self) -> impl Iterator<Item = &str> {
+        let calls = self.calls.iter().filter(|call| call.takes_member_down || call.starts_member());
+        calls.filter_map(|call| call.host.as_deref())
+    }
+
+    /// Whether the plan expects quorum before, during and after the step.
+    pub fn keeps_quorum(&self) -> bool {
+        self.outage.is_none() && self.model_before.iter().chain(&self.model_after).all(Model::has_quorum)
+    }
+}

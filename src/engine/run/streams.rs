@@ -1,0 +1,138 @@
+//! etcd's own peer connections, according to its metrics and its log.
+//!
+//! Each member opens a Raft stream to every peer. A probe from a shell can succeed where that fails, for example if
+//! a firewall rule matches etcd's user or the process has an outdated CA.
+
+use futures_util::future::join_all;
+
+use crate::base::duration::Span;
+use crate::cluster::member::Id;
+use crate::cluster::metrics::Metrics;
+use crate::cluster::observed::{MemberSeen, Standing};
+use crate::observe::Evidence;
+use crate::op::SearchLog;
+use crate::op::comparison::place_of;
+use crate::op::host::RecentLog;
+use crate::op::host::search_log::{FAILED_PROBE, STREAM_READER};
+use crate::transport::{Transport, ask_host};
+
+/// etcd logs a failing probe every 5 seconds.
+const LAST_PROBE_SECONDS: u64 = 12;
+
+/// The stream that one member opens to another. Both are named as in a comparison.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Stream {
+    pub(super) from: String,
+    pub(super) to: String,
+    pub(super) state: StreamState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum StreamState {
+    /// The log shows an open stream.
+    Established,
+    /// The metric shows an active peer, and the log shows nothing. A stream in the opposite direction also sets the
+    /// metric, until the member's own dial times out.
+    Active,
+    /// The metric shows an active peer, but the log shows no open stream yet.
+    Dialing,
+    /// The metric shows an inactive peer, and the log shows nothing. One failed request can leave the metric so.
+    Inactive,
+    /// The log shows that the member cannot connect.
+    Failing,
+    Unknown,
+}
+
+impl StreamState {
+    pub(super) fn is_down(self) -> bool {
+        matches!(self, Self::Inactive | Self::Failing)
+    }
+
+    fn of(is_active: Option<bool>, is_logged_open: Option<bool>) -> Self {
+        match (is_active, is_logged_open) {
+            (_, Some(true)) => Self::Established,
+            (Some(true), Some(false)) => Self::Dialing,
+            (_, Some(false)) => Self::Failing,
+            (Some(true), None) => Self::Active,
+            (Some(false), None) => Self::Inactive,
+            (None, None) => Self::Unknown,
+        }
+    }
+}
+
+/// The hosts whose log may be read.
+#[derive(Clone, Copy)]
+pub(super) struct Logs<'a> {
+    pub(super) hosts: &'a [String],
+    /// Also read it if the metrics show only active peers.
+    pub(super) always: bool,
+}
+
+/// The streams between all healthy members. `evidence` must include the metrics.
+pub(super) async fn all(evidence: &Evidence, logs: Logs<'_>, transport: &dyn Transport, limit: Span) -> Vec<Stream> {
+    let healthy = evidence.observed.members.iter().filter(|seen| seen.standing == Standing::Healthy);
+    let members: Vec<(&MemberSeen, Id)> = healthy.filter_map(|seen| Some((seen, seen.member.as_ref()?.id))).collect();
+    let outgoing = members.iter().map(async |&(source, own)| {
+        let peers = || members.iter().filter(|(_, id)| *id != own);
+        let metric = |peer: Id| is_active(evidence.metrics.get(&source.endpoint)?, source, own, peer);
+        let needs_log = peers().any(|(_, peer)| logs.always || metric(*peer) != Some(true));
+        let log = match source.host.as_ref().filter(|host| needs_log && logs.hosts.contains(host)) {
+            Some(host) => ask_host(host, SearchLog::PEER_STREAMS, transport, limit).await.unwrap_or_default(),
+            None => RecentLog::default(),
+        };
+        let streams = peers().map(|(target, peer)| Stream {
+            from: place_of(source),
+            to: place_of(target),
+            state: StreamState::of(metric(*peer), is_logged_open(&log, *peer)),
+        });
+        streams.collect::<Vec<_>>()
+    });
+    join_all(outgoing).await.concat()
+}
+
+fn is_active(metrics: &Metrics, source: &MemberSeen, own: Id, peer: Id) -> Option<bool> {
+    let value = metrics.value(&format!("etcd_network_active_peers{{Local=\"{own}\",Remote=\"{peer}\"}}"));
+    // The series appears with the first connection. Early releases of etcd 3.3 never have it.
+    let would_have_it = metrics.value("etcd_server_has_leader").is_some()
+        && source.version.is_some_and(|version| version.series() >= (3, 4));
+    value.map(|value| value > 0.0).or(would_have_it.then_some(false))
+}
+
+/// The last event of the stream decides. A failed probe is logged late, so it counts only if there is no such event.
+fn is_logged_open(log: &RecentLog, peer: Id) -> Option<bool> {
+    let peer = peer.to_string();
+    let newest_first = || log.lines.iter().rev().filter(|line| line.text.contains(&peer));
+    if let Some(event) = newest_first().find(|line| STREAM_READER.iter().all(|word| line.text.contains(word))) {
+        return Some(event.text.contains("established"));
+    }
+    let mut recent = newest_first().filter(|line| line.age <= LAST_PROBE_SECONDS);
+    recent.any(|line| FAILED_PROBE.iter().any(|words| line.text.contains(words))).then_some(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::op::host::search_log::RecentLine;
+
+    const OPENED: &str = "rafthttp: established a TCP streaming connection with peer abc1 (stream Message reader)";
+    const ACCEPTED: &str = "rafthttp: established a TCP streaming connection with peer abc1 (stream Message writer)";
+    const LOST: &str = r#"{"msg":"lost TCP streaming connection with remote peer","stream-reader-type":"stream Message","remote-peer-id":"abc1"}"#;
+    const PROBE: &str = r#"{"msg":"prober detected unhealthy status","remote-peer-id":"abc1"}"#;
+
+    fn logged(age: u64, lines: &[&str]) -> Option<bool> {
+        let lines = lines.iter().map(|text| RecentLine { age, text: (*text).to_owned() }).collect();
+        is_logged_open(&RecentLog { lines }, Id(0xabc1))
+    }
+
+    #[test]
+    fn only_the_last_event_of_the_own_stream_counts() {
+        assert_eq!(logged(1, &[LOST, OPENED, PROBE]), Some(true));
+        assert_eq!(logged(1, &[OPENED, LOST, ACCEPTED]), Some(false));
+        assert_eq!(logged(1, &[ACCEPTED, &OPENED.replace("abc1", "def2")]), None);
+    }
+
+    #[test]
+    fn a_failed_probe_counts_only_while_it_repeats() {
+        assert_eq!([logged(4, &[PROBE]), logged(60, &[PROBE])], [Some(false), None]);
+    }
+}

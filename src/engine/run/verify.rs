@@ -1,0 +1,210 @@
+//! Compares the cluster with the promises of the plan, after each changed member and at the end.
+
+mod gather;
+mod judge;
+mod revert;
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use self::judge::{Expected, Gravity, Issue};
+use super::attempt::{ELECTION, later};
+use super::driver::{Driver, Halt};
+use super::next::Next;
+use super::state::State;
+use crate::base::duration::Span;
+use crate::cluster::observed::Observed;
+use crate::engine::event::{EventKind, RunOutcome};
+use crate::engine::plan::promises::{Before, Checkpoint, Promise, Shortfall};
+use crate::engine::plan::types::PlannedStep;
+use crate::observe::{Depth, observe};
+
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+/// Ends a verification in which one issue follows another.
+const TIME_LIMIT: Duration = Duration::from_mins(15);
+/// The interval at which the quorum is checked while a member changes.
+const WATCH_INTERVAL: Duration = Duration::from_secs(3);
+
+/// The time without a leader that this process has seen since the last checkpoint.
+#[derive(Default)]
+pub(super) struct Outage(Mutex<(Option<Timestamp>, Duration)>);
+
+impl Outage {
+    /// When the present outage began, and the length of the longest one.
+    fn lock(&self) -> MutexGuard<'_, (Option<Timestamp>, Duration)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn note(&self, observed: &Observed, now: Timestamp) {
+        let (since, longest) = &mut *self.lock();
+        // If no member responds, only this machine may be cut off.
+        let is_down = observed.member_list_known && !observed.quorum_proved && observed.leader.is_none();
+        *since = is_down.then(|| since.unwrap_or(now));
+        *longest = since.map(|since| now.duration_since(since).unsigned_abs()).unwrap_or_default().max(*longest);
+    }
+
+    /// The broken promise, if an outage has lasted longer than an election.
+    pub(super) fn take(&self) -> Option<Shortfall> {
+        let (_, longest) = std::mem::take(&mut *self.lock());
+        (longest >= ELECTION.0).then(|| Shortfall {
+            promise: Promise::Availability,
+            promised: judge::NO_DOWNTIME.to_owned(),
+            found: format!("The cluster had no leader for at least {}.", Span::seconds(longest.as_secs())),
+        })
+    }
+}
+
+/// What one verification carries from round to round.
+#[derive(Default)]
+struct Progress {
+    /// The leader's index in the first round.
+    goal: Option<u64>,
+    /// Hashing reads the whole database, so it is not repeated once it has passed.
+    has_data_passed: bool,
+    revision: Option<u64>,
+}
+
+impl Driver<'_, '_> {
+    /// Records the state of the cluster, unless the run has done so before its first change.
+    pub(super) async fn record_baseline(&self) -> Result<(), Halt> {
+        let is_recorded = self.recorder.with_state(|state| state.changes_began && state.before.is_some());
+        if !is_recorded && !self.promises.checkpoints.is_empty() {
+            self.recorder.record(EventKind::Baseline { before: Box::pin(self.before()).await })?;
+        }
+        Ok(())
+    }
+
+    /// The checkpoint that must pass before the run continues with `next`.
+    pub(super) fn due(&self, state: &State, next: Next) -> Option<&Checkpoint> {
+        let steps = &self.plan.steps;
+        let position = match next {
+            Next::Step(position) if state.goes_well() => position,
+            Next::End(RunOutcome::Done) => steps.len(),
+            Next::Step(_) | Next::End(_) => return None,
+        };
+        let checkpoint = self.promises.checkpoints.iter().rfind(|checkpoint| checkpoint.after < position)?;
+        let (earlier, following) = steps.split_at(checkpoint.after + 1);
+        let path = &steps[checkpoint.after].path;
+        // Anything may have happened while the run was not running.
+        let is_outdated = state.is_verification_outdated && steps.get(position).is_none_or(|step| self.alters(step));
+        let is_due = state.changes_began
+            && (state.verified.as_ref() != Some(path) || is_outdated)
+            && earlier.iter().all(|step| state.is_done(&step.path))
+            && !following.iter().any(|step| state.has_record(step) && self.alters(step));
+        is_due.then_some(checkpoint)
+    }
+
+    /// Whether an earlier checkpoint no longer describes the cluster once this step has begun.
+    fn alters(&self, step: &PlannedStep) -> bool {
+        step.model_before != step.model_after || self.plan.changes_member(step)
+    }
+
+    /// Waits for the promises to hold, and records the result.
+    pub(super) async fn verify(&self, checkpoint: &Checkpoint) -> Result<(), Halt> {
+        let before = self.recorder.with_state(|state| state.before.clone()).unwrap_or_default();
+        let mut expected = Expected::at(self.plan, &self.promises, checkpoint, &before);
+        expected.is_thorough |=
+            self.promises.changes_members() && self.recorder.with_state(|state| state.is_verification_outdated);
+        let mut progress = Progress::default();
+        let issues = self.lasting_issues(&expected, &mut progress).await?;
+        let with = |gravity: Gravity| -> Vec<Shortfall> {
+            issues.iter().filter(|issue| issue.gravity == gravity).map(|issue| expected.shortfall(issue)).collect()
+        };
+        let mut broken = with(Gravity::Broken);
+        broken.extend(self.outage.take());
+        let enforced = self.promises.are_enforced;
+        let revision = progress.revision.filter(|_| broken.is_empty());
+        let (step, unverified) = (expected.path().to_owned(), with(Gravity::Unverified));
+        self.recorder.record(EventKind::Verified { step, enforced, broken, unverified, revision })?;
+        if enforced {
+            self.revert_change(&expected, &issues).await?;
+        }
+        Ok(())
+    }
+
+    /// Repeats the comparison until a broken promise has outlasted its timeout, or nothing is left to wait for.
+    async fn lasting_issues(&self, expected: &Expected<'_>, progress: &mut Progress) -> Result<Vec<Issue>, Halt> {
+        let (limit, mut pause) = (later(self.transport.now(), TIME_LIMIT), FIRST_PAUSE);
+        let mut first_seen: BTreeMap<(Promise, Gravity), Timestamp> = BTreeMap::new();
+        loop {
+            let now = self.transport.now();
+            let issues = Box::pin(self.compare(expected, progress)).await;
+            let kinds = issues.iter().map(|issue| (issue.promise, issue.gravity));
+            first_seen = kinds.map(|kind| (kind, first_seen.get(&kind).copied().unwrap_or(now))).collect();
+            let is_overdue =
+                |issue: &Issue| now >= later(first_seen[&(issue.promise, issue.gravity)], issue.timeout.0).min(limit);
+            let has_failed = issues.iter().any(|issue| issue.gravity == Gravity::Broken && is_overdue(issue));
+            let Some(open) = issues.iter().find(|issue| !has_failed && !is_overdue(issue)) else {
+                return Ok(issues);
+            };
+            if self.interrupt.stop_after_this() {
+                return Err(Halt::Stop);
+            }
+            let text = open.found.trim_end_matches('.').to_owned();
+            self.recorder.show(EventKind::Waiting { step: expected.path().to_owned(), host: None, text });
+            self.transport.pause(pause).await;
+            pause = (pause * 3 / 2).min(LONGEST_PAUSE);
+        }
+    }
+
+    /// One round. The expensive queries are made only while the members are as expected.
+    async fn compare(&self, expected: &Expected<'_>, progress: &mut Progress) -> Vec<Issue> {
+        if expected.is_down() {
+            return Vec::new();
+        }
+        let (evidence, alarms) = self.cluster_and_alarms().await;
+        let observed = &evidence.observed;
+        progress.goal = progress.goal.or_else(|| observed.by_id(observed.leader?)?.raft_index);
+        progress.revision = judge::common_revision(observed);
+        let mut issues = expected.cluster(&evidence, alarms.as_deref(), progress.goal);
+        if !judge::serves(observed) || issues.iter().any(|issue| issue.gravity == Gravity::Broken) {
+            return issues;
+        }
+        let has_data_passed = progress.has_data_passed;
+        let data = async { if has_data_passed { Vec::new() } else { self.data_issues(expected, &evidence).await } };
+        let (data, links, clients) =
+            tokio::join!(data, self.link_issues(expected, &evidence), self.client_issues(expected));
+        progress.has_data_passed = data.is_empty();
+        issues.extend([data, links, clients].into_iter().flatten());
+        issues
+    }
+
+    /// Runs a step. If the plan expects no outage while a member changes, the quorum is watched meanwhile, because it
+    /// may be back by the next checkpoint.
+    pub(super) async fn watched<T>(&self, index: usize, step: impl Future<Output = T>) -> T {
+        let steps = &self.plan.steps;
+        let latest = steps[..=index].iter().rfind(|step| step.model_after.is_some());
+        if !latest.is_some_and(|latest| latest.keeps_quorum() && self.plan.changes_member(latest)) {
+            self.outage.lock().0 = None;
+            return step.await;
+        }
+        tokio::select! {
+            biased;
+            end = step => end,
+            never = Box::pin(self.watch_quorum()) => match never {},
+        }
+    }
+
+    async fn watch_quorum(&self) -> Infallible {
+        let cluster = &self.plan.cluster;
+        loop {
+            self.transport.pause(WATCH_INTERVAL).await;
+            let observed = observe(cluster, self.transport, cluster.call_timeout, Depth::Brief).await;
+            self.outage.note(&observed, self.transport.now());
+        }
+    }
+
+    /// Why a wait after a recovery is pointless: a member serves another cluster than the recovered one.
+    pub(super) fn wrong_cluster(&self, step: &PlannedStep, observed: &Observed) -> Option<Shortfall> {
+        let replacement = self.promises.replacement.filter(|_| self.promises.are_enforced)?;
+        let after = self.plan.steps.iter().position(|known| known.path == step.path).filter(|at| *at > replacement)?;
+        let (checkpoint, before) = (Checkpoint { after, change: None }, Before::default());
+        let expected = Expected::at(self.plan, &self.promises, &checkpoint, &before);
+        expected.identity(observed).first().map(|issue| expected.shortfall(issue))
+    }
+}

@@ -1,0 +1,157 @@
+//! The queries of the baseline and of a verification.
+
+use futures_util::future::join_all;
+
+use super::judge::{self, Expected, Issue};
+use crate::cluster::host::ServiceKind;
+use crate::cluster::observed::MemberSeen;
+use crate::engine::plan::promises::{Before, Content, Data};
+use crate::engine::plan::types::PlannedStep;
+use crate::engine::run::driver::Driver;
+use crate::engine::run::streams::{self, Logs, Stream};
+use crate::observe::alarms::Alarm;
+use crate::observe::{Depth, Evidence, compare, observe_with_metrics, stores};
+use crate::op::comparison::Comparison;
+use crate::op::host::inspect_control_plane::Readiness;
+use crate::op::{self, Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To, Unwatched};
+use crate::step::api_server::ApiServer;
+
+const READYZ: op::InspectControlPlane = op::InspectControlPlane { readyz: true };
+
+impl Driver<'_, '_> {
+    /// Everything that a later verification compares with.
+    pub(super) async fn before(&self) -> Before {
+        // A recovery promises nothing about the old cluster, whose members may take long to time out.
+        let cluster =
+            async { if self.promises.replacement.is_some() { Before::default() } else { self.cluster_before().await } };
+        let (before, (api_servers, _)) = tokio::join!(cluster, self.observe(|seen| self.api_servers(seen)));
+        let with = |wanted: fn(&Readiness) -> bool| api_servers.iter().filter(move |(_, found)| wanted(found));
+        Before {
+            api_servers: with(|found| *found == Readiness::Ready).map(|(api, _)| api.clone()).collect(),
+            unknown_api_servers: with(|found| matches!(found, Readiness::Unverified(_)))
+                .map(|(api, _)| api.host.clone())
+                .collect(),
+            ..before
+        }
+    }
+
+    async fn cluster_before(&self) -> Before {
+        let (evidence, alarms) = self.cluster_and_alarms().await;
+        let revision = judge::common_revision(&evidence.observed);
+        let imminent = judge::over_quota(&evidence).next().map(|_| judge::NOSPACE.to_owned());
+        let alarms = alarms.map(|alarms| alarms.into_iter().map(|alarm| alarm.kind).chain(imminent).collect());
+        let before = Before { revision, alarms, ..Before::default() };
+        if !self.promises.changes_members() {
+            return before;
+        }
+        let (compared, streams) = tokio::join!(self.hashes(&evidence), self.streams(&evidence, false));
+        let hashes_agree = match compared {
+            Some(found) if found.differs() => Some(false),
+            Some(found) if !found.unknown.is_empty() => None,
+            _ => judge::serves(&evidence.observed).then_some(true),
+        };
+        let has_outage = !self.plan.steps.iter().all(PlannedStep::keeps_quorum);
+        let needs_content = has_outage && self.promises.data == Data::Kept && hashes_agree == Some(true);
+        let content = match judge::healthy_voters(&evidence.observed).next().zip(revision).filter(|_| needs_content) {
+            Some((member, revision)) => self.content(member, revision, true).await.ok(),
+            None => None,
+        };
+        let down = streams.into_iter().filter(|stream| stream.state.is_down());
+        Before { content, hashes_agree, links_down: down.map(|stream| (stream.from, stream.to)).collect(), ..before }
+    }
+
+    /// The API servers that use this cluster.
+    fn api_servers(&self, seen: &Observations) -> Vec<(ApiServer, Readiness)> {
+        let cluster = &self.plan.cluster;
+        let may_have_one =
+            |name: &&String| cluster.host(name).is_some_and(|host| host.service.kind != ServiceKind::Process);
+        let hosts = self.locked.hosts.iter().filter(may_have_one).filter(|_| self.promises.changes_members());
+        let found = seen.ask_each(hosts, &READYZ).into_iter().filter_map(|(host, plane)| {
+            let readiness = plane.ok()?.readiness.clone().filter(|found| *found != Readiness::ABSENT)?;
+            seen.service(host).ok()?;
+            Some((ApiServer::on(cluster, host, seen)?, readiness))
+        });
+        found.collect()
+    }
+
+    /// The members with their metrics, and the alarms if they are known.
+    pub(super) async fn cluster_and_alarms(&self) -> (Evidence, Option<Vec<Alarm>>) {
+        let cluster = &self.plan.cluster;
+        let evidence = observe_with_metrics(cluster, self.transport, cluster.call_timeout, Depth::Brief, true).await;
+        let observed = &evidence.observed;
+        let alarms = if observed.members.iter().any(|seen| seen.member.is_some() && seen.alarms.is_some()) {
+            Some(evidence.alarms.clone())
+        } else if let Some(member) = judge::healthy_voters(observed).next().filter(|_| observed.quorum_proved)
+            // etcd 3.3 has no alarms in its status.
+            && let Ok(EtcdAnswer::Alarms(listed)) = self.ask_member(member, EtcdOp::AlarmList).await
+        {
+            Some(listed.into_iter().map(|(by, kind)| Alarm { kind, by: Some(by) }).collect())
+        } else {
+            None
+        };
+        (evidence, alarms)
+    }
+
+    pub(super) async fn data_issues(&self, expected: &Expected<'_>, evidence: &Evidence) -> Vec<Issue> {
+        if !expected.is_thorough {
+            return Vec::new();
+        }
+        let mut issues: Vec<Issue> =
+            self.hashes(evidence).await.and_then(|found| expected.hashes(&found)).into_iter().collect();
+        if let Some(wanted) = expected.content() {
+            let compared = judge::healthy_voters(&evidence.observed).map(async |member| {
+                judge::content(member, &wanted, self.content(member, wanted.revision, wanted.hash.is_some()).await)
+            });
+            issues.extend(join_all(compared).await.into_iter().flatten());
+        }
+        issues
+    }
+
+    pub(super) async fn link_issues(&self, expected: &Expected<'_>, evidence: &Evidence) -> Vec<Issue> {
+        if !expected.promises_links() {
+            return Vec::new();
+        }
+        let streams = self.streams(evidence, !expected.started.is_empty()).await;
+        streams.iter().filter_map(|stream| expected.stream(stream)).collect()
+    }
+
+    pub(super) async fn client_issues(&self, expected: &Expected<'_>) -> Vec<Issue> {
+        let judged = |seen: &Observations| -> Vec<Issue> {
+            let planes = seen.ask_each(expected.api_servers(), &READYZ).into_iter();
+            planes.filter_map(|(host, plane)| judge::api_server(host, plane)).collect()
+        };
+        self.observe(judged).await.0
+    }
+
+    async fn hashes(&self, evidence: &Evidence) -> Option<Comparison> {
+        compare::compare_healthy(evidence, &self.plan.cluster, self.transport, self.plan.cluster.call_timeout).await
+    }
+
+    async fn streams(&self, evidence: &Evidence, always_read_logs: bool) -> Vec<Stream> {
+        let logs = Logs { hosts: &self.locked.hosts, always: always_read_logs };
+        streams::all(evidence, logs, self.transport, self.plan.cluster.call_timeout).await
+    }
+
+    async fn content(&self, member: &MemberSeen, revision: u64, with_hash: bool) -> Result<Content, CallError> {
+        let mut content = Content { revision, keys: 0, hash: None };
+        if let EtcdAnswer::Counted { keys, .. } = self.ask_member(member, EtcdOp::CountKeys { revision }).await? {
+            content.keys = keys;
+        }
+        if with_hash
+            && let Ok(EtcdAnswer::Hash { hash, compacted, .. }) =
+                self.ask_member(member, EtcdOp::HashKv { revision }).await
+        {
+            content.hash = Some((hash, compacted));
+        }
+        Ok(content)
+    }
+
+    pub(super) async fn ask_member(&self, member: &MemberSeen, op: EtcdOp) -> Result<EtcdAnswer, CallError> {
+        let timeout = stores::time_limit(member, self.plan.cluster.call_timeout);
+        let (what, endpoint) = (op.what(), member.endpoint.clone());
+        match self.perform(&Call { to: To::Etcd { endpoint, op }, timeout }, &Unwatched).await? {
+            Reply::Etcd(answer) => Ok(answer),
+            _ => Err(CallError::new(op::Fault::Garbage, what, &member.endpoint, "unexpected reply")),
+        }
+    }
+}

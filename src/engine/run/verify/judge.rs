@@ -1,0 +1,401 @@
+//! Compares what was found with what the plan promises. Pure, and independent of causes.
+
+use crate::base::counted::and_list;
+use crate::base::duration::Span;
+use crate::base::size::bytes;
+use crate::cluster::member::Id;
+use crate::cluster::metrics::whole;
+use crate::cluster::model::{Model, ModelMember};
+use crate::cluster::observed::{MemberSeen, Observed, Standing, Symptom};
+use crate::engine::plan::promises::{Before, Checkpoint, Content, Data, Promise, Promises, Shortfall};
+use crate::engine::plan::types::{Plan, PlannedStep};
+use crate::engine::run::streams::{Stream, StreamState};
+use crate::observe::Evidence;
+use crate::observe::alarms::Alarm;
+use crate::op::comparison::{Comparison, place_of, votes};
+use crate::op::etcd::COMPACTED;
+use crate::op::host::inspect_control_plane::{ControlPlaneSeen, Readiness};
+use crate::op::{Answered, CallError};
+use crate::step::membership::{is_healthy_voter, same_urls};
+
+pub(super) const NOSPACE: &str = "NOSPACE";
+pub(super) const NO_DOWNTIME: &str = "no downtime";
+
+const AT_ONCE: Span = Span::seconds(0);
+/// For a query that may have raced with a write or a compaction. It also covers etcd's default dial timeout.
+const RETRY: Span = Span::seconds(3);
+/// Covers the dial timeout that follows from an election timeout of 5 s.
+const DIAL: Span = Span::seconds(10);
+/// For elections and reconnections.
+const SETTLE: Span = Span::seconds(30);
+/// For a member that loads a large database, and for kubelet's longest back-off.
+const START: Span = Span::seconds(330);
+
+/// What an issue means if it outlasts its timeout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Gravity {
+    Broken,
+    Unverified,
+    /// The promise holds.
+    Settling,
+}
+
+/// A reason why a promise does not count as kept.
+#[derive(Clone, Debug)]
+pub(super) struct Issue {
+    pub(super) promise: Promise,
+    pub(super) gravity: Gravity,
+    pub(super) found: String,
+    pub(super) timeout: Span,
+    /// The members that may be at fault, by host.
+    pub(super) suspects: Vec<String>,
+    /// The suspect keeps the whole cluster from accepting writes.
+    pub(super) blocks_writes: bool,
+}
+
+impl Issue {
+    fn broken(promise: Promise, timeout: Span, found: String) -> Self {
+        Self { promise, gravity: Gravity::Broken, found, timeout, suspects: Vec::new(), blocks_writes: false }
+    }
+
+    fn unverified(promise: Promise, timeout: Span, found: String) -> Self {
+        Self { gravity: Gravity::Unverified, ..Self::broken(promise, timeout, found) }
+    }
+
+    fn on(mut self, suspect: &str) -> Self {
+        self.suspects.push(suspect.to_owned());
+        self
+    }
+}
+
+/// The cluster as the plan promises it at one checkpoint.
+pub(super) struct Expected<'p> {
+    plan: &'p Plan,
+    promises: &'p Promises,
+    checkpoint: &'p Checkpoint,
+    pub(super) before: &'p Before,
+    model: Model,
+    /// The hosts on which the last change has started etcd.
+    pub(super) started: Vec<&'p str>,
+    /// The hashes and the peer connections are also compared.
+    pub(super) is_thorough: bool,
+}
+
+impl<'p> Expected<'p> {
+    pub(super) fn at(plan: &'p Plan, promises: &'p Promises, checkpoint: &'p Checkpoint, before: &'p Before) -> Self {
+        let model = if promises.data == Data::Swapped { Model::default() } else { plan.model_after(checkpoint.after) };
+        let calls = checkpoint.change.iter().flat_map(|change| &plan.steps[*change].calls);
+        let started = calls.filter(|call| call.starts_member()).filter_map(|call| call.host.as_deref()).collect();
+        Self { plan, promises, checkpoint, before, model, started, is_thorough: checkpoint.change.is_some() }
+    }
+
+    pub(super) fn path(&self) -> &'p str {
+        &self.plan.steps[self.checkpoint.after].path
+    }
+
+    /// The step that has changed a member since the last checkpoint.
+    pub(super) fn change(&self) -> Option<&'p PlannedStep> {
+        self.checkpoint.change.map(|change| &self.plan.steps[change])
+    }
+
+    /// Whether the plan expects no quorum, so that there is nothing to verify. If its members are unknown, a start
+    /// may have restored the quorum.
+    pub(super) fn is_down(&self) -> bool {
+        if self.model.members.is_empty() { self.started.is_empty() } else { !self.must_serve() }
+    }
+
+    fn must_serve(&self) -> bool {
+        self.model.has_quorum() || self.model.is_out_of_sight() && self.model.stopped.is_empty()
+    }
+
+    /// Whether a later step has this action.
+    fn is_followed_by(&self, action: &str) -> bool {
+        let mut later = self.plan.steps[self.checkpoint.after + 1..].iter().flat_map(|step| &step.calls);
+        later.any(|call| call.action.name == action)
+    }
+
+    pub(super) fn shortfall(&self, issue: &Issue) -> Shortfall {
+        let promised = match (issue.promise, self.promises.data) {
+            (Promise::Data, Data::Kept) => "no data loss",
+            (Promise::Data, Data::Recovered { .. }) => "the recovered data on every member",
+            (Promise::Data, _) => "the same data on every member",
+            (Promise::Availability, _) if self.plan.steps.iter().all(PlannedStep::keeps_quorum) => NO_DOWNTIME,
+            (Promise::Availability, _) => "an end of the downtime",
+            (Promise::Quorum, _) => &self.model.strip(),
+            (Promise::Clients, _) => "ready API servers",
+        };
+        Shortfall { promise: issue.promise, promised: promised.to_owned(), found: issue.found.clone() }
+    }
+
+    /// The issues that the status of the members shows. `goal` is the index that a started member must have applied.
+    pub(super) fn cluster(&self, evidence: &Evidence, alarms: Option<&[Alarm]>, goal: Option<u64>) -> Vec<Issue> {
+        let observed = &evidence.observed;
+        let mut issues = self.identity(observed);
+        if !issues.is_empty() {
+            return issues;
+        }
+        if !serves(observed) {
+            let timeout = if self.started.is_empty() { SETTLE } else { START };
+            let found = if observed.member_list_known { "The cluster has no leader." } else { "No member responds." };
+            issues.extend(self.must_serve().then(|| Issue::broken(Promise::Availability, timeout, found.to_owned())));
+            return issues;
+        }
+        issues.extend(self.members(observed, goal));
+        issues.extend(self.revision(observed));
+        issues.extend(self.alarms(evidence, alarms));
+        issues.extend(
+            self.before.unknown_api_servers.iter().map(|host| {
+                Issue::unverified(Promise::Clients, AT_ONCE, format!("/readyz cannot be queried on {host}."))
+            }),
+        );
+        issues
+    }
+
+    /// The members that serve another cluster than the promised one.
+    pub(super) fn identity(&self, observed: &Observed) -> Vec<Issue> {
+        let promised = match self.promises.data {
+            Data::Kept | Data::Reduced => self.plan.baseline.cluster_id,
+            Data::Recovered { cluster_id, .. } => cluster_id,
+            Data::Founded | Data::Swapped => None,
+        };
+        let foreign = observed.members.iter().filter_map(|seen| {
+            let (host, found, promised) = (seen.host.as_deref()?, seen.cluster_id?, promised?);
+            (found != promised && self.model.on_host(host)?.up).then(|| {
+                let found = format!("{host} serves cluster {found} instead of {promised}.");
+                Issue::broken(Promise::Data, AT_ONCE, found).on(host)
+            })
+        });
+        foreign.collect()
+    }
+
+    fn members(&self, observed: &Observed, goal: Option<u64>) -> Vec<Issue> {
+        if self.model.members.is_empty() {
+            return Vec::new();
+        }
+        if !observed.member_list_known {
+            return vec![Issue::unverified(Promise::Quorum, RETRY, "No member returns the member list.".to_owned())];
+        }
+        let up = self.model.members.iter().filter(|member| member.up);
+        let mut issues: Vec<Issue> = up.filter_map(|member| self.member(member, observed, goal)).collect();
+        let voters = observed.model().voter_count();
+        if voters != self.model.voter_count() {
+            issues.push(Issue::broken(Promise::Quorum, SETTLE, format!("The number of voters is {voters}.")));
+        }
+        issues
+    }
+
+    fn member(&self, planned: &ModelMember, observed: &Observed, goal: Option<u64>) -> Option<Issue> {
+        let name = planned.host.as_deref().unwrap_or(&planned.name);
+        let broken = |timeout: Span, found: String| Issue::broken(Promise::Quorum, timeout, found).on(name);
+        let has_urls = |seen: &&MemberSeen| {
+            seen.member.as_ref().is_some_and(|found| same_urls(&found.peer_urls, &planned.peer_urls))
+        };
+        let seen = planned.id.map_or_else(|| observed.members.iter().find(has_urls), |id| observed.by_id(id));
+        let Some(seen) = seen else {
+            return Some(broken(SETTLE, format!("{name} is not a member.")));
+        };
+        let is_started = self.started.contains(&name);
+        if seen.standing != Standing::Healthy {
+            let may_be_loading = is_started && seen.symptom() != Some(Symptom::ConnectionRefused);
+            let cause = seen.cause.as_ref().map(|cause| format!(" ({})", cause.message)).unwrap_or_default();
+            return Some(broken(if may_be_loading { START } else { SETTLE }, format!("{name} is not healthy{cause}.")));
+        }
+        let (applied, goal) = (seen.raft_applied_index.or(seen.raft_index)?, goal?);
+        (is_started && applied < goal)
+            .then(|| broken(START, format!("{name} has applied {applied} of {goal} entries.")))
+    }
+
+    fn revision(&self, observed: &Observed) -> Option<Issue> {
+        let unverified = |found: &str| Some(Issue::unverified(Promise::Data, AT_ONCE, found.to_owned()));
+        let floor = match self.promises.data {
+            Data::Kept => self.before.revision,
+            Data::Recovered { cluster_id: None, .. } => {
+                return unverified("The plan does not determine the cluster ID.");
+            }
+            Data::Recovered { revision, .. } => Some(revision.max(self.before.revision)?),
+            Data::Reduced | Data::Founded | Data::Swapped => return None,
+        };
+        let Some((found, member)) =
+            healthy_voters(observed).filter_map(|seen| Some((seen.revision?, place_of(seen)))).min()
+        else {
+            return unverified("No member reports its revision.");
+        };
+        match (floor, observed.recorded_revision) {
+            (Some(floor), _) if found < floor => {
+                // A member that is only behind still catches up. A cluster that has lost data gets new writes.
+                let timeout = if observed.read_revision.is_some_and(|read| read < floor)
+                    && observed.highest_revision() < Some(floor)
+                {
+                    AT_ONCE
+                } else {
+                    SETTLE
+                };
+                let found = format!("{member} is at revision {found} instead of {floor} or later.");
+                Some(Issue::broken(Promise::Data, timeout, found).on(&member))
+            }
+            (None, None) => unverified("No member reported its revision before the run."),
+            (None, Some(recorded)) if observed.highest_revision() < Some(recorded) => {
+                unverified(&format!("{member} is at revision {found}, but the cluster was last seen at {recorded}."))
+            }
+            _ => None,
+        }
+    }
+
+    fn alarms(&self, evidence: &Evidence, alarms: Option<&[Alarm]>) -> Vec<Issue> {
+        if self.is_followed_by("etcd.alarm_disarm") {
+            return Vec::new();
+        }
+        let Some(alarms) = alarms else {
+            return vec![Issue::unverified(Promise::Availability, RETRY, "No member reports its alarms.".to_owned())];
+        };
+        let is_new = |kind: &str| self.before.alarms.iter().flatten().all(|known| known != kind);
+        // An alarm is stored with the data, so it may be older than the run.
+        let is_dated =
+            self.before.alarms.is_some() || matches!(self.promises.data, Data::Recovered { .. } | Data::Founded);
+        let gravity = if is_dated { Gravity::Broken } else { Gravity::Unverified };
+        let issue = |member: &str, kind: &str, found: String| Issue {
+            gravity,
+            blocks_writes: kind == NOSPACE,
+            ..Issue::broken(Promise::Availability, AT_ONCE, found).on(member)
+        };
+        let name =
+            |id: Option<Id>| id.and_then(|id| evidence.observed.by_id(id)).map_or_else(|| "etcd".to_owned(), place_of);
+        let raised = alarms.iter().filter(|alarm| is_new(&alarm.kind)).map(|Alarm { kind, by }| {
+            issue(&name(*by), kind, format!("{} raised the alarm {kind}, which stops all writes.", name(*by)))
+        });
+        let full = over_quota(evidence).filter(|_| is_new(NOSPACE)).map(|(member, size, quota)| {
+            issue(
+                &member,
+                NOSPACE,
+                format!("The database of {member} ({}) exceeds its quota of {}.", bytes(size), bytes(quota)),
+            )
+        });
+        raised.chain(full).collect()
+    }
+
+    pub(super) fn hashes(&self, found: &Comparison) -> Option<Issue> {
+        if found.differs() {
+            let groups: Vec<String> = found.groups.iter().map(|group| and_list(&group.places)).collect();
+            let differ = format!("The data on {} differs from the data on {}", groups[1..].join(", "), groups[0]);
+            return Some(match self.before.hashes_agree {
+                Some(false) => Issue::unverified(
+                    Promise::Data,
+                    AT_ONCE,
+                    format!("{differ}. The members also differed before the run."),
+                ),
+                _ => Issue::broken(Promise::Data, DIAL, format!("{differ}.")),
+            });
+        }
+        let compacted = found.by_count.iter().map(|member| (member, "it has another compact revision"));
+        let (member, why) = found.unknown.iter().map(|(member, why)| (member, why.as_str())).chain(compacted).next()?;
+        let timeout = if self.before.hashes_agree.is_some() { RETRY } else { AT_ONCE };
+        Some(Issue::unverified(Promise::Data, timeout, format!("The hash of {member} was not compared ({why}).")))
+    }
+
+    /// The data that every voter must have.
+    pub(super) fn content(&self) -> Option<Content> {
+        match self.promises.data {
+            Data::Recovered { revision, keys, .. } => Some(Content { revision: revision?, keys: keys?, hash: None }),
+            _ => self.before.content,
+        }
+    }
+
+    /// The connections of a cluster that was down or is replaced cannot be compared with those before.
+    pub(super) fn promises_links(&self) -> bool {
+        self.is_thorough && self.promises.replacement.is_none() && self.plan.baseline.model.has_quorum()
+    }
+
+    pub(super) fn stream(&self, Stream { from, to, state }: &Stream) -> Option<Issue> {
+        if self.before.links_down.iter().any(|(source, destination)| source == from && destination == to) {
+            return None;
+        }
+        let is_new = self.started.iter().any(|host| host == from || host == to);
+        let settling = |timeout: Span| Issue {
+            gravity: Gravity::Settling,
+            ..Issue::broken(Promise::Quorum, timeout, format!("etcd on {from} is connecting to {to}."))
+        };
+        match state {
+            StreamState::Established => None,
+            StreamState::Active => is_new.then(|| settling(RETRY)),
+            StreamState::Dialing => Some(settling(DIAL)),
+            StreamState::Inactive | StreamState::Failing => {
+                let found = format!("etcd on {from} cannot connect to the peer URL of {to}.");
+                Some(Issue::broken(Promise::Quorum, SETTLE, found).on(from).on(to))
+            }
+            StreamState::Unknown => is_new.then(|| {
+                let found = format!("Neither the metrics nor the log of {from} show its peer connections.");
+                Issue::unverified(Promise::Quorum, RETRY, found)
+            }),
+        }
+    }
+
+    /// The hosts of the API servers that were ready before, and that the plan does not keep down.
+    pub(super) fn api_servers(&self) -> Vec<&'p str> {
+        if self.is_followed_by("control_plane.start") {
+            return Vec::new();
+        }
+        let up: Vec<String> =
+            self.model.voters().filter(|voter| voter.up).filter_map(|voter| voter.host.clone()).collect();
+        self.before.api_servers.iter().filter(|api| api.is_served_by(&up)).map(|api| api.host.as_str()).collect()
+    }
+}
+
+/// The credentials may not allow the read that verifies the quorum.
+pub(super) fn serves(observed: &Observed) -> bool {
+    observed.quorum_proved || observed.leader.is_some() && observed.model().has_quorum()
+}
+
+pub(super) fn healthy_voters(observed: &Observed) -> impl Iterator<Item = &MemberSeen> {
+    observed.members.iter().filter(|seen| is_healthy_voter(seen))
+}
+
+/// A revision that all healthy voters have reached. Without quorum, all responding voters count.
+pub(super) fn common_revision(observed: &Observed) -> Option<u64> {
+    let responding = || observed.members.iter().filter(|seen| votes(seen)).filter_map(|seen| seen.revision).min();
+    healthy_voters(observed).filter_map(|seen| seen.revision).min().or_else(responding)
+}
+
+/// The members that raise NOSPACE at the next write, each with its database size and its quota.
+pub(super) fn over_quota(evidence: &Evidence) -> impl Iterator<Item = (String, u64, u64)> {
+    evidence.observed.members.iter().filter(|seen| seen.member.is_some()).filter_map(|seen| {
+        let metric =
+            evidence.metrics.get(&seen.endpoint).and_then(|metrics| metrics.value("etcd_server_quota_backend_bytes"));
+        let (size, quota) = (seen.db_size?, metric.map(whole).or(seen.db_quota)?);
+        (quota > 0 && size >= quota).then(|| (place_of(seen), size, quota))
+    })
+}
+
+pub(super) fn content(member: &MemberSeen, wanted: &Content, found: Result<Content, CallError>) -> Option<Issue> {
+    let (member, revision) = (place_of(member), wanted.revision);
+    let broken = |found: String| Issue::broken(Promise::Data, RETRY, found).on(&member);
+    let found = match found {
+        Ok(found) => found,
+        Err(error) => {
+            let timeout = if error.message.contains(COMPACTED) { AT_ONCE } else { RETRY };
+            let found = format!("Revision {revision} cannot be read on {member} ({}).", error.message);
+            return Some(Issue::unverified(Promise::Data, timeout, found));
+        }
+    };
+    if found.keys != wanted.keys {
+        return Some(broken(format!(
+            "At revision {revision}, the key count of {member} is {} instead of {}.",
+            found.keys, wanted.keys
+        )));
+    }
+    let ((hash, compacted), (wanted_hash, wanted_compacted)) = (found.hash?, wanted.hash?);
+    (compacted == wanted_compacted && hash != wanted_hash)
+        .then(|| broken(format!("At revision {revision}, {member} has other data than before the run.")))
+}
+
+pub(super) fn api_server(host: &str, plane: Answered<'_, ControlPlaneSeen>) -> Option<Issue> {
+    let unverified =
+        |why: &str| Issue::unverified(Promise::Clients, SETTLE, format!("/readyz was not checked on {host} ({why})."));
+    let broken = |why: &str| Issue::broken(Promise::Clients, START, format!("On {host}, {why}.")).on(host);
+    match plane.map(|plane| plane.readiness.as_ref().unwrap_or(&Readiness::ABSENT)) {
+        Ok(Readiness::Ready) => None,
+        Ok(Readiness::NotReady(why)) => Some(broken(why)),
+        Ok(absent @ Readiness::Unverified(why)) if *absent == Readiness::ABSENT => Some(broken(why)),
+        Ok(Readiness::Unverified(why)) => Some(unverified(why)),
+        Err(error) => Some(unverified(&error.message)),
+    }
+}
