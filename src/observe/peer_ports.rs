@@ -142,7 +142,7 @@ fn may_have_missed(all: &[Ended<'_>]) -> bool {
 }
 
 fn was_refused(answer: &Observation) -> bool {
-    matches!(answer.read(), Ok(PeerSeen { refused: true, .. }))
+    answer.read().is_ok_and(PeerSeen::is_refused)
 }
 
 /// Whether our own listener had the port, and has ended by its time limit.
@@ -158,7 +158,7 @@ fn answer_of_listener(looks: &[&Look], seen: &[Observation]) -> Option<Observati
         if !matches!(op, HostOp::PeerReach(op::PeerReach { patient: true, .. })) {
             continue;
         }
-        let Observation::Host(HostAnswer::Peer(PeerSeen { proof: found, trouble: None, .. })) = answer else {
+        let Observation::Host(HostAnswer::Peer(PeerSeen { proof: found, fault: None, trouble: None })) = answer else {
             return None;
         };
         if proof != Some(PeerProof::Tls) {
@@ -174,6 +174,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
+    use crate::host::service::LinkFault;
 
     fn on(host: &str, op: HostOp) -> Look {
         Look::Host { host: host.to_owned(), op }
@@ -272,11 +273,9 @@ mod tests {
                 }
                 tokio::task::yield_now().await;
             }
-            let trouble = Some("Connection refused".to_owned());
             Observation::Host(HostAnswer::Peer(PeerSeen {
                 proof: PeerProof::Tcp,
-                refused: true,
-                trouble,
+                fault: Some(LinkFault::Refused),
                 ..PeerSeen::default()
             }))
         })
@@ -323,7 +322,7 @@ mod tests {
             }
             Observation::Host(HostAnswer::Peer(PeerSeen {
                 proof: PeerProof::Tcp,
-                refused: true,
+                fault: Some(LinkFault::Refused),
                 ..PeerSeen::default()
             }))
         });

@@ -186,6 +186,7 @@ pub fn diagnose(links: &[&Broken]) -> (Option<String>, Hint) {
     let (cause, hint) = match &first.fault {
         LinkFault::TimedOut => return (None, network_hint(links)),
         LinkFault::Refused => ("Connections are refused.".to_owned(), network_hint(links)),
+        LinkFault::NoRoute => ("There is no route to the host.".to_owned(), network_hint(links)),
         LinkFault::Silent => (format!("{url} accepts connections but does not respond."), network_hint(links)),
         LinkFault::Unresolved => (format!("The name in {url} does not resolve."), check_name()),
         LinkFault::OtherMember(other) => (format!("{leads} leads to {other}."), check_name()),

@@ -63,6 +63,14 @@ fn main_commands_on_3_6() {
     run("debian", &["--etcd", "3.6"], |_| true);
 }
 
+/// Both commands test the peer connections, with curl or else with openssl.
+#[test]
+fn members_join_with_certificates_from_an_intermediate_ca() {
+    for setup in ["debian intermediate-ca", "debian intermediate-ca no-curl"] {
+        run(setup, &[], |step| ["health", "replace", "survivor"].contains(&step.name));
+    }
+}
+
 /// The four layouts that differ most, with other conditions than below.
 mod short {
     use super::short_chain;

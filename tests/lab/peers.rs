@@ -36,7 +36,7 @@ fn a_way_that_etcd_could_not_go_is_found_before_anything_changes() {
         lab.heal("etcd-3");
     }
     lab.cut("etcd-2", &["--from", "etcd-3", "--port", "2380", "--one-way"]);
-    refused(&lab, &["etcd-3 does not reach etcd-2 on etcd-2:2380: no answer in time"]);
+    refused(&lab, &["etcd-3 does not reach etcd-2 on etcd-2:2380: connection timed out"]);
     lab.heal("etcd-2");
     // Certificates that etcd would not take.
     let with_certificate = |script: &str, words: &[&str]| {
@@ -54,10 +54,7 @@ fn a_way_that_etcd_could_not_go_is_found_before_anything_changes() {
     let read = |name: &str| std::fs::read_to_string(folder.join(name)).unwrap_or_default();
     let other =
         format!("printf '%s' '{}' >server.crt; printf '%s' '{}' >server.key", read("etcd-2.crt"), read("etcd-2.key"));
-    with_certificate(
-        &other,
-        &["etcd-1 does not reach etcd-3", "the certificate shown there is not accepted: hostname mismatch"],
-    );
+    with_certificate(&other, &["etcd-1 does not reach etcd-3", "the peer certificate does not match the peer URL"]);
     // Left over from an addition that was not finished: the members call it already, and it is carried on with.
     lab.etcdctl(&["member", "add", "etcd-3", "--learner", "--peer-urls=https://etcd-3:2380"]);
     let (done, said) = added(&lab);
@@ -81,7 +78,7 @@ fn another_name(lab: &Lab) {
         let all = format!("{} {}", done.stdout, done.stderr);
         let said = all.split_whitespace().collect::<Vec<_>>().join(" ");
         assert_eq!(done.code, Some(3), "{said}");
-        let word = format!("etcd-1 does not reach etcd-3 on moved:{port}: the certificate shown there is not accepted");
+        let word = format!("etcd-1 does not reach etcd-3 on moved:{port}: the peer certificate does not match");
         assert!(said.contains(&word), "{said}");
     }
     assert_eq!(lab.exec("etcd-3", "cat /etc/default/etcd"), text, "nothing was written");

@@ -195,7 +195,7 @@ fn what_would_hurt_is_refused_and_changes_nothing() {
     refused(&lab, &["add-member", "etcd-4"], "etcd-4 has the unit, is stopped");
     lab.exec("etcd-4", "systemctl stop etcd; find /var/lib/etcd/default -mindepth 1 -delete");
     lab.cut("etcd-4", &["--from", "etcd-2", "--port", "2380", "--one-way"]);
-    refused(&lab, &["add-member", "etcd-4"], "etcd-2 does not reach etcd-4 on etcd-4:2380: no answer in time");
+    refused(&lab, &["add-member", "etcd-4"], "etcd-2 does not reach etcd-4 on etcd-4:2380: connection timed out");
     lab.heal("etcd-4");
     assert_eq!(standing(&lab), before);
 

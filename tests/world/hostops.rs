@@ -3,6 +3,7 @@
 use super::certificates::find_authority;
 use super::machine::refused;
 use super::state::{Job, Later, State};
+use etcdops::host::service::LinkFault;
 use etcdops::op::host::sample::HostSample;
 use etcdops::op::host::{
     CertificatesSeen, ClockSeen, Command, DetachedState, FilePart, HostAnswer, HostOp, LeftoversSeen, PeerProof,
@@ -188,22 +189,22 @@ impl State {
 
     /// Whether one host's etcd would reach the peer port of another.
     fn reach_peer(&self, host: usize, address: &str, port: u16, patient: bool) -> PeerSeen {
-        let trouble = |why: &str| PeerSeen { trouble: Some(why.to_owned()), ..PeerSeen::default() };
+        let failed = |fault| PeerSeen { fault: Some(fault), ..PeerSeen::default() };
         // With its domain, the name of a host leads there, too.
         let name = address.split('.').next().unwrap_or_default();
         let Some(other) = self.find(name) else {
-            return trouble("Name or service not known");
+            return failed(LinkFault::Unresolved);
         };
         if !self.can_connect(host, other) {
-            return trouble("no answer in time");
+            return failed(LinkFault::TimedOut);
         }
         let process = self.hosts[other].process.as_ref();
         let url = format!("http://{name}:{port}");
         if patient && other == host && process.is_some_and(|process| process.serves_peers(&url)) {
-            return trouble("its own etcd answers there");
+            return failed(LinkFault::OtherMember(name.to_owned()));
         }
         if !patient && !process.is_some_and(|process| process.serves_peers(&url)) {
-            return PeerSeen { refused: true, ..trouble("Connection refused") };
+            return failed(LinkFault::Refused);
         }
         PeerSeen { proof: PeerProof::Tcp, ..PeerSeen::default() }
     }

@@ -56,10 +56,27 @@ pub enum LinkFault {
     Silent,
     Unresolved,
     Refused,
+    /// A router or firewall reports that the destination is unreachable.
+    NoRoute,
     TimedOut,
 }
 
 impl LinkFault {
+    /// Whether a certificate, key or CA file causes the fault.
+    pub fn is_of_certificate(&self) -> bool {
+        matches!(
+            self,
+            Self::ServerKey
+                | Self::ClientKey
+                | Self::Expired
+                | Self::NotYetValid
+                | Self::WrongName
+                | Self::Untrusted
+                | Self::Rejected
+                | Self::SourceAddress(_)
+        )
+    }
+
     /// The cause in a few words.
     pub fn summary(&self) -> &'static str {
         match self {
@@ -78,6 +95,7 @@ impl LinkFault {
             Self::Silent => "no response",
             Self::Unresolved => "the name does not resolve",
             Self::Refused => "connection refused",
+            Self::NoRoute => "no route to host",
             Self::TimedOut => "connection timed out",
         }
     }

@@ -4,7 +4,7 @@ use super::peer_probe::Probe;
 use super::script::Values;
 use crate::base::frame::Frame;
 use crate::host::service::{LinkFault, PeerReply, ServiceSeen};
-use crate::host::settings::tls::tls_switch;
+use crate::host::settings::tls::{tls_file, tls_switch};
 
 /// How far a connection between two peers was proved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,12 +24,36 @@ pub enum PeerProof {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerSeen {
     pub proof: PeerProof,
-    /// The connection was refused: packets arrive, but nothing listens.
-    pub refused: bool,
-    /// Why the connection does not work.
+    /// Why the connection failed.
+    pub fault: Option<LinkFault>,
+    /// Why the host could not listen or connect at all, or the output of a failure that is not recognized.
     pub trouble: Option<String>,
-    /// A running etcd completed the TLS handshake, and then failed the request in this way.
-    pub after_handshake: Option<LinkFault>,
+}
+
+impl PeerSeen {
+    /// Packets arrive, but nothing listens.
+    pub fn is_refused(&self) -> bool {
+        self.fault == Some(LinkFault::Refused)
+    }
+
+    /// Adds the reply to a probe that tried to verify as much as `self.proof`.
+    fn with_reply(self, reply: PeerReply) -> Self {
+        match reply {
+            // A test listener responds too, and is not etcd.
+            PeerReply::Etcd(_) | PeerReply::Failed(LinkFault::NotEtcd) => self,
+            PeerReply::Failed(LinkFault::Scheme | LinkFault::Silent) if self.proof == PeerProof::Tcp => self,
+            PeerReply::Connected => Self { proof: PeerProof::Tcp, ..self },
+            PeerReply::Failed(fault) => Self { fault: Some(fault), ..self },
+            PeerReply::Untestable(why) | PeerReply::Unknown(why) => Self { trouble: Some(why), ..self },
+        }
+    }
+}
+
+/// A host's end of the connection. etcd can have a separate certificate for each.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum End {
+    Client,
+    Server,
 }
 
 pub(super) fn read(records: &Frame) -> PeerSeen {
@@ -40,23 +64,21 @@ pub(super) fn read(records: &Frame) -> PeerSeen {
         Some("intermittent") => PeerProof::Intermittent,
         _ => PeerProof::None,
     };
-    let after_handshake = match records.text("request").and_then(|text| Some(Probe::parse(&text)?.reply(true))) {
-        Some(PeerReply::Failed(fault @ (LinkFault::SourceAddress(_) | LinkFault::Rejected))) => Some(fault),
-        _ => None,
-    };
-    PeerSeen { proof, refused: records.yes("refused"), trouble: records.text("trouble"), after_handshake }
+    let fault = records.yes("leads_here").then(|| LinkFault::OtherMember("this host".to_owned()));
+    let seen = PeerSeen { proof, fault, trouble: records.text("trouble") };
+    match records.text("probe").as_deref().and_then(Probe::parse) {
+        Some(probe) => seen.with_reply(probe.reply(proof == PeerProof::Tls)),
+        None => seen,
+    }
 }
 
 /// The shell variables with which a script proves a connection as the host's etcd would make it.
-pub(super) fn values(seen: &ServiceSeen, tls: bool) -> Values {
+pub(super) fn values(seen: &ServiceSeen, tls: bool, end: End) -> Values {
     let settings = &seen.config.settings;
-    let set = |flag: &str, key: &str| {
-        let named = settings.get(flag);
-        let named = named.or_else(|| settings.get(&format!("peer-transport-security.{key}")));
-        named.map(|setting| setting.value.clone()).unwrap_or_default()
-    };
+    let set = |name: &str| tls_file(settings, "peer-", name).unwrap_or_default().to_owned();
+    let prefix = if end == End::Client && !set("client-cert-file").is_empty() { "client-" } else { "" };
     let mut variables = vec![("user", seen.user.clone().unwrap_or_default())];
-    let cert = set("peer-cert-file", "cert-file");
+    let cert = set(&format!("{prefix}cert-file"));
     let way = match (tls, cert.is_empty(), tls_switch(settings, "peer-", "auto-tls")) {
         (false, ..) | (true, true, true) => "plain",
         (true, false, _) => "tls",
@@ -65,8 +87,8 @@ pub(super) fn values(seen: &ServiceSeen, tls: bool) -> Values {
     let file = |value: String| if way == "tls" { value } else { String::new() };
     variables.push(("way", way.to_owned()));
     variables.push(("cert", file(cert)));
-    variables.push(("key", file(set("peer-key-file", "key-file"))));
-    let ca = file(set("peer-trusted-ca-file", "trusted-ca-file"));
+    variables.push(("key", file(set(&format!("{prefix}key-file")))));
+    let ca = file(set("trusted-ca-file"));
     // With an authority etcd requires a client certificate, whatever else is set.
     let asks = !ca.is_empty() || tls_switch(settings, "peer-", "client-cert-auth");
     variables.push(("ca", ca));
@@ -81,15 +103,28 @@ mod tests {
     use super::*;
     use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
 
-    /// Whether the listener asks for certificates.
-    fn asks(settings: &[(&str, &str)]) -> bool {
+    fn variables(settings: &[(&str, &str)], end: End) -> Values {
         let mut config = ConfigSeen::default();
         for (key, value) in settings {
             let setting = Setting { value: (*value).to_owned(), from: SettingFrom::Flag };
             config.settings.insert((*key).to_owned(), setting);
         }
         let seen = ServiceSeen { config: Arc::new(config), ..ServiceSeen::default() };
-        values(&seen, true).contains(&("ask", "yes".to_owned()))
+        values(&seen, true, end)
+    }
+
+    /// Whether the listener asks for certificates.
+    fn asks(settings: &[(&str, &str)]) -> bool {
+        variables(settings, End::Server).contains(&("ask", "yes".to_owned()))
+    }
+
+    #[test]
+    fn a_separate_client_certificate_is_used_only_to_connect() {
+        let settings = [("peer-cert-file", "/server.crt"), ("peer-client-cert-file", "/client.crt")];
+        let uses = |settings, end, path: &str| variables(settings, end).contains(&("cert", path.to_owned()));
+        assert!(uses(&settings, End::Client, "/client.crt"));
+        assert!(uses(&settings, End::Server, "/server.crt"));
+        assert!(uses(&settings[..1], End::Client, "/server.crt"));
     }
 
     #[test]

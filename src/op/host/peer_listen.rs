@@ -34,7 +34,7 @@ impl Op for PeerListen {
     }
 
     fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
-        let mut values = peer::values(seen, self.tls);
+        let mut values = peer::values(seen, self.tls, peer::End::Server);
         values.push(("free", free_address(self, seen).unwrap_or_default()));
         Ok(values)
     }

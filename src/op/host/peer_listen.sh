@@ -1,5 +1,6 @@
 # Proves a connection between members with etcd's own certificates. Nothing of a key is ever printed.
 listens() { has_socket "$port" 0A; }
+reason() { printf '%s\n' "$1" | awk -F: '/:error:/ { print $6; found = 1; exit } { last = $0 } END { if (!found) print last }'; }
 # Ends automatically: after this many connections, after a while, and with our connection (a group of its own would outlive it).
 op_peer_listen() {
   all_usable
@@ -12,8 +13,8 @@ op_peer_listen() {
   stays=14
   if [ -n "$count" ]; then set -- "$@" -naccept "$count"; else stays=5; fi
   if [ "$way" = tls ]; then
-    set -- "$@" -cert "$cert" -key "$key"
-    [ -z "$ca" ] || set -- "$@" -CAfile "$ca"
+    set -- "$@" -cert "$cert" -cert_chain "$cert" -key "$key"
+    [ -z "$ca" ] || set -- "$@" -CAfile "$ca" -partial_chain
     [ "$ask" = no ] || set -- "$@" -Verify 9 -verify_return_error
   else
     set -- "$@" -nocert

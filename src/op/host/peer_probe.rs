@@ -29,7 +29,9 @@ const FAULTS: &[(&[&str], LinkFault)] = &[
         &["could not resolve", "resolving timed out", "not known", "name resolution", "no address associated"],
         LinkFault::Unresolved,
     ),
-    (&["connection refused", "no route to host", "is unreachable", "curl: (7)"], LinkFault::Refused),
+    (&["connection refused"], LinkFault::Refused),
+    (&["no route to host", "is unreachable"], LinkFault::NoRoute),
+    (&["curl: (7)"], LinkFault::Refused),
 ];
 
 /// OpenSSL rejects these certificates by policy, and etcd accepts them.
@@ -86,7 +88,7 @@ impl<'a> Probe<'a> {
                 "errno 104",
             ]);
         PeerReply::Failed(match (connected, timed_out) {
-            _ if has(&["http/1.", "http/0.9", "ssh-2.0"]) => LinkFault::NotEtcd,
+            _ if has(&["http/1.", "http/0.9", "ssh-2.0", "curl: (8)"]) => LinkFault::NotEtcd,
             (false, true) => LinkFault::TimedOut,
             (true, true) => LinkFault::Silent,
             (true, false) if tls && self.tool == "bash" => return PeerReply::Connected,
@@ -121,6 +123,8 @@ mod tests {
             (format!("curl 28 curl: (28) SSL connection timeout {addresses}").as_str(), LinkFault::Silent),
             ("curl 7 curl: (7) Failed to connect to b port 2380: Couldn't connect to server", LinkFault::Refused),
             ("bash 1 b: connect: Connection refused", LinkFault::Refused),
+            ("bash 1 b: connect: No route to host", LinkFault::NoRoute),
+            ("curl 8 curl: (8) Weird server reply", LinkFault::NotEtcd),
             ("curl 6 curl: (6) Could not resolve host: b", LinkFault::Unresolved),
             ("bash 1 b: line 1: b: Name or service not known", LinkFault::Unresolved),
             ("curl 60 SSL: no alternative certificate subject name matches target host name 'b'", LinkFault::WrongName),

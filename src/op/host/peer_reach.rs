@@ -11,8 +11,6 @@ use crate::cluster::inventory::address::parse_url;
 use crate::host::service::ServiceSeen;
 use crate::host::settings::called::FOR_PEERS;
 
-pub const FUNCTIONS: &str = include_str!("peer_reach.sh");
-
 /// Debian gives it to the host's own name.
 const OWN_NAME: &str = "127.0.1.1";
 
@@ -31,12 +29,9 @@ impl Op for PeerReach {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        let Self { address, port, .. } = self;
-        let target = if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") };
-        Ok(Script::new(&[PEER, PEER_PROBE, FUNCTIONS], "op_peer_reach")
-            .with("address", address)
-            .with("port", port)
-            .with("target", target)
+        Ok(Script::new(&[PEER, PEER_PROBE, include_str!("peer_reach.sh")], "op_peer_reach")
+            .with("address", &self.address)
+            .with("port", self.port)
             .flag("patient", self.patient))
     }
 
@@ -45,7 +40,7 @@ impl Op for PeerReach {
     }
 
     fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
-        let mut values = peer::values(seen, self.tls);
+        let mut values = peer::values(seen, self.tls, peer::End::Client);
         values.push(("mine", own_addresses(self, seen)));
         Ok(values)
     }

@@ -107,21 +107,10 @@ enum Family<'a> {
 
 fn family(link: &Broken) -> Family<'_> {
     match link.fault {
-        LinkFault::TimedOut | LinkFault::Refused | LinkFault::Silent => Family::Network,
+        LinkFault::TimedOut | LinkFault::Refused | LinkFault::NoRoute | LinkFault::Silent => Family::Network,
         LinkFault::Unresolved => Family::Names,
-        LinkFault::ServerKey
-        | LinkFault::ClientKey
-        | LinkFault::Expired
-        | LinkFault::NotYetValid
-        | LinkFault::WrongName
-        | LinkFault::Untrusted
-        | LinkFault::Rejected
-        | LinkFault::SourceAddress(_) => Family::Certificates,
-        LinkFault::ListensElsewhere(_)
-        | LinkFault::OtherMember(_)
-        | LinkFault::OtherCluster
-        | LinkFault::Scheme
-        | LinkFault::NotEtcd => Family::Listener(&link.to),
+        _ if link.fault.is_of_certificate() => Family::Certificates,
+        _ => Family::Listener(&link.to),
     }
 }
 

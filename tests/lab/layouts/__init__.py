@@ -38,8 +38,9 @@ def complete_options(options: argparse.Namespace) -> None:
         if getattr(options, name):
             raise LabError(f"--layout and --condition cannot be combined with --{name.replace('_', '-')}")
     layout = LAYOUTS[options.layout]
-    if "v1-certificate" in options.condition and not layout.certificates:
-        raise LabError(f"the condition v1-certificate needs TLS, which the layout {layout.name} does not use")
+    for name in ("v1-certificate", "intermediate-ca"):
+        if name in options.condition and not layout.certificates:
+            raise LabError(f"the condition {name} needs TLS, which the layout {layout.name} does not use")
     options.etcd = options.etcd or layout.etcd
     options.tls = layout.certificates is not None
     options.engine, options.unit, options.ssh_user = layout.engine, layout.unit, layout.ssh_user

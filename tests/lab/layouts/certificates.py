@@ -4,7 +4,7 @@ import os
 
 import pki
 from spec import Host, Lab
-from system import caller_ids, run, write
+from system import caller_ids, read, run, write
 
 from .model import Certificates
 
@@ -35,14 +35,25 @@ def issue_v1_for_client(lab: Lab) -> None:
     issue(lab, ["client"], RSA_KEY, [])
 
 
-def issue(lab: Lab, names: list[str], make_key: list[str], extensions: list[str]) -> None:
+def issue_from_intermediate(lab: Lab) -> None:
+    """Each member's certificate file has the leaf and the intermediate CA. The CA file has only the root."""
+    issue(lab, ["intermediate"], EC_KEY, ["basicConstraints=critical,CA:TRUE", "keyUsage=keyCertSign"])
+    for host in lab.hosts:
+        names = alternative_names([host], Certificates())
+        extensions = [f"subjectAltName={names}", "extendedKeyUsage=serverAuth,clientAuth"]
+        issue(lab, [host.name], EC_KEY, extensions, ca="intermediate")
+        path = lab.path("pki", f"{host.name}.crt")
+        write(path, read(path) + read(lab.path("pki", "intermediate.crt")), owner=caller_ids())
+
+
+def issue(lab: Lab, names: list[str], make_key: list[str], extensions: list[str], ca: str = "ca") -> None:
     """Issues one certificate, and stores it with its key under each of the names."""
     key = run(make_key)
     for name in names:
         write(lab.path("pki", f"{name}.key"), key, 0o600, caller_ids())
     request = ["openssl", "req", "-new", "-subj", f"/CN={names[0]}", "-key", lab.path("pki", f"{names[0]}.key")]
     sign = ["openssl", "x509", "-req", "-days", pki.DAYS, "-set_serial", str(int.from_bytes(os.urandom(8), "big"))]
-    sign += ["-CA", lab.path("pki", "ca.crt"), "-CAkey", lab.path("pki", "ca.key")]
+    sign += ["-CA", lab.path("pki", f"{ca}.crt"), "-CAkey", lab.path("pki", f"{ca}.key")]
     if extensions:
         write(lab.path("extensions"), "\n".join(extensions) + "\n")
         sign += ["-extfile", lab.path("extensions")]

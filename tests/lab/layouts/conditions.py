@@ -154,6 +154,11 @@ CONDITIONS = (
     Condition("noexec", "/tmp, /var/tmp, /dev/shm and /home are noexec", apply=noexec(*SCRATCH)),
     Condition("noexec-var", "like noexec, and also /run and /var/lib", apply=noexec(*SCRATCH, "/run", "/var/lib")),
     Condition("v1-certificate", "the client certificate is X.509 version 1", prepare=certificates.issue_v1_for_client),
+    Condition(
+        "intermediate-ca",
+        "an intermediate CA issues the members' certificates",
+        prepare=certificates.issue_from_intermediate,
+    ),
     Condition("umask", "umask 077 for logins and sudo", install=umask),
     Condition("requiretty", "sudo requires a terminal", install=sudo("requiretty")),
     Condition("use-pty", "sudo uses a pty and logs input and output", install=sudo("use_pty, log_input, log_output")),

@@ -287,12 +287,12 @@ fn a_peer_url_that_leads_nowhere_or_cannot_be_written_is_refused_before_anything
     refused(
         &world,
         to("http://nowhere:2390"),
-        &["etcd-1 does not reach etcd-3 on nowhere:2390: Name or service not known"],
+        &["etcd-1 does not reach etcd-3 on nowhere:2390: the name does not resolve"],
     );
     refused(
         &world,
         to("http://etcd-1.example.org:2380"),
-        &["etcd-1 does not reach etcd-3 on etcd-1.example.org:2380: its own etcd answers there"],
+        &["etcd-1 does not reach etcd-3 on etcd-1.example.org:2380: the peer URL leads to another member"],
     );
     // A slip of the finger.
     refused(

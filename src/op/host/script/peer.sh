@@ -16,4 +16,3 @@ all_usable() {
   [ -z "$f" ] || f=$(still_closed)
   [ -z "$f" ] || trouble "etcd's user $user cannot read its $(called "$f")"
 }
-reason() { printf '%s\n' "$1" | awk -F: '/:error:/ { print $6; found = 1; exit } { last = $0 } END { if (!found) print last }'; }

@@ -1,12 +1,16 @@
 # Requests /members from a peer URL over a new connection. etcd logs nothing for this request, and its reply has the cluster ID.
 # Input: $scheme, $address, $port, $cert, $key, $ca, and $longest (seconds to wait for a response).
-# Optional: $pinned (the address to use for a name) and $enter (a command prefix).
+# With the scheme `tcp`, only the connection is tested.
+# Optional: $pinned (the address to use for a name), $enter (a command prefix), $first_wait (seconds for the first attempt),
+# and $system_ca (without $ca, verify the server against the host's trust store).
 # Output: $tool, its exit status $code, and its output $out, which etcdops interprets.
 probe_by_curl() {
   set -- -q -s -S -g --http1.1 --noproxy '*' -o /dev/null -D - --connect-timeout "$1" --max-time "$longest"
-  set -- "$@" -w ' remote=%{remote_ip} local=%{local_ip} '
+  # Skip the body: before 7.66, curl would take the echo of the test listener for a body and wait for its end.
+  set -- "$@" --head -X GET -w ' remote=%{remote_ip} local=%{local_ip} '
   [ -z "${pinned:-}" ] || set -- "$@" --resolve "$address:$port:$pinned"
-  if [ -n "$ca" ]; then set -- "$@" --cacert "$ca"; else set -- "$@" -k; fi
+  # With a CA file, etcd ignores the host's CA directory.
+  if [ -n "$ca" ]; then set -- "$@" --cacert "$ca" --capath /dev/null; elif [ -z "${system_ca:-}" ]; then set -- "$@" -k; fi
   [ -z "$cert" ] || set -- "$@" --cert "$cert" --key "$key"
   tool=curl
   out=$(${enter:-} curl "$@" "$scheme://$(bracketed "$address"):$port/members" 2>&1); code=$?
@@ -19,10 +23,12 @@ until_reply() {
     case $line in
       'pid '*) client=${client:-${line#pid }} ;;
       "$cr") kill "$client" 2>/dev/null; return ;;
+      # The test listener echoes each line in reverse.
+      *' TEG') echo HTTP/0.9; kill "$client" 2>/dev/null; return ;;
       SSL_connect:before*) echo connected ;;
       SSL_connect:* | depth=* | 'verify return:'*) ;;
       # Without a CA, openssl reports this and continues.
-      'verify error:'*) [ -z "$ca" ] || printf '%s\n' "$line" ;;
+      'verify error:'*) [ -z "$ca${system_ca:-}" ] || printf '%s\n' "$line" ;;
       *) printf '%s\n' "$line" ;;
     esac
   done
@@ -35,7 +41,8 @@ probe_by_openssl() {
     *[!0-9.]*) name=-verify_hostname; set -- "$@" -servername "$address" ;;
     *) name=-verify_ip ;;
   esac
-  [ -z "$ca" ] || set -- "$@" -CAfile "$ca" -partial_chain -verify_return_error "$name" "$address"
+  [ -z "$ca" ] || set -- "$@" -CAfile "$ca"
+  [ -z "$ca${system_ca:-}" ] || set -- "$@" -partial_chain -verify_return_error "$name" "$address"
   [ -z "$cert" ] || set -- "$@" -cert "$cert" -cert_chain "$cert" -key "$key"
   tool=openssl code=0 client=
   out=$({
@@ -55,17 +62,21 @@ probe_by_bash() {
 }
 # A busy host or resolver gets a second, longer attempt. A connection that is dropped does not.
 probe_with() {
-  "probe_by_$1" 2
+  "probe_by_$1" "${first_wait:-2}"
   case $tool:$code:$out in
     curl:28:*'Resolving timed out'*) ;;
     curl:28:*' local= '* | curl:28:*'Operation timed out'*) return ;;
     curl:28:* | bash:124:connected* | openssl:0:connected*'timed out') ;;
     *) return ;;
   esac
-  [ "$longest" -le 2 ] || "probe_by_$1" "$longest"
+  [ "$longest" -le "${first_wait:-2}" ] || "probe_by_$1" "$longest"
 }
 probe_peer() {
   tool=none code=0 out=
+  if [ "$scheme" = tcp ]; then
+    if command -v bash >/dev/null; then probe_with bash; return; fi
+    scheme=http
+  fi
   # bash starts ten times faster than curl, which diagnoses a failure better and tries all addresses of a name in parallel.
   if [ "$scheme" = http ] && command -v bash >/dev/null && command -v curl >/dev/null; then
     probe_by_bash 0.3

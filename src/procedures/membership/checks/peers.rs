@@ -135,19 +135,19 @@ impl Peers {
     ) -> Option<Verdict> {
         // A certificate for another host fails in both directions, and its error says more than a closed connection.
         let has_error = reached.iter().any(|(_, result)| {
-            result.proof == PeerProof::Tls
-                && result.trouble.is_some()
-                && !result.refused
-                && result.after_handshake.is_none()
+            result
+                .fault
+                .as_ref()
+                .is_some_and(|fault| fault.is_of_certificate() && !matches!(fault, LinkFault::SourceAddress(_)))
         });
         for (path, result) in reached {
             let (from, to, url) = (path.from, &path.to, &path.url);
-            if !has_error && let Some(LinkFault::SourceAddress(address)) = result.after_handshake {
+            if !has_error && let Some(LinkFault::SourceAddress(address)) = result.fault {
                 let saw = format!("{from} cannot reach {to} at {url}. {}", closed_after_handshake(from, address));
                 return Some(refuse(saw.trim_end_matches('.'), source_address_hint(from)));
             }
             let remote = site.cluster.host(to).filter(|host| host.shell != Shell::Local && *to != self.and);
-            if let Some(host) = remote.filter(|_| result.trouble.is_some() && is_loopback(url)) {
+            if let Some(host) = remote.filter(|_| result.fault.is_some() && is_loopback(url)) {
                 let in_inventory = host.peer_url.as_deref().filter(|url| !is_loopback(url));
                 let update = etcdops("update-member").args([to.as_str(), "--peer-url"]);
                 let update = match in_inventory.or_else(|| configured_url(seen.service(to).ok()?)) {
@@ -258,11 +258,13 @@ impl Condition for Peers {
         if let Some(refusal) = self.known_cause(site, seen, &reached) {
             return refusal;
         }
-        let says = |words: &str| closed.iter().any(|one| one.contains(words));
-        let hint = if says("its own etcd answers there") {
+        let faults = || reached.iter().filter_map(|(_, seen)| seen.fault.as_ref());
+        let hint = if faults().any(|fault| matches!(fault, LinkFault::OtherMember(_))) {
             "the peer URL points to another member. Use the address at which the others reach this member"
-        } else if says("certificate") {
+        } else if faults().any(LinkFault::is_of_certificate) {
             "the peer certificates need the names of the peer URLs, and one CA that all members trust"
+        } else if reached.iter().any(|(_, seen)| seen.trouble.is_some()) {
+            "etcdops config check"
         } else {
             "open the peer port in the firewalls of both hosts"
         };
@@ -278,11 +280,11 @@ impl PeerPath<'_> {
     }
 
     fn trouble(&self, seen: &PeerSeen, listening: &PeerSeen, silent: bool) -> Option<String> {
-        let why = seen.trouble.as_deref().or_else(|| seen.after_handshake.as_ref().map(LinkFault::summary))?;
+        let why = seen.trouble.as_deref().or_else(|| seen.fault.as_ref().map(LinkFault::summary))?;
         // If nothing listens there, a refused connection proves that packets arrive.
         let has_no_listener = matches!(listening.proof, PeerProof::None | PeerProof::Intermittent);
         let nothing_listens = if self.to_new { has_no_listener } else { silent };
-        if nothing_listens && seen.refused {
+        if nothing_listens && seen.is_refused() {
             return None;
         }
         Some(format!("{} does not reach {} on {}:{}: {why}", self.from, self.to, self.address, self.port))
@@ -291,7 +293,7 @@ impl PeerPath<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::Peers;
+    use super::{LinkFault, Peers};
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, PeerProof, PeerSeen};
     use crate::step::Site;
@@ -299,13 +301,8 @@ mod tests {
     use crate::step::condition::{Unmet, Verdict};
     use crate::step::membership::tests::site_of;
 
-    fn seen(proof: PeerProof, trouble: Option<&str>) -> Observation {
-        Observation::Host(HostAnswer::Peer(PeerSeen {
-            proof,
-            refused: trouble == Some("Connection refused"),
-            trouble: trouble.map(str::to_owned),
-            after_handshake: None,
-        }))
+    fn seen(proof: PeerProof, fault: Option<LinkFault>) -> Observation {
+        Observation::Host(HostAnswer::Peer(PeerSeen { proof, fault, trouble: None }))
     }
 
     fn judged(seen: &[Observation; 3]) -> Verdict {
@@ -334,8 +331,8 @@ mod tests {
 
     #[test]
     fn a_member_that_rejects_the_source_address_is_found() {
-        let fault = crate::host::service::LinkFault::SourceAddress("10.0.0.114".parse().ok());
-        let closed = PeerSeen { proof: PeerProof::Tls, after_handshake: Some(fault), ..PeerSeen::default() };
+        let fault = LinkFault::SourceAddress("10.0.0.114".parse().ok());
+        let closed = PeerSeen { proof: PeerProof::Tls, fault: Some(fault), ..PeerSeen::default() };
         let good = || seen(PeerProof::Tls, None);
         let Err(Unmet::No { saw, .. }) = judged(&[good(), Observation::Host(HostAnswer::Peer(closed)), good()]) else {
             panic!("the new member could not fetch the member list");
@@ -345,22 +342,23 @@ mod tests {
 
     #[test]
     fn a_restart_loop_does_not_fail_the_check_or_hide_a_firewall() {
-        let from_member = |trouble| {
+        let from_member = |fault| {
             judged(&[
                 seen(PeerProof::Intermittent, None),
                 seen(PeerProof::Tls, None),
-                seen(PeerProof::Tls, Some(trouble)),
+                seen(PeerProof::Tls, Some(fault)),
             ])
         };
-        assert!(from_member("Connection refused").is_ok());
-        assert!(from_member("no answer in time").is_err());
+        assert!(from_member(LinkFault::Refused).is_ok());
+        assert!(from_member(LinkFault::TimedOut).is_err());
+        assert!(from_member(LinkFault::NoRoute).is_err());
     }
 
     #[test]
     fn both_directions_must_work() {
         use PeerProof::{None as Nothing, Tcp, Tls};
         let good = || seen(Tls, None);
-        let refused = || seen(Tls, Some("Connection refused"));
+        let refused = || seen(Tls, Some(LinkFault::Refused));
         let Ok(saw) = judged(&[good(), good(), good()]) else {
             panic!("all is well");
         };
@@ -375,17 +373,19 @@ mod tests {
             panic!("auto-TLS");
         };
         assert!(saw.contains("TCP only from etcd-1, etcd-4"), "{saw}");
-        let Err(Unmet::No { saw, .. }) = judged(&[good(), good(), seen(Tls, Some("no answer in time"))]) else {
+        let Err(Unmet::No { saw, .. }) = judged(&[good(), good(), seen(Tls, Some(LinkFault::TimedOut))]) else {
             panic!("a closed way back is no way");
         };
-        assert_eq!(saw, "etcd-1 does not reach etcd-4 on etcd-4:2380: no answer in time");
+        assert_eq!(saw, "etcd-1 does not reach etcd-4 on etcd-4:2380: connection timed out");
         let there = seen(PeerProof::There, None);
-        let Err(Unmet::No { hint, .. }) = judged(&[there, good(), seen(Nothing, Some("its own etcd answers there"))])
+        let Err(Unmet::No { hint, .. }) =
+            judged(&[there, good(), seen(Nothing, Some(LinkFault::OtherMember(String::new())))])
         else {
             panic!("another member answers at the URL");
         };
         assert!(hint.unwrap().contains("points to another member"));
-        let missing = seen(Nothing, Some("its peer certificate /x does not exist"));
+        let trouble = Some("its peer certificate /x does not exist".to_owned());
+        let missing = Observation::Host(HostAnswer::Peer(PeerSeen { trouble, ..PeerSeen::default() }));
         let Err(Unmet::No { saw, .. }) = judged(&[missing, good(), refused()]) else {
             panic!("no certificate");
         };

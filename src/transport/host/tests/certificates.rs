@@ -2,8 +2,7 @@
 
 use super::*;
 use crate::op;
-use crate::op::host::script::PEER;
-use crate::op::host::{CertificatesSeen, peer_reach};
+use crate::op::host::CertificatesSeen;
 
 /// A certificate for these years, behind its own key, as one file.
 fn pem(years: std::ops::Range<i32>) -> (String, String) {
@@ -86,22 +85,4 @@ async fn the_other_certificates_of_etcds_ca_are_found_in_kubeadms_layout() {
         [("apiserver-etcd-client.crt", false), ("healthcheck-client.crt", false), ("with-key.pem", true)]
     );
     assert!(found.files.iter().all(|file| !file.pem.contains("KEY")));
-}
-
-#[tokio::test]
-async fn the_reason_why_a_peer_refuses_a_certificate_is_a_sentence() {
-    let world = World::new();
-    let said = async |alert: &str| {
-        let line = format!(
-            "4087:error:0A000418:SSL routines:ssl3_read_bytes:{alert}:../ssl/record/rec_layer_s3.c:1601:SSL alert number 48"
-        );
-        let script = format!("{PEER}{}refusal 'verify return:1\n{line}'", peer_reach::FUNCTIONS);
-        let look = op::RunLook { command: Command::Script(script), become_root: true };
-        match world.ask(look.into()).await.unwrap() {
-            HostAnswer::Ran(ran) => ran.stdout,
-            other => panic!("{other:?}"),
-        }
-    };
-    assert_eq!(said("tlsv1 alert unknown ca").await.trim(), "the authority that issued it is not trusted there");
-    assert_eq!(said("sslv3 alert bad certificate").await.trim(), "bad certificate");
 }
