@@ -1,8 +1,7 @@
 //! Which members can open new connections to each other's peer URLs, and what that means for quorum.
 //!
-//! Two members exchange Raft messages as long as either of them can connect to the other: the member that connects
-//! posts its messages, and reads the replies from a stream. A link that works in one direction therefore counts for
-//! quorum. It is still a fault, because snapshots and lease renewals need the other direction.
+//! A link counts for quorum only if it works in both directions. Raft can run over the connections of one member alone,
+//! but etcd keeps sending into an open connection that a firewall has cut, and elections fail until TCP gives up.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +30,7 @@ impl Links {
         self.tested.get(&(from.to_owned(), to.to_owned())).cloned().unwrap_or_else(untested)
     }
 
-    /// Whether two members can exchange Raft messages over new connections.
+    /// Whether either member can connect to the other. A failure explains an outage, but a pass does not exclude one.
     pub fn between(&self, one: &str, other: &str) -> Outcome<String> {
         match (self.connection(one, other), self.connection(other, one)) {
             (Outcome::Passed, _) | (_, Outcome::Passed) => Outcome::Passed,
@@ -39,6 +38,21 @@ impl Links {
                 Outcome::Failed(format!("{one} and {other} cannot reach each other ({cause})"))
             }
             (Outcome::NotChecked(gap), _) | (_, Outcome::NotChecked(gap)) => Outcome::NotChecked(gap),
+        }
+    }
+
+    /// Whether quorum may depend on the link between two members.
+    fn both_ways(&self, one: &str, other: &str) -> Outcome<String> {
+        match (self.connection(one, other), self.connection(other, one)) {
+            (Outcome::Passed, Outcome::Passed)
+            | (Outcome::Failed(_), Outcome::Failed(_))
+            | (Outcome::NotChecked(_), Outcome::NotChecked(_)) => self.between(one, other),
+            (Outcome::Failed(_), _) => self.reached(other, &[one]),
+            (_, Outcome::Failed(_)) => self.reached(one, &[other]),
+            // One member without a host or without SSH must not block changes to the others, so this is only a warning.
+            (Outcome::NotChecked(gap), Outcome::Passed) | (Outcome::Passed, Outcome::NotChecked(gap)) => {
+                Outcome::NotChecked(Gap::Unavailable(gap.reason().to_owned()))
+            }
         }
     }
 
@@ -74,15 +88,19 @@ impl Links {
         }
         let possible = self.can_elect(&left, needed, Untested::Working);
         let pairs = left.iter().enumerate().flat_map(|(at, one)| left[at + 1..].iter().map(move |other| (one, other)));
-        let mut broken = Vec::new();
-        for (one, other) in pairs {
-            match self.between(one, other) {
-                Outcome::NotChecked(gap) if possible => return Outcome::NotChecked(gap),
+        let outcomes = pairs.map(|(one, other)| self.both_ways(one, other));
+        let (mut gaps, mut broken) = (Vec::new(), Vec::new());
+        for outcome in outcomes {
+            match outcome {
+                Outcome::NotChecked(gap) if possible => gaps.push(gap),
                 Outcome::Failed(text) => broken.push(text),
                 Outcome::Passed | Outcome::NotChecked(_) => {}
             }
         }
-        Outcome::Failed(broken.join(", and "))
+        // A failed test is the reason only if the quorum depends on its link.
+        let needs_failed_test = !self.can_elect(&left, needed, Untested::WorkingIfUntestable);
+        let gap = gaps.into_iter().find(|gap| matches!(gap, Gap::Failed(_)) == needs_failed_test);
+        gap.map_or_else(|| Outcome::Failed(broken.join(", and ")), Outcome::NotChecked)
     }
 
     /// How many of the healthy voters in `up` can fail before fewer than `needed` of them can work together.
@@ -106,10 +124,11 @@ impl Links {
 
     /// A leader needs links to a quorum, itself included. Its followers need no links to each other.
     fn can_elect(&self, up: &[&str], needed: usize, untested: Untested) -> bool {
-        let linked = |leader: &str, voter: &str| match self.between(leader, voter) {
+        let linked = |leader: &str, voter: &str| match self.both_ways(leader, voter) {
             Outcome::Passed => true,
             Outcome::Failed(_) => false,
-            Outcome::NotChecked(_) => untested == Untested::Working,
+            Outcome::NotChecked(Gap::Failed(_)) => untested == Untested::Working,
+            Outcome::NotChecked(_) => untested != Untested::Broken,
         };
         let votes = |leader: &str| up.iter().filter(|voter| **voter == leader || linked(leader, voter)).count();
         needed == 0 || up.iter().any(|leader| votes(leader) >= needed)
@@ -120,6 +139,8 @@ impl Links {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Untested {
     Broken,
+    /// Broken only if the test was attempted.
+    WorkingIfUntestable,
     Working,
 }
 
@@ -155,20 +176,39 @@ mod tests {
     }
 
     #[test]
-    fn one_direction_is_enough_for_quorum_but_is_still_a_fault() {
+    fn a_link_that_fails_in_either_direction_does_not_count() {
+        for (broken, untested) in [("bc", ""), ("cb", ""), ("bc", "cb")] {
+            let one_way = links(&THREE, &[broken], &[untested]);
+            assert!(matches!(one_way.quorum_without(&THREE, &["a"], 2), Outcome::Failed(_)));
+            assert_eq!(one_way.quorum_without(&THREE, &["b"], 2), Outcome::Passed);
+            assert_eq!(one_way.tolerance(&THREE, 2).at_most, 0);
+        }
         let one_way = links(&THREE, &["bc"], &[]);
-        assert_eq!(one_way.quorum_without(&THREE, &["a"], 2), Outcome::Passed);
         assert_eq!(one_way.reached("c", &THREE), Outcome::Failed("b cannot reach c (timed out)".to_owned()));
         assert_eq!(one_way.reached("b", &THREE), Outcome::Passed);
     }
 
     #[test]
     fn an_untested_link_never_counts_as_working() {
-        for partial in [links(&THREE, &[], &["bc", "cb"]), links(&THREE, &["bc"], &["cb"])] {
+        for partial in [links(&THREE, &[], &["bc", "cb"]), links(&THREE, &[], &["cb"])] {
             assert!(matches!(partial.quorum_without(&THREE, &["a"], 2), Outcome::NotChecked(_)));
             assert_eq!(partial.tolerance(&THREE, 2), Tolerance { verified: 0, at_most: 1 });
         }
         assert!(matches!(Links::default().reached("a", &THREE), Outcome::NotChecked(_)));
+    }
+
+    #[test]
+    fn failed_tests_matter_only_if_no_possible_leader_could_test_its_links() {
+        let without_ssh = |hosts: &str| {
+            let mut links = links(&FIVE, &[], &[]);
+            for (_, outcome) in links.tested.iter_mut().filter(|((from, _), _)| hosts.contains(from.as_str())) {
+                *outcome = Outcome::NotChecked(Gap::Failed("no SSH".to_owned()));
+            }
+            links.quorum_without(&FIVE, &["e"], 3)
+        };
+        assert_eq!(without_ssh("a"), Outcome::Passed);
+        assert!(matches!(without_ssh("ab"), Outcome::NotChecked(Gap::Unavailable(_))));
+        assert!(matches!(without_ssh("abcd"), Outcome::NotChecked(Gap::Failed(_))));
     }
 
     #[test]

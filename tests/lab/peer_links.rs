@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::support::lab::Lab;
+use crate::support::wait_until;
 
 /// The exit code of a command, and its output on one line.
 fn run(lab: &Lab, arguments: &[&str]) -> (Option<i32>, String) {
@@ -35,6 +36,49 @@ fn block_new_connections(lab: &Lab, host: &str, from: &str) {
 
 fn pids(lab: &Lab) -> [String; 3] {
     ["etcd-1", "etcd-2", "etcd-3"].map(|host| lab.exec(host, "pidof etcd"))
+}
+
+#[test]
+fn a_removal_that_depends_on_a_one_way_link_is_refused() {
+    let lab = Lab::up(&["--members", "3"]);
+    lab.etcdctl(&["put", "key", "kept"]);
+    lab.etcdops(&["move-leader", "etcd-1", "--yes"]).good();
+    let before = pids(&lab);
+    lab.cut("etcd-3", &["--from", "etcd-2", "--port", "2380", "--reject"]);
+
+    let (code, output) = run(&lab, &["remove-member", "etcd-1", "--yes"]);
+    assert_eq!(code, Some(3), "{output}");
+    assert!(output.contains("etcd-2 cannot reach etcd-3"), "{output}");
+    assert_eq!(pids(&lab), before);
+    assert_eq!(lab.etcdctl(&["member", "list"]).lines().count(), 3);
+    let health = lab.etcdops(&["health", "-o", "json", "--timeout", "30s"]);
+    let document: Value = serde_json::from_str(&health.stdout).unwrap();
+    assert_eq!(document["quorum"]["tolerates"], 0, "{document:#}");
+
+    // Removing one end of the link is a repair.
+    lab.etcdops(&["remove-member", "etcd-3", "--yes"]).good();
+    lab.etcdctl_on("etcd-2", &["put", "other", "written"]).good();
+    assert_eq!(lab.etcdctl_on("etcd-2", &["get", "key", "--print-value-only"]).good().trim(), "kept");
+}
+
+#[test]
+fn a_rolling_restart_continues_after_it_has_restored_quorum() {
+    let lab = Lab::up(&["--members", "3", "--tls"]);
+    lab.etcdctl(&["put", "key", "kept"]);
+    // Members with this setting reject all peers.
+    for host in ["etcd-1", "etcd-2", "etcd-3"] {
+        lab.exec(host, "echo ETCD_PEER_CERT_ALLOWED_CN=nobody >>/etc/default/etcd; systemctl stop etcd; systemctl start --no-block etcd");
+        wait_until("etcd runs", || lab.try_exec(host, "pidof etcd").code == Some(0));
+        if host != "etcd-3" {
+            wait_until("etcd serves", || lab.etcdctl_on(host, &["get", "key"]).code == Some(0));
+        }
+        lab.exec(host, "sed -i /ALLOWED_CN/d /etc/default/etcd");
+    }
+    wait_until("quorum is lost", || lab.try_etcdctl(&["get", "key"]).code != Some(0));
+    let before = pids(&lab);
+    lab.etcdops(&["restart", "etcd-1", "etcd-2", "etcd-3", "--yes"]).good();
+    assert!(pids(&lab).iter().zip(&before).all(|(now, before)| now != before));
+    assert_eq!(lab.etcdctl(&["get", "key", "--print-value-only"]).trim(), "kept");
 }
 
 #[test]

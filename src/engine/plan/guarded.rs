@@ -68,11 +68,17 @@ impl<'p> Guarded<'p> {
     /// The hosts that must be examined. `None`: the change does not affect the cluster.
     pub fn hosts(&self, model: &Model) -> Option<Vec<String>> {
         let mut hosts = Vec::new();
+        let mut may_recover = false;
         if self.change == Change::Stop {
-            hosts.push(self.stopped_host(model)?.to_owned());
+            let host = self.stopped_host(model)?;
+            hosts.push(host.to_owned());
+            // An earlier restart can heal members that the plan expects to be down. Then their links matter too.
+            let mut earlier = self.earlier.iter().flat_map(|step| &step.calls);
+            let is_down = !model.has_quorum() || model.on_host(host).is_some_and(|member| !member.up);
+            may_recover = is_down && earlier.any(PlannedCall::starts_member);
         }
-        if self.remaining_voters(model).is_some() {
-            hosts.extend(model.voters().filter(|voter| voter.up).filter_map(|voter| voter.host.clone()));
+        if may_recover || self.remaining_voters(model).is_some() {
+            hosts.extend(model.voters().filter(|voter| voter.up || may_recover).filter_map(|voter| voter.host.clone()));
         }
         hosts.sort_unstable();
         hosts.dedup();
@@ -106,8 +112,9 @@ impl<'p> Guarded<'p> {
         let mut links = report.links.clone();
         for untested in model.members.iter().filter(|member| !is_tested(member)) {
             for other in &model.members {
-                let pair = (link_name(untested, &report.links), link_name(other, &report.links));
-                links.tested.insert(pair, Outcome::Passed);
+                let (one, other) = (link_name(untested, &report.links), link_name(other, &report.links));
+                links.tested.insert((other.clone(), one.clone()), Outcome::Passed);
+                links.tested.insert((one, other), Outcome::Passed);
             }
         }
         links

@@ -197,13 +197,10 @@ impl Survey<'_> {
         }
         let cuts_a_pair =
             group.iter().any(|link| matches!(self.links.between(&link.from, &link.to), Outcome::Failed(_)));
-        if cuts_a_pair {
-            sentences.extend(self.quorum_risk());
-        } else if isolated.is_empty() {
-            sentences.push(
-                "Raft still works over the opposite direction, but snapshots and lease renewals can fail.".to_owned(),
-            );
+        if !cuts_a_pair && isolated.is_empty() {
+            sentences.push("Elections and snapshots can fail even if the opposite direction works.".to_owned());
         }
+        sentences.extend(self.quorum_risk());
         let (code, hosts) = match group.first().map(|link| family(link)) {
             _ if !isolated.is_empty() => (Code::MemberIsolated, isolated),
             Some(Family::Listener(member)) => (Code::PeerLinkDown, vec![member]),

@@ -57,6 +57,31 @@ fn the_member_between_two_that_cannot_connect_is_not_stopped() {
 }
 
 #[test]
+fn a_link_that_fails_in_one_direction_allows_only_changes_to_its_ends() {
+    let (world, cluster) = world();
+    let [leader, one, other] = roles(&world);
+    world.block_new_connections(&one, &other);
+    let remove =
+        |host: &str| planned(&world, &cluster, "remove-member", &BTreeMap::from([("member".to_owned(), json!(host))]));
+    for refused in [remove(&leader), planned(&world, &cluster, "restart", &on(&leader))] {
+        let refusals = refused.map(|plan| plan.title).unwrap_err();
+        assert!(refusals[0].why.contains(&format!("{one} cannot reach {other}")), "{refusals:#?}");
+    }
+    for end in [&one, &other] {
+        assert!(remove(end).is_ok() && planned(&world, &cluster, "restart", &on(end)).is_ok(), "{end}");
+    }
+}
+
+#[test]
+fn a_member_without_a_host_causes_a_warning_and_no_refusal() {
+    let (world, mut cluster) = world();
+    cluster.hosts.retain(|host| host.name != "etcd-3");
+    let plan = planned(&world, &cluster, "restart", &on("etcd-1")).unwrap();
+    assert!(plan.summary.warnings.iter().any(|text| text.starts_with("Not checked: peer")), "{:#?}", plan.summary);
+    assert_eq!(carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap().outcome, RunOutcome::Done);
+}
+
+#[test]
 fn a_cut_link_is_the_only_reported_cause_of_a_member_without_a_leader() {
     let (world, cluster) = world();
     let [_, one, _] = roles(&world);

@@ -1,5 +1,6 @@
 use super::*;
 use crate::cluster::member::Id;
+use crate::findings::Gap;
 use crate::findings::problem::Problem;
 use crate::host::service::{PeerLinkSeen, PeerReply};
 use crate::host::settings::{Setting, SettingFrom};
@@ -97,10 +98,11 @@ fn a_cut_link_names_the_member_that_must_not_stop() {
 }
 
 #[test]
-fn a_closed_port_is_one_problem_and_keeps_the_quorum() {
+fn a_closed_port_is_one_problem_and_lowers_the_tolerance() {
     let (problem, _) = Case::of(3).fail(&[(1, 3), (2, 3)], &LinkFault::Refused).problem();
     assert_contains(&problem.text, "etcd-1 and etcd-2 cannot reach etcd-3 on port 2380. Connections are refused.");
-    assert!(!problem.text.contains("quorum"), "{}", problem.text);
+    assert_contains(&problem.text, "The cluster loses quorum if etcd-1 or etcd-2 stops.");
+    assert_eq!(problem.code, Code::PeerLinkDown, "etcd-3 may be restarted");
 }
 
 #[test]
@@ -156,6 +158,6 @@ fn links_from_a_host_that_did_not_respond_are_not_checked() {
     case.hosts.truncate(1);
     let (links, _) = case.checked();
     let up = ["etcd-1", "etcd-2", "etcd-3"];
-    assert_eq!(links.quorum_without(&up, &["etcd-3"], 2), Outcome::Passed);
+    assert!(matches!(links.quorum_without(&up, &["etcd-3"], 2), Outcome::NotChecked(Gap::Unavailable(_))));
     assert!(matches!(links.quorum_without(&up, &["etcd-1"], 2), Outcome::NotChecked(crate::findings::Gap::Failed(_))));
 }
