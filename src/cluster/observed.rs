@@ -156,6 +156,11 @@ impl MemberSeen {
         self.cause.as_ref()?.symptom
     }
 
+    /// etcd responds, but does not show its status with these credentials.
+    pub fn denies_access(&self) -> bool {
+        self.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth)
+    }
+
     /// The share of free pages in its database file; `None`: the version does not report it.
     pub fn free_percent(&self) -> Option<u64> {
         let (size, in_use) = (self.db_size?, self.db_size_in_use?);
@@ -246,6 +251,11 @@ impl Observed {
     /// Whether a member has reported the cluster ID and the member list.
     pub fn is_identified(&self) -> bool {
         self.member_list_known && self.cluster_id.is_some()
+    }
+
+    /// Whether [`Version::restricts_maintenance`] applies to any member.
+    pub fn restricts_maintenance(&self) -> bool {
+        self.members.iter().filter_map(|seen| seen.version).any(Version::restricts_maintenance)
     }
 
     pub fn by_id(&self, id: Id) -> Option<&MemberSeen> {

@@ -43,6 +43,15 @@ impl Version {
         }
     }
 
+    /// Since 3.4.42, 3.5.28 and 3.6.9, moving leadership, compacting and disarming alarms require the root role.
+    pub fn restricts_maintenance(self) -> bool {
+        match (self.major, self.minor) {
+            (3, 4) => self.patch >= 42,
+            (3, 5) => self.patch >= 28,
+            _ => self >= Self::new(3, 6, 9),
+        }
+    }
+
     /// Up to 3.5 etcd serves data of the v2 API.
     pub fn has_v2_api(self) -> bool {
         self < Self::new(3, 6, 0)

@@ -2,6 +2,10 @@
 
 use crate::base::hint::{Hint, etcdops};
 
+/// The name for `--accept`.
+pub const ROOT_ROLE: &str = "root_role";
+pub const HAS_ROOT_ROLE: &str = "the etcd user has the root role after the restore";
+
 /// How to log in, and how to regain access if that is impossible.
 pub fn login_hint() -> Hint {
     Hint::text("Authenticate with --user and --password-file, or with --cert and --key.").line(lost_password_hint())

@@ -32,7 +32,7 @@ use crate::findings::Links;
 use crate::host::service::ServiceSeen;
 use crate::op::host::{HostOp, RecentLog};
 use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{Call, CallError, Fault, Look, Observation, Query, To, Unwatched};
+use crate::op::{Call, CallError, EtcdOp, Fault, Look, Observation, Query, To, Unwatched};
 use crate::transport::{Transport, ask_host};
 
 use self::alarms::Alarm;
@@ -237,6 +237,7 @@ pub fn see<'a>(
                 return Observation::Blind(CallError::new(Fault::Unsupported, "check the cluster", &cluster.name, why));
             }
             Look::Host { host, op } => To::Host { host: host.clone(), op: op.clone(), tag: None },
+            Look::RootRole { endpoint } => To::Etcd { endpoint: endpoint.clone(), op: EtcdOp::CheckRootRole },
             Look::Http(request) => To::Http(request.clone()),
             Look::Bastion { command, .. } => To::Bastion { command: command.clone(), change: false },
             Look::Library(op) => To::Library(op.clone()),

@@ -6,6 +6,7 @@ use super::Reply;
 use super::comparison::Comparison;
 use super::copy::CopySeen;
 use super::error::{CallError, Fault};
+use super::etcd::EtcdAnswer;
 use super::host::inspect_control_plane::ControlPlaneSeen;
 use super::host::{
     AuthoritySeen, CertificatesSeen, ClockSeen, DetachedState, FilePart, LeftoversSeen, LogSeen, Marker, OldCopiesSeen,
@@ -52,7 +53,7 @@ impl From<Result<Reply, CallError>> for Observation {
             Ok(Reply::Http(answer)) => Self::Http(answer),
             Ok(Reply::Library(answer)) => Self::Library(answer),
             Ok(Reply::Ran(ran)) => Self::Ran(ran),
-            Ok(Reply::Etcd(_)) => Self::Blind(WRONG_TYPE.clone()),
+            Ok(Reply::Etcd(answer)) => Self::Etcd(Box::new(answer)),
             Err(error) => Self::Blind(error),
         }
     }
@@ -104,6 +105,7 @@ macro_rules! answers {
 answers! {
     Observed: Observation::Cluster(seen) => seen,
     RunOutput: Observation::Host(HostAnswer::Ran(seen)) | Observation::Ran(seen) => seen,
+    EtcdAnswer: Observation::Etcd(seen) => seen,
     HttpAnswer: Observation::Http(seen) => seen,
     StoresSeen: Observation::Hashes(seen) => seen,
     Comparison: Observation::Comparison(seen) => seen,

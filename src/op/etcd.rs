@@ -22,6 +22,9 @@ pub enum EtcdOp {
     HashKv {
         revision: u64,
     },
+    /// Fails unless the user has the root role or authentication is disabled. It requests the hash of a future revision,
+    /// which etcd rejects right after it has checked the role. etcd's own queries for roles would write to the WAL.
+    CheckRootRole,
     /// The number of keys in this member's own store at a revision (0: now).
     CountKeys {
         revision: u64,
@@ -106,6 +109,7 @@ impl EtcdOp {
             Self::MemberList => "list the members",
             Self::LinearizableRead => "read through the quorum",
             Self::HashKv { .. } => "hash the keys",
+            Self::CheckRootRole => "check the root role",
             Self::CountKeys { .. } => "count the keys",
             Self::ListKeys { .. } => "list keys",
             Self::ReadKeys { .. } => "read keys",
@@ -137,6 +141,7 @@ impl EtcdOp {
             Self::MemberList => words(&["member", "list"]),
             Self::LinearizableRead | Self::Prove | Self::LogEntries { .. } => words(&["endpoint", "health"]),
             Self::HashKv { revision } => words(&["endpoint", "hashkv", &format!("--rev={revision}")]),
+            Self::CheckRootRole => words(&["endpoint", "hashkv"]),
             Self::CountKeys { .. } => words(&["get", "", "--from-key", "--count-only", "--write-out=fields"]),
             Self::MemberAdd { peer_urls, learner } => {
                 let host = peer_urls.iter().find_map(|url| cluster.host_of_url(url));
@@ -169,6 +174,7 @@ impl EtcdOp {
                 | Self::MemberList
                 | Self::LinearizableRead
                 | Self::HashKv { .. }
+                | Self::CheckRootRole
                 | Self::CountKeys { .. }
                 | Self::ListKeys { .. }
                 | Self::ReadKeys { .. }

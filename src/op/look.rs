@@ -3,6 +3,7 @@
 use super::Query;
 use super::comparison::Comparison;
 use super::error::CallError;
+use super::etcd::EtcdAnswer;
 use super::host::{HostAnswer, HostOp, RunOutput};
 use super::http::{HttpAnswer, HttpRequest};
 use super::library::{LibraryAnswer, LibraryOp};
@@ -32,6 +33,10 @@ pub enum Look {
     },
     /// The voters, grouped by the data that they hold.
     Comparison,
+    /// Fails if etcd denies the user the operations of the root role.
+    RootRole {
+        endpoint: String,
+    },
     /// All health checks. Only these hosts are inspected.
     Health {
         hosts: Vec<String>,
@@ -44,6 +49,7 @@ pub enum Look {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Observation {
     Cluster(Box<Observed>),
+    Etcd(Box<EtcdAnswer>),
     Host(HostAnswer),
     Http(HttpAnswer),
     /// Host (endpoint, if the inventory has no host for it) → the summary of its store, or the reason why there is none.

@@ -26,6 +26,7 @@ use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
+use crate::cluster::observed::Observed;
 use crate::etcd_files::shelf::Upcoming;
 use crate::host::service::ServiceSeen;
 use crate::op::{Call, CallError, Observations, Reply, To};
@@ -229,6 +230,10 @@ pub trait Action: Send + Sync {
     }
     /// The member on the step's host goes down meanwhile: an implicit guard then protects the quorum.
     fn takes_member_down(&self) -> bool {
+        false
+    }
+    /// Whether its calls to this cluster need etcd's root role if authentication is enabled.
+    fn needs_root_role(&self, _observed: &Observed) -> bool {
         false
     }
     /// It needs the quorum, but no particular member: it continues when one fails.

@@ -33,6 +33,7 @@ mod rehearse;
 mod restore_keys;
 mod restore_keys_resume;
 mod restore_keys_undo;
+mod root_role;
 mod runs;
 mod runs_kept;
 mod salvage;

@@ -1,4 +1,4 @@
-//! The root password is lost, while a client with its own user keeps writing.
+//! The root password is lost or not used, while a client with its own user keeps writing.
 
 use std::collections::BTreeSet;
 
@@ -32,6 +32,47 @@ fn start_writer(lab: &Lab) {
     let script = format!("echo 'i=0; while i=$((i + 1)); do {put}; sleep 0.2; done' >/root/writer");
     lab.exec("etcd-1", &format!("{script}; touch /root/acknowledged; systemd-run --unit writer sh /root/writer"));
     wait_until("the client writes", || !acknowledged(lab).is_empty());
+}
+
+#[test]
+fn a_user_without_the_root_role_is_refused_before_any_change() {
+    let lab = Lab::up(&["--members", "2", "--etcd", "3.6", "--auth", "--tls", "--client-cert-auth"]);
+    // The common name of the lab's client certificate is `client`.
+    let password_file = lab.folder().join("password");
+    let password = std::fs::read_to_string(&password_file).unwrap();
+    lab.etcdctl(&["user", "add", &format!("client:{}", password.trim())]);
+    lab.etcdctl(&["put", "key", "kept"]);
+    lab.etcdops(&["move-leader", "etcd-1", "--yes"]).good();
+    lab.etcdops(&["backup", "--yes"]).good();
+    let pid = lab.exec("etcd-1", "pidof etcd");
+    let expect = |command: &str, code: i32, text: &str| {
+        let ended = lab.etcdops(&command.split(' ').collect::<Vec<_>>());
+        assert!(ended.code == Some(code) && output(&ended).contains(text), "{command}: {ended:#?}");
+    };
+    let user = format!("--user client --password-file {}", password_file.display());
+    expect(&format!("restart etcd-1 --accept quorum --yes {user}"), 3, "root role is required to move leadership");
+    expect(&format!("restart etcd-2 --accept quorum --plan {user}"), 0, "Restart etcd on etcd-2");
+    expect(&format!("remove-member etcd-2 --no-backup --yes {user}"), 3, "root role");
+    expect(&format!("recover --from-backup --yes {user}"), 3, "--accept root_role");
+    expect(&format!("recover --from-backup --plan --accept root_role {user}"), 0, "root role");
+
+    lab.exec("etcd-2", "systemctl stop etcd; mv /var/lib/etcd/default /root/data");
+    wait_until("quorum is lost", || lab.try_etcdctl(&["get", "key"]).code != Some(0));
+    expect(
+        &format!("recover --from-survivor etcd-1 --plan {user}"),
+        0,
+        "Not checked: the role of the etcd user client",
+    );
+
+    // The user of a certificate needs no login, so its role is known without quorum.
+    let inventory = std::fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap();
+    let lines: Vec<&str> = inventory.lines().filter(|line| !line.contains("auth:")).collect();
+    std::fs::write(lab.folder().join("etcdops.yaml"), lines.join("\n")).unwrap();
+    expect("recover --from-survivor etcd-1 --yes", 3, "root role is required");
+
+    assert_eq!(lab.exec("etcd-1", "pidof etcd"), pid);
+    lab.exec("etcd-2", "mv /root/data /var/lib/etcd/default; systemctl start etcd");
+    wait_until("the cluster serves its data", || lab.try_etcdctl(&["get", "key"]).stdout.contains("kept"));
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod conditions;
 mod deletions;
 mod facts;
 mod findings;
+mod root_role;
 mod services;
 mod skipped;
 mod steps;
@@ -66,6 +67,7 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
     let misplaced = builder.misplaced(written);
     builder.report_hosts_once();
     if misplaced.is_empty() {
+        builder.check_root_role();
         builder.check_findings();
     }
     let missing = known.take_missing();

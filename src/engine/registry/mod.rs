@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::base::size;
 use crate::findings::Override;
+use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE};
 use crate::host::misplaced::{SAME_SERVICE, SERVICE_MOVED};
 use crate::step::condition::Condition;
 use crate::step::condition::kind::{ConditionKind, HostParameter};
@@ -55,7 +56,7 @@ pub fn acceptable() -> impl Iterator<Item = (&'static str, String)> {
     let conditions = CONDITIONS.iter().filter(|kind| kind.acceptable).map(|kind| (kind.name, kind.doc()));
     let findings = Override::ALL.into_iter().filter(|guard| !is_acceptable(guard.name()));
     let findings = findings.map(|guard| (guard.name(), guard.requirement().to_owned()));
-    conditions.chain(findings).chain([(SERVICE_MOVED, SAME_SERVICE.to_owned())])
+    conditions.chain(findings).chain([(SERVICE_MOVED, SAME_SERVICE.to_owned()), (ROOT_ROLE, HAS_ROOT_ROLE.to_owned())])
 }
 
 pub fn condition_kind(name: &str) -> Option<&'static ConditionKind> {
@@ -157,7 +158,7 @@ mod tests {
         assert_eq!(
             names.join(" "),
             "backup bootstrap certificates clock data_files data_loss defrag_room disk encryption_key listens \
-             members_listen next_start peers quorum quota room service_address service_moved strangers terminating v2_data version"
+             members_listen next_start peers quorum quota room root_role service_address service_moved strangers terminating v2_data version"
         );
     }
 

@@ -40,7 +40,7 @@ const TABLE: &[KnownError] = &[
     KnownError(None, "invalid user ID or password", Fault::Auth, "wrong user name or password"),
     KnownError(None, "user name not found", Fault::Auth, UNKNOWN_USER),
     KnownError(None, "auth: user not found", Fault::Auth, UNKNOWN_USER),
-    KnownError(None, "permission denied", Fault::Auth, "the etcd user lacks the required role"),
+    KnownError(None, "permission denied", Fault::Auth, "use an etcd user with the root role"),
     KnownError(Some(Code::Unauthenticated), "", Fault::Auth, ""),
     KnownError(None, "etcdserver: request timed out", Fault::Timeout, "etcd timed out waiting for quorum"),
     KnownError(None, "etcdserver: no leader", Fault::Refused, "no quorum right now"),
@@ -70,6 +70,9 @@ pub(super) fn classify(error: &Error, op: &EtcdOp, what: &str, link: &Link) -> R
     }
     // Another client, such as kube-apiserver, has compacted further since the revision was read.
     if matches!(op, EtcdOp::Compact { .. }) && failure.message.contains(COMPACTED) {
+        return Ok(EtcdAnswer::Done);
+    }
+    if *op == EtcdOp::CheckRootRole && failure.message.contains("required revision is a future revision") {
         return Ok(EtcdAnswer::Done);
     }
     Err(failure)

@@ -47,6 +47,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer,
             convert::read(&client.get(PROBE_KEY, Some(options)).await?)
         }
         EtcdOp::HashKv { revision } => convert::hash(&client.hash_kv(signed(*revision)).await?),
+        EtcdOp::CheckRootRole => done(client.hash_kv(i64::MAX).await?),
         EtcdOp::CountKeys { revision } => {
             let options = GetOptions::new().with_all_keys().with_count_only().with_serializable();
             convert::count(&client.get(vec![], Some(options.with_revision(signed(*revision)))).await?)

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::base::size::bytes;
-use crate::cluster::observed::{CauseKind, MemberSeen, Observed, Role, Standing};
+use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::etcd_files::{Agreement, Manifest, StoredBackup};
 use crate::findings::Change;
 use crate::findings::login::login_hint;
@@ -84,6 +84,10 @@ impl Action for BackupTake {
         "save a snapshot of a healthy member in the backup store".to_owned()
     }
 
+    fn needs_root_role(&self, _observed: &Observed) -> bool {
+        true
+    }
+
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (kept, observed) = (seen.backup(&name(site, self.purpose.as_deref())), seen.cluster());
         if let Some(kept) = kept? {
@@ -130,8 +134,7 @@ impl Action for BackupTake {
         let mut there = members.iter().filter(|seen| seen.standing != Standing::Unreachable);
         let host = there.find_map(|seen| seen.host.as_deref()).unwrap_or("HOST");
         let offline = format!("copy the data directory of one member: etcdops backup --offline {host}");
-        let denies_access = |seen: &MemberSeen| seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth);
-        if members.iter().any(denies_access) {
+        if members.iter().any(MemberSeen::denies_access) {
             return Some(format!("{}\nWithout credentials, {offline}", login_hint()));
         }
         Some(offline)

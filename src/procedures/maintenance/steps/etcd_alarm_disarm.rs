@@ -76,6 +76,10 @@ impl Action for AlarmDisarm {
         format!("disarm the {} alarm of {of}", self.alarm.name())
     }
 
+    fn needs_root_role(&self, observed: &Observed) -> bool {
+        observed.restricts_maintenance()
+    }
+
     fn loses(&self, _site: &Site<'_>) -> Option<String> {
         (self.alarm == AlarmName::Corrupt)
             .then(|| "etcd accepts requests again, even if members hold different data".to_owned())

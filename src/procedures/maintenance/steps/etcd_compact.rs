@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_defragment::{largest, rewrite_timeout};
+use crate::cluster::observed::Observed;
 use crate::findings::Change;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Probe, Site, membership, not_yet, observation};
@@ -29,6 +30,10 @@ impl Action for EtcdCompact {
                 "compact the key history (current values stay; watches on older revisions must start over)".to_owned()
             }
         }
+    }
+
+    fn needs_root_role(&self, observed: &Observed) -> bool {
+        observed.restricts_maintenance()
     }
 
     fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

@@ -40,6 +40,10 @@ impl Action for EtcdDefragment {
         format!("defragment the database of {}, which blocks its clients meanwhile", self.member)
     }
 
+    fn needs_root_role(&self, _observed: &Observed) -> bool {
+        true
+    }
+
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         // `left_behind` reads the service if the call has failed.
         let (member, _asked) = (self.seen(seen), self.service(site, seen));

@@ -34,8 +34,19 @@ impl Action for LeaderMove {
     fn describe(&self, _site: &Site<'_>) -> String {
         match &self.to {
             Some(to) => format!("move leadership to {to}"),
-            None => format!("if {} leads, move leadership to another voter", self.away_from),
+            None => format!("move leadership away from {} if it leads", self.away_from),
         }
+    }
+
+    fn needs_root_role(&self, observed: &Observed) -> bool {
+        // Some versions show the leader only to root.
+        let Some(leader) = observed.leader else { return observed.members.iter().any(MemberSeen::denies_access) };
+        let leads = |word: &str| new_leader(observed, word) == Ok(leader);
+        let moves = match &self.to {
+            Some(to) => !leads(to),
+            None => leads(&self.away_from) && successor(observed, None).is_some(),
+        };
+        moves && observed.restricts_maintenance()
     }
 
     fn effect(&self, _site: &Site<'_>, model: &mut Model) -> Result<(), String> {

@@ -91,6 +91,10 @@ impl Action for MemberAdd {
         format!("add {} ({}) to the cluster as a {kind}", self.name(site), self.peer_url)
     }
 
+    fn needs_root_role(&self, _observed: &Observed) -> bool {
+        true
+    }
+
     fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
         let urls = self.urls();
         let name = self.name(site);

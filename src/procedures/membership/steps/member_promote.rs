@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
+use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
 use crate::findings::Change;
 use crate::op::{Call, CallError, EtcdOp, Observations};
@@ -41,6 +42,10 @@ impl MemberPromote {
 impl Action for MemberPromote {
     fn describe(&self, _site: &Site<'_>) -> String {
         format!("promote {} to voter", self.id.named("learner"))
+    }
+
+    fn needs_root_role(&self, _observed: &Observed) -> bool {
+        true
     }
 
     fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {

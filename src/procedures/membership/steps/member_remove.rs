@@ -48,6 +48,10 @@ impl Action for MemberRemove {
         format!("remove member {} from the cluster", self.member)
     }
 
+    fn needs_root_role(&self, _observed: &Observed) -> bool {
+        true
+    }
+
     fn loses(&self, _site: &Site<'_>) -> Option<String> {
         Some(format!("{} cannot rejoin with its current data", self.member))
     }

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
+use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, conflict, membership, not_yet, observation};
@@ -48,6 +49,10 @@ fn refusal(learner: bool, version: Option<Version>) -> Option<String> {
 impl Action for MemberUpdate {
     fn describe(&self, _site: &Site<'_>) -> String {
         format!("change the peer URL of {} to {}", self.member, self.peer_url)
+    }
+
+    fn needs_root_role(&self, _observed: &Observed) -> bool {
+        true
     }
 
     fn effect(&self, _site: &Site<'_>, model: &mut Model) -> Result<(), String> {

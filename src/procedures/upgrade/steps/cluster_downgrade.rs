@@ -29,6 +29,10 @@ impl Action for ClusterDowngrade {
         format!("convert the data to the format of {}, which disables newer features", self.to)
     }
 
+    fn needs_root_role(&self, _observed: &Observed) -> bool {
+        true
+    }
+
     fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let Ok(to) = self.to.parse::<Version>() else {
             return conflict(format!("`{}` is not a version of etcd", self.to));
@@ -81,6 +85,10 @@ fn reporting(observed: &Observed) -> Option<&MemberSeen> {
 impl Action for CancelDowngrade {
     fn describe(&self, _site: &Site<'_>) -> String {
         "cancel the downgrade, so that the members can agree on the newer version again".to_owned()
+    }
+
+    fn needs_root_role(&self, _observed: &Observed) -> bool {
+        true
     }
 
     fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {

@@ -1,0 +1,139 @@
+//! Refuses a plan that needs etcd's root role if the user lacks it. Otherwise the run would fail after its first change.
+
+use serde_json::json;
+
+use super::Builder;
+use crate::base::hint::{Hint, etcdops};
+use crate::cluster::observed::{MemberSeen, Standing, Symptom};
+use crate::engine::plan::guarded::not_checked_text;
+use crate::engine::plan::request::Refusal;
+use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
+use crate::engine::registry::action;
+use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE, login_hint};
+use crate::op::{self, CallError, CopySeen, EtcdAnswer, Fault, Look};
+use crate::procedures::recovery::checks::content;
+use crate::step::Named;
+use crate::step::actions::etcd_swap;
+
+/// What the running cluster says about the user.
+enum Access<'a> {
+    /// The user has the role, or nothing indicates that authentication is enabled.
+    Granted,
+    Denied(&'a CallError),
+    Unknown(&'a str),
+}
+
+impl<'a> Builder<'a> {
+    pub(super) fn check_root_role(&mut self) {
+        if self.refusals.iter().any(|refusal| refusal.usage) {
+            return;
+        }
+        let restores = |step: &PlannedStep| step.calls.iter().any(|call| call.action.name == etcd_swap::KIND.name);
+        let (before, after) = self.steps.split_at(self.steps.iter().position(restores).unwrap_or(self.steps.len()));
+        let (purpose, is_restored) = match calls(before).find_map(|call| self.root_purpose(call)) {
+            Some(purpose) => (purpose, false),
+            None if self.restores_users(after) => ("verify the restored data".to_owned(), true),
+            None => return,
+        };
+        let needed = format!("The root role is required to {purpose}.");
+        let reason = match self.access(is_restored) {
+            Access::Granted => return,
+            // The backup may have the password that the running cluster rejects.
+            Access::Denied(error) if is_restored && error.symptom == Some(Symptom::LoginRejected) => "the login failed",
+            Access::Denied(error) => return self.refuse_user(error, &needed, is_restored),
+            Access::Unknown(reason) => reason,
+        };
+        // etcd does not let the user root lose its role.
+        if self.request.cluster.auth.user.as_deref() != Some("root") {
+            let subject = format!("the role of {}", self.etcd_user());
+            self.warn_once(format!("{} {needed}", not_checked_text(&subject, reason)));
+        }
+    }
+
+    /// What the call needs the root role for, if anything.
+    fn root_purpose(&self, call: &PlannedCall) -> Option<String> {
+        if action(&call.action).is_ok_and(|action| action.needs_root_role(self.observed)) {
+            return Some(call.describe.clone());
+        }
+        hash_checks(call).next().map(|_| "compare the members' hashes".to_owned())
+    }
+
+    /// Whether these steps verify a backup that has authentication enabled.
+    fn restores_users(&self, steps: &[PlannedStep]) -> bool {
+        let mut names = calls(steps).flat_map(hash_checks).filter_map(|check| check.with["backup"].as_str());
+        names.any(|name| matches!(self.known.backup(name), Ok(Some(backup)) if backup.manifest.content.auth))
+    }
+
+    /// `restores_users`: the plan enables authentication, whatever the cluster has now.
+    fn access(&self, restores_users: bool) -> Access<'a> {
+        let (cluster, observed) = (self.request.cluster, self.observed);
+        let has_password = cluster.auth.user.is_some();
+        let reads_anonymously = !has_password && cluster.tls.cert.is_none() && observed.read_revision.is_some();
+        // Without quorum, only the data directories that a recovery has read show whether authentication is enabled.
+        let copy = |host: &str| self.known.peek::<CopySeen>(&Look::on_host(host, op::ReadCopy));
+        let on_disk = cluster.hosts.iter().filter_map(|host| Some(copy(&host.name)?.auth)).max();
+        if reads_anonymously || !observed.quorum_proved && on_disk == Some(false) {
+            return if restores_users { Access::Unknown("the users come from the backup") } else { Access::Granted };
+        }
+        let may_be_enabled = restores_users || on_disk.unwrap_or(has_password || cluster.tls.cert.is_some());
+        let unknown = |reason| if may_be_enabled { Access::Unknown(reason) } else { Access::Granted };
+        // A password login is a Raft proposal. The common name of a certificate works without quorum.
+        let can_respond = |seen: &&MemberSeen| {
+            let is_voter = seen.member.as_ref().map_or(!observed.member_list_known, |member| !member.learner);
+            let needs_no_quorum = !has_password && seen.standing == Standing::Unhealthy;
+            is_voter && (seen.standing == Standing::Healthy || seen.denies_access() || needs_no_quorum)
+        };
+        let members = observed.members.iter().filter(can_respond);
+        let Some(member) = members.min_by_key(|seen| (seen.standing != Standing::Healthy, seen.raft_term.is_none()))
+        else {
+            return unknown(if has_password { "a login needs quorum" } else { "no member responds" });
+        };
+        match self.known.read::<EtcdAnswer>(&Look::RootRole { endpoint: member.endpoint.clone() }) {
+            Ok(_) => Access::Granted,
+            Err(error) if error.fault == Fault::Auth && error.symptom != Some(Symptom::SshDenied) => {
+                Access::Denied(error)
+            }
+            Err(error) => unknown(error.message.as_str()),
+        }
+    }
+
+    fn etcd_user(&self) -> String {
+        match (&self.request.cluster.auth.user, &self.request.cluster.tls.cert) {
+            (Some(user), _) => format!("the etcd user {user}"),
+            (None, Some(_)) => "the client certificate's user".to_owned(),
+            (None, None) => "an anonymous client".to_owned(),
+        }
+    }
+
+    /// The operator can override the refusal of a restore, because the backup may grant other roles.
+    fn refuse_user(&mut self, error: &CallError, needed: &str, is_restored: bool) {
+        let saw = format!("Access is denied for {}: {}", self.etcd_user(), error.message);
+        let accept = is_restored.then(|| ROOT_ROLE.to_owned());
+        if let Some(name) = accept.clone().filter(|name| self.request.accept.contains(name)) {
+            let condition = Named { name: name.clone(), with: json!({}) };
+            self.requires.push(Checked { condition, text: HAS_ROOT_ROLE.to_owned(), saw, accepted: true });
+            self.accepted.insert(name);
+            return;
+        }
+        let mut hint = login_hint();
+        if self.request.name == "backup" {
+            let offline = etcdops("backup").arg("--offline").placeholder("HOST");
+            hint = hint.line(Hint::when("Without credentials, copy a data directory", offline));
+        }
+        let mut refusal =
+            Refusal { hint: Some(hint.to_string()), accept, ..Refusal::at("", format!("{needed} {saw}.")) };
+        // Other checks fail too if etcd hides its status from this user.
+        refusal.detail.causes_others = !is_restored;
+        self.refusals.push(refusal);
+    }
+}
+
+fn calls(steps: &[PlannedStep]) -> impl Iterator<Item = &PlannedCall> {
+    steps.iter().flat_map(|step| &step.calls)
+}
+
+/// The conditions of a call that query the members' hashes.
+fn hash_checks(call: &PlannedCall) -> impl Iterator<Item = &Named> {
+    let conditions = call.guard.iter().chain(&call.done_when).chain(&call.expect);
+    conditions.filter(|check| check.name == content::KIND.name && check.with["equal_on"] != json!([]))
+}
