@@ -14,6 +14,7 @@ pub(crate) mod sample;
 pub mod separate;
 pub mod services;
 pub mod stores;
+pub mod streams;
 pub mod survey;
 pub mod together;
 pub(crate) mod views;

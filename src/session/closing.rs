@@ -155,7 +155,7 @@ pub fn failure(ending: Ending, cluster: Option<(&str, &Observed)>) -> Failure {
         RunOutcome::Stopped => Exit::Stopped,
         RunOutcome::Refused => Exit::Refused,
     };
-    let state = cluster.map(|(name, observed)| service(name, observed));
+    let state = cluster.filter(|_| !ending.broke_promise).map(|(name, observed)| service(name, observed));
     let hint = (!ending.hints.is_empty()).then(|| ending.hints.join("\n"));
     let causes = ending.causes.into_iter().chain(state);
     causes.fold(Failure::new(exit, ending.what), Failure::cause).maybe_hint(hint)

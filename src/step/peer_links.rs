@@ -188,6 +188,10 @@ pub fn diagnose(links: &[&Broken]) -> (Option<String>, Hint) {
         LinkFault::Refused => ("Connections are refused.".to_owned(), network_hint(links)),
         LinkFault::NoRoute => ("There is no route to the host.".to_owned(), network_hint(links)),
         LinkFault::Silent => (format!("{url} accepts connections but does not respond."), network_hint(links)),
+        LinkFault::OnlyForEtcd => (
+            "A probe as root connects, but etcd logs that it cannot.".to_owned(),
+            Hint::when("To see the error", etcdops("logs").args(&sources).args(["--grep", "peer"])),
+        ),
         LinkFault::Unresolved => (format!("The name in {url} does not resolve."), check_name()),
         LinkFault::OtherMember(other) => (format!("{leads} leads to {other}."), check_name()),
         LinkFault::OtherCluster => (format!("{leads} leads to another etcd cluster."), check_name()),

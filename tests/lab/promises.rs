@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::kubelet::ends;
 use crate::support::lab::Lab;
 use crate::support::membership::{healthy_with, members};
+use crate::support::runs::run_id;
 use crate::support::writer::Writer;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -69,7 +70,7 @@ fn a_restore_and_a_reboot_that_start_other_data_fail() {
     let output = ends(&lab, &["recover", "--from-backup", "--yes"], 1);
     assert!(output.contains("promised the recovered data"), "{output}");
     assert_eq!(lab.etcdctl(&["get", "key", "--print-value-only"]), "new\n");
-    lab.etcdops(&["runs", "abandon", "--yes"]).good();
+    lab.etcdops(&["runs", "abandon", &run_id(lab.bastion()), "--yes"]).good();
 
     before_each_start(&lab, "etcd-1", "rm -r /var/lib/etcd/default/member");
     assert_breaks(&lab, &["reboot", "etcd-1"], "data");
@@ -103,14 +104,17 @@ fn a_member_that_cannot_dial_a_peer_stops_a_rolling_restart() {
         let lab = Lab::up(&["--members", "3", "--etcd", version]);
         assert_restart_is_verified(&lab);
         lab.etcdops(&["move-leader", "etcd-1", "--yes"]).good();
-        // The rule matches only etcd's user, so a probe by root succeeds.
-        let rule = "meta skuid etcd ip daddr 10.77.0.13 tcp dport 2380 drop";
+        // The rule matches only new connections of etcd's user, so a probe by root succeeds.
+        let rule = "meta skuid etcd ip daddr 10.77.0.13 tcp dport 2380 tcp flags syn drop";
         let table = format!("nft 'table ip own {{ chain output {{ type filter hook output priority 0; {rule}; }}; }}'");
-        before_each_start(&lab, "etcd-2", &table);
+        lab.exec("etcd-2", &table);
         let before = pids(&lab);
         assert_breaks(&lab, &["restart", "etcd-1", "etcd-2", "etcd-3"], "quorum");
         let after = pids(&lab);
         assert_eq!([0, 1, 2].map(|at| before[at] == after[at]), [true, false, true]);
+        let health = lab.etcdops(&["health", "-o", "json", "--timeout", "30s"]).stdout;
+        assert!(health.contains("peer-link-down"), "{health}");
+        ends(&lab, &["remove-member", "etcd-1", "--yes"], 3);
 
         lab.exec("etcd-2", "nft delete table ip own");
         ends(&lab, &["resume", "--yes"], 0);

@@ -123,7 +123,9 @@ impl State {
         ) {
             self.changes_of_steps.push(now);
         }
-        if due.contains(&(When::Before, Mishap::Ignored)) {
+        // A restore of keys reads them back within the same call.
+        if due.contains(&(When::Before, Mishap::Ignored)) && !matches!(call.to, To::Library(LibraryOp::RestoreKeys(_)))
+        {
             return self.pretend(call);
         }
         for (_, mishap) in due.iter().filter(|(when, _)| *when == When::Before) {

@@ -148,6 +148,7 @@ impl State {
                 let since = since.map(|span| super::milliseconds(span.0));
                 HostAnswer::Log(self.read_log(host, since, *lines, contains.as_deref()))
             }
+            HostOp::SearchLog(search) if search.streams => self.stream_log(host).into(),
             HostOp::SearchLog(search) => self.recent_log(host, search.within).into(),
             HostOp::SearchEvents(search) => self.recent_log(host, search.within).into(),
             HostOp::Sample(_) => HostSample { seconds: 1.0, lists_connections: true, ..HostSample::default() }.into(),

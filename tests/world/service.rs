@@ -316,9 +316,6 @@ impl State {
     }
 
     pub(super) fn recent_log(&self, host: usize, within: u64) -> RecentLog {
-        if within == etcdops::op::SearchLog::PEER_STREAMS.within {
-            return self.stream_log(host);
-        }
         let target = &self.hosts[host];
         let logged = target.log.iter().map(|(at, text)| ((self.now - at) / 1000, text));
         let repeated = target.repeats.iter().flat_map(|text| [(0, text); 5]);

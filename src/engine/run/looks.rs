@@ -4,8 +4,6 @@ use futures_util::future::{LocalBoxFuture, join_all};
 
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
-use crate::engine::run::streams::{self, Logs, StreamState};
-use crate::findings::Outcome;
 use crate::observe::losses::{LookResult, Lost};
 use crate::observe::record::LastKnown;
 use crate::observe::{self, Depth};
@@ -55,22 +53,11 @@ fn health<'a>(
             dead: &skipped,
             before: before.as_ref(),
             is_explained: &may_be_intended,
+            // A change that depends on peer links has several hosts examined, and needs etcd's own view of them.
             metrics: hosts.len() > 1,
             ..Request::new(limit.max(HOST_LOOK_BOUND), Depth::Brief)
         };
-        let found = examine(cluster, transport, request).await;
-        let mut report = found.health.report;
-        // A change that depends on peer links has the hosts of all voters examined.
-        if hosts.len() > 1 {
-            let all = streams::all(&found.evidence, Logs { hosts, always: false }, transport, limit).await;
-            for stream in all.into_iter().filter(|stream| stream.state == StreamState::Failing) {
-                if !matches!(report.links.connection(&stream.from, &stream.to), Outcome::Failed(_)) {
-                    let cause = format!("etcd on {} logs that it cannot connect", stream.from);
-                    report.links.tested.insert((stream.from, stream.to), Outcome::Failed(cause));
-                }
-            }
-        }
-        Observation::Health(report)
+        Observation::Health(examine(cluster, transport, request).await.health.report)
     })
 }
 

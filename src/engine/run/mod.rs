@@ -22,6 +22,5 @@ pub mod recorder;
 mod reverted;
 pub mod state;
 pub mod store;
-mod streams;
 mod transition;
 mod verify;

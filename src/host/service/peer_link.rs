@@ -59,6 +59,8 @@ pub enum LinkFault {
     /// A router or firewall reports that the destination is unreachable.
     NoRoute,
     TimedOut,
+    /// The probe connects, but etcd logs that it cannot.
+    OnlyForEtcd,
 }
 
 impl LinkFault {
@@ -96,6 +98,7 @@ impl LinkFault {
             Self::Unresolved => "the name does not resolve",
             Self::Refused => "connection refused",
             Self::NoRoute => "no route to host",
+            Self::OnlyForEtcd => "etcd logs that it cannot connect",
             Self::TimedOut => "connection timed out",
         }
     }

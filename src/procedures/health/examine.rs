@@ -28,6 +28,7 @@ use crate::host::settings::quota;
 use crate::observe::compare::compare;
 use crate::observe::losses::LookResult;
 use crate::observe::record::{Explains, LastKnown};
+use crate::observe::streams::{self, Logs, Stream};
 use crate::observe::{Depth, Evidence, observe_with_metrics};
 use crate::step::peer_links::live;
 use crate::transport::Transport;
@@ -116,6 +117,7 @@ pub fn examine<'a>(
     request: Request<'a>,
 ) -> LocalBoxFuture<'a, Examined> {
     Box::pin(async move {
+        let began = transport.now();
         let mut inspection = Inspection::new(cluster, transport, request);
         let (tap, first_list) = MemberListTap::new(cluster, transport);
         let mut etcd = Box::pin(query_etcd(cluster, &tap, request));
@@ -144,7 +146,7 @@ pub fn examine<'a>(
         inspection.start(if listed.is_empty() { &members } else { &listed });
         loop {
             if let Some(progress) = request.progress {
-                let (evidence, health) = judge(cluster, &state, &inspection.answers());
+                let (evidence, health) = judge(cluster, &state, &inspection.answers(), &[]);
                 progress(&evidence, &health, &inspection.awaited());
             }
             if !inspection.advance(&state.evidence).await {
@@ -152,7 +154,15 @@ pub fn examine<'a>(
             }
         }
         let hosts = inspection.answers();
-        let (evidence, health) = judge(cluster, &state, &hosts);
+        let left = request.limit.0.saturating_sub(transport.now().duration_since(began).unsigned_abs());
+        let has_links = |answer: &&HostAnswer| answer.1.as_ref().is_ok_and(|service| !service.peer_links.is_empty());
+        let readable: Vec<String> = hosts.iter().filter(has_links).map(|(host, _)| host.clone()).collect();
+        let streams = if request.metrics && !left.is_zero() {
+            streams::all(&state.evidence, Logs { hosts: &readable, always: false }, transport, Span(left)).await
+        } else {
+            Vec::new()
+        };
+        let (evidence, health) = judge(cluster, &state, &hosts, &streams);
         Examined { evidence, health, hosts, record: state.record }
     })
 }
@@ -179,9 +189,10 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
 }
 
 /// Runs every check. Pure.
-fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer]) -> (Evidence, Health) {
+fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer], streams: &[Stream]) -> (Evidence, Health) {
     let answered = answers.iter().filter_map(|(host, answer)| Some((host.clone(), answer.as_ref().ok()?.clone())));
-    let hosts: Vec<(String, ServiceSeen)> = answered.collect();
+    let mut hosts: Vec<(String, ServiceSeen)> = answered.collect();
+    peer_links::overrule_probes(&state.evidence.observed, &mut hosts, streams);
     let gaps = answers.iter().filter_map(|(host, answer)| Some((host.as_str(), answer.as_ref().err()?)));
     let gaps: Vec<(&str, &Gap)> = gaps.collect();
     let (links, results) = peer_links::check(cluster, &state.evidence.observed, &hosts);

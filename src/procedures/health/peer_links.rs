@@ -11,8 +11,31 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::findings::problem::{Code, warning};
 use crate::findings::{Check, CheckResult, Links, Outcome, Report};
-use crate::host::service::{LinkFault, ServiceSeen};
-use crate::step::peer_links::{Broken, Tested, diagnose, distinct, live, name};
+use crate::host::service::{LinkFault, PeerReply, ServiceSeen};
+use crate::observe::streams::{Stream, StreamState};
+use crate::step::peer_links::{Broken, Tested, diagnose, distinct, live, name, peer_urls};
+
+/// A member that started less than this many seconds ago may still be connecting.
+const CONNECTING_SECONDS: u64 = 10;
+
+/// Marks each link as failed that the probe can use, but etcd itself cannot.
+pub fn overrule_probes(observed: &Observed, hosts: &mut [(String, ServiceSeen)], streams: &[Stream]) {
+    for Stream { from, to, .. } in streams.iter().filter(|stream| stream.state == StreamState::Failing) {
+        let mut ends = hosts.iter().filter(|(host, _)| host == from || host == to);
+        if ends.any(|(_, service)| service.age.is_some_and(|age| age < CONNECTING_SECONDS)) {
+            continue;
+        }
+        let urls = live(observed).find(|seen| name(seen) == to).map(peer_urls).unwrap_or_default();
+        let probed = hosts.iter_mut().filter(|(host, _)| host == from).flat_map(|(_, service)| &mut service.peer_links);
+        for link in probed.filter(|link| urls.contains(&link.url)) {
+            if link.reply == PeerReply::Connected
+                || observed.cluster_id.is_some_and(|id| link.reply == PeerReply::Etcd(id))
+            {
+                link.reply = PeerReply::Failed(LinkFault::OnlyForEtcd);
+            }
+        }
+    }
+}
 
 /// The tested links, and one problem for each cause of failures. `hosts` are those that responded.
 pub fn check(
@@ -107,7 +130,9 @@ enum Family<'a> {
 
 fn family(link: &Broken) -> Family<'_> {
     match link.fault {
-        LinkFault::TimedOut | LinkFault::Refused | LinkFault::NoRoute | LinkFault::Silent => Family::Network,
+        LinkFault::TimedOut | LinkFault::Refused | LinkFault::NoRoute | LinkFault::Silent | LinkFault::OnlyForEtcd => {
+            Family::Network
+        }
         LinkFault::Unresolved => Family::Names,
         _ if link.fault.is_of_certificate() => Family::Certificates,
         _ => Family::Listener(&link.to),

@@ -57,11 +57,13 @@ pub struct Ending {
     pub hints: Vec<String>,
     /// etcdops itself is at fault.
     pub bug: bool,
+    /// The causes describe the state of the cluster.
+    pub broke_promise: bool,
 }
 
 impl Ending {
     pub fn new(outcome: RunOutcome, what: impl Into<String>) -> Self {
-        Self { outcome, what: what.into(), causes: Vec::new(), hints: Vec::new(), bug: false }
+        Self { outcome, what: what.into(), causes: Vec::new(), hints: Vec::new(), bug: false, broke_promise: false }
     }
 
     #[must_use]
@@ -228,7 +230,7 @@ impl Driver<'_, '_> {
         let broken = self.recorder.with_state(|state| state.broken.clone());
         if !broken.is_empty() {
             let flags = if broken.iter().any(|one| one.promise == Promise::Data) { " --deep" } else { "" };
-            return Ending::new(outcome, "the cluster is not as the plan promised")
+            return Ending { broke_promise: true, ..Ending::new(outcome, "the cluster is not as the plan promised") }
                 .causes(promised_and_found(&broken))
                 .causes(troubles.iter().map(|trouble| self.plan.in_names(&trouble.line())))
                 .hints([format!("find the cause: etcdops health{flags}")]);

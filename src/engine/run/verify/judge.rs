@@ -9,9 +9,9 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, Standing, Symptom};
 use crate::engine::plan::promises::{Before, Checkpoint, Content, Data, Promise, Promises, Shortfall};
 use crate::engine::plan::types::{Plan, PlannedStep};
-use crate::engine::run::streams::{Stream, StreamState};
 use crate::observe::Evidence;
 use crate::observe::alarms::Alarm;
+use crate::observe::streams::{Stream, StreamState};
 use crate::op::comparison::{Comparison, place_of, votes};
 use crate::op::etcd::COMPACTED;
 use crate::op::host::inspect_control_plane::{ControlPlaneSeen, Readiness};
@@ -260,9 +260,10 @@ impl<'p> Expected<'p> {
         };
         let name =
             |id: Option<Id>| id.and_then(|id| evidence.observed.by_id(id)).map_or_else(|| "etcd".to_owned(), place_of);
-        let raised = alarms.iter().filter(|alarm| is_new(&alarm.kind)).map(|Alarm { kind, by }| {
-            issue(&name(*by), kind, format!("{} raised the alarm {kind}, which stops all writes.", name(*by)))
-        });
+        let raised =
+            alarms.iter().filter(|alarm| is_new(&alarm.kind) || self.disarms(&alarm.kind)).map(|Alarm { kind, by }| {
+                issue(&name(*by), kind, format!("{} raised the alarm {kind}, which stops all writes.", name(*by)))
+            });
         let full = over_quota(evidence).filter(|_| is_new(NOSPACE)).map(|(member, size, quota)| {
             issue(
                 &member,
@@ -271,6 +272,14 @@ impl<'p> Expected<'p> {
             )
         });
         raised.chain(full).collect()
+    }
+
+    /// Whether the plan disarms this kind of alarm for all members.
+    fn disarms(&self, kind: &str) -> bool {
+        let actions = self.plan.calls().map(|(_, call)| &call.action);
+        let mut disarms =
+            actions.filter(|action| action.name == "etcd.alarm_disarm" && action.with["member"].is_null());
+        disarms.any(|action| action.with["alarm"] == kind.to_lowercase())
     }
 
     pub(super) fn hashes(&self, found: &Comparison) -> Option<Issue> {

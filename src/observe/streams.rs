@@ -21,14 +21,14 @@ const LAST_PROBE_SECONDS: u64 = 12;
 
 /// The stream that one member opens to another. Both are named as in a comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Stream {
-    pub(super) from: String,
-    pub(super) to: String,
-    pub(super) state: StreamState,
+pub struct Stream {
+    pub from: String,
+    pub to: String,
+    pub state: StreamState,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum StreamState {
+pub enum StreamState {
     /// The log shows an open stream.
     Established,
     /// The metric shows an active peer, and the log shows nothing. A stream in the opposite direction also sets the
@@ -44,7 +44,7 @@ pub(super) enum StreamState {
 }
 
 impl StreamState {
-    pub(super) fn is_down(self) -> bool {
+    pub fn is_down(self) -> bool {
         matches!(self, Self::Inactive | Self::Failing)
     }
 
@@ -62,14 +62,14 @@ impl StreamState {
 
 /// The hosts whose log may be read.
 #[derive(Clone, Copy)]
-pub(super) struct Logs<'a> {
-    pub(super) hosts: &'a [String],
+pub struct Logs<'a> {
+    pub hosts: &'a [String],
     /// Also read it if the metrics show only active peers.
-    pub(super) always: bool,
+    pub always: bool,
 }
 
 /// The streams between all healthy members. `evidence` must include the metrics.
-pub(super) async fn all(evidence: &Evidence, logs: Logs<'_>, transport: &dyn Transport, limit: Span) -> Vec<Stream> {
+pub async fn all(evidence: &Evidence, logs: Logs<'_>, transport: &dyn Transport, limit: Span) -> Vec<Stream> {
     let healthy = evidence.observed.members.iter().filter(|seen| seen.standing == Standing::Healthy);
     let members: Vec<(&MemberSeen, Id)> = healthy.filter_map(|seen| Some((seen, seen.member.as_ref()?.id))).collect();
     let outgoing = members.iter().map(async |&(source, own)| {
