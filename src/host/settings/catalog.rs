@@ -1,5 +1,6 @@
 //! The settings of etcd 3.3 to 3.7: their types, their defaults, and the versions that have them.
 
+use super::Setting;
 use super::value::Kind::{self, Bool, Choice, Duration, Integer, List, Milliseconds, Retention, Size, Text, Urls};
 use crate::cluster::version::Version;
 
@@ -141,7 +142,25 @@ pub fn find(name: &str) -> Option<&'static Known> {
 
 /// The type of a setting. An unknown setting is text.
 pub fn kind_of(name: &str) -> Kind {
-    find(name).map_or(Text, |known| known.kind)
+    match (name, structural(name)) {
+        ("auto-tls" | "peer-auto-tls" | "force-new-cluster", _) => Bool,
+        ("initial-cluster-state", _) => Choice(&["new", "existing"]),
+        (_, Some(Structural::PeerUrls | Structural::ClientUrls)) => Urls,
+        _ => find(name).map_or(Text, |known| known.kind),
+    }
+}
+
+/// The form that etcd expects, if it would exit because of this value.
+pub fn expected(name: &str, setting: &Setting) -> Option<String> {
+    let kind = kind_of(name);
+    let is_tolerated = match name {
+        "log-level" => {
+            kind.parse(&setting.value).is_ok() || ["warning", "dpanic"].contains(&setting.value.to_lowercase().as_str())
+        }
+        // etcd treats any other word as the default.
+        _ => name == "metrics" || kind == FREELIST,
+    };
+    kind.expected(setting).filter(|_| !is_tolerated)
 }
 
 impl Known {

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::container::{Container, Wrapper};
-use super::{ConfigSeen, SettingFrom, escape_for_command, file_keys, manifest, variable_of, writer};
+use super::value::Kind;
+use super::{ConfigSeen, SettingFrom, catalog, escape_for_command, file_keys, manifest, variable_of, writer};
 use crate::base::yaml;
 use crate::host::systemd::{command_of, env_file, flags};
 
@@ -147,17 +148,14 @@ const TEXTS: [&str; 7] = [
     "discovery-token",
 ];
 
-/// Settings that are lists in the config file, and comma-separated in a flag.
-const LISTS: [&str; 2] = ["cipher-suites", "log-outputs"];
-
 /// Sets a value in the text of etcd's config file, in the type that etcd expects.
 pub(super) fn set_in_config(text: &str, key: &str, value: &str) -> Option<String> {
     let pointer = yaml::edit::pointer(file_keys::key_of(key).split('.'));
-    if LISTS.contains(&key) {
+    if catalog::kind_of(key) == Kind::List {
         let items: Vec<&str> = value.split(',').map(str::trim).collect();
         return yaml::edit::set_plain(text, &pointer, &serde_json::to_string(&items).ok()?);
     }
-    let looks_plain = matches!(value, "true" | "false") || value.parse::<u64>().is_ok();
+    let looks_plain = matches!(value, "true" | "false") || value.parse::<i128>().is_ok();
     let set = if looks_plain && !TEXTS.contains(&key) { yaml::edit::set_plain } else { yaml::edit::set };
     set(text, &pointer, value)
 }

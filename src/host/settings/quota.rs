@@ -7,7 +7,7 @@ pub const DEFAULT: u64 = 2 << 30;
 
 /// The quota in bytes that this value of the setting gives. `u64::MAX`: a negative value switches it off.
 pub fn in_force(set: Option<&str>) -> u64 {
-    match set.and_then(|value| value.trim().parse::<i64>().ok()) {
+    match set.and_then(|value| super::value::integer(value.trim(), true)) {
         None | Some(0) => DEFAULT,
         Some(set) => u64::try_from(set).unwrap_or(u64::MAX),
     }

@@ -27,7 +27,7 @@ pub enum Kind {
     /// A duration, or a number of hours or revisions.
     Retention,
     Choice(&'static [&'static str]),
-    /// URLs to listen on.
+    /// URLs, separated by commas.
     Urls,
     /// Separated by commas. In a configuration file it is a YAML sequence.
     List,
@@ -78,17 +78,46 @@ impl Kind {
         length.map_or_else(|| value.to_owned(), |length| length.to_string())
     }
 
-    /// A value from any source as the value of a flag. Equal booleans and durations get the same spelling.
+    /// A value from any source as the value of a flag. Equal booleans, numbers and durations get the same spelling.
     pub fn normalize(self, setting: &Setting) -> String {
         let value = setting.value.trim();
         let is_in_file = matches!(setting.from, SettingFrom::ConfigFile(_));
         let length = match self {
             Self::Bool => return is_true(value, &setting.from).to_string(),
+            Self::Integer(..) | Self::Size | Self::Milliseconds => {
+                return integer(value, is_in_file).map_or_else(|| value.to_owned(), |number| number.to_string());
+            }
             Self::Duration if is_in_file => value.parse().ok(),
             Self::Duration | Self::Retention => nanoseconds(value),
             _ => None,
         };
         length.map_or_else(|| value.to_owned(), duration)
+    }
+
+    /// The form that etcd expects, if it cannot parse this value. Unlike `parse`, this accepts all that etcd does.
+    pub fn expected(self, setting: &Setting) -> Option<String> {
+        const BOOLEANS: [&str; 12] = ["1", "t", "T", "true", "True", "TRUE", "0", "f", "F", "false", "False", "FALSE"];
+        let value = setting.value.as_str();
+        let is_in_file = matches!(setting.from, SettingFrom::ConfigFile(_));
+        let is_duration = || nanoseconds(&value.trim_start_matches(['+', '-']).replace('µ', "u")).is_some();
+        let (is_valid, form) = match self {
+            Self::Choice(choices) => {
+                return (!choices.contains(&value)).then(|| format!("one of {}", choices.join(", ")));
+            }
+            Self::Integer(..) | Self::Size | Self::Milliseconds => (integer(value, is_in_file).is_some(), "an integer"),
+            Self::Bool => (is_in_file || BOOLEANS.contains(&value), "true or false"),
+            Self::Duration => (is_in_file || is_duration(), "a duration such as 30s"),
+            Self::Retention => (value.parse::<i64>().is_ok() || is_duration(), "a number, or a duration such as 24h"),
+            Self::Urls => (value.split(',').all(is_url), "URLs of the form SCHEME://HOST:PORT"),
+            Self::List | Self::Text => return None,
+        };
+        (!is_valid).then(|| form.to_owned())
+    }
+
+    /// A value for `settings set`. A size gets a unit if that represents it exactly.
+    pub fn typed(self, value: &str) -> String {
+        let short = self.display(value).replace(' ', "");
+        if self.parse(&short).as_deref() == Ok(value) { short } else { value.to_owned() }
     }
 
     /// A value for people: `8 GiB` instead of a number of bytes.
@@ -109,6 +138,26 @@ fn boolean(text: &str) -> Option<bool> {
     }
 }
 
+/// An integer in Go's syntax, which has underscores and prefixes for the base. YAML also has forms such as `8e9`.
+pub(super) fn integer(text: &str, is_yaml: bool) -> Option<i128> {
+    let digits = text.trim_start_matches(['+', '-']).replace('_', "").to_lowercase();
+    let prefixed = [("0x", 16), ("0o", 8), ("0b", 2), ("0", 8)]
+        .into_iter()
+        .find_map(|(prefix, base)| Some((digits.strip_prefix(prefix).filter(|rest| !rest.is_empty())?, base)));
+    let (digits, base) = prefixed.unwrap_or((digits.as_str(), 10));
+    let sign = if text.starts_with('-') { -1 } else { 1 };
+    let float = || text.parse::<f64>().ok().filter(|_| is_yaml)?.to_string().parse().ok();
+    u64::from_str_radix(digits, base).ok().map(|number| sign * i128::from(number)).or_else(float)
+}
+
+fn is_url(url: &str) -> bool {
+    match url.trim().split_once("://") {
+        Some(("http" | "https", rest)) => rest.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()),
+        Some(("unix" | "unixs", _)) => true,
+        _ => false,
+    }
+}
+
 /// etcd needs a port, and an IP address or `localhost`.
 fn is_listen_url(url: &str) -> bool {
     let has_port = url.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
@@ -117,7 +166,7 @@ fn is_listen_url(url: &str) -> bool {
 }
 
 /// The length of a Go duration that is not negative.
-fn nanoseconds(text: &str) -> Option<u64> {
+pub fn nanoseconds(text: &str) -> Option<u64> {
     if text == "0" {
         return Some(0);
     }

@@ -9,20 +9,20 @@ use crate::cluster::observed::Observed;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, warning};
 use crate::host::service::ServiceSeen;
-use crate::host::settings::file_keys::key_of;
-use crate::host::settings::is_true;
+use crate::host::settings::catalog;
+use crate::procedures::settings::effective::{self, Inspected};
 
-/// The settings that clients notice, with their defaults.
-const COMPARED: [(&str, &str); 9] = [
-    ("enable-v2", "false"),
-    ("quota-backend-bytes", "2147483648"),
-    ("max-request-bytes", "1572864"),
-    ("max-txn-ops", "128"),
-    ("client-cert-auth", "false"),
-    ("auto-compaction-mode", "periodic"),
-    ("auto-compaction-retention", "0"),
-    ("auth-token", "simple"),
-    ("auth-token-ttl", "300"),
+/// The settings that clients notice.
+const COMPARED: [&str; 9] = [
+    "enable-v2",
+    "quota-backend-bytes",
+    "max-request-bytes",
+    "max-txn-ops",
+    "client-cert-auth",
+    "auto-compaction-mode",
+    "auto-compaction-retention",
+    "auth-token",
+    "auth-token-ttl",
 ];
 
 /// One result for each setting that differs between the running members.
@@ -34,61 +34,108 @@ pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResu
             && service.overrides.is_empty()
     };
     let members = units.iter().filter_map(|(host, service)| {
-        let series = observed.on_host(host)?.version?.series();
-        is_known(service).then_some((host.as_str(), service, series))
+        let version = Some(observed.on_host(host)?.version?);
+        is_known(service).then_some(Inspected { host, service, version })
     });
     let members: Vec<_> = members.collect();
     // An upgrade changes settings and defaults one member at a time.
-    let Some(series) = members.first().map(|(.., series)| *series) else { return Vec::new() };
-    if members.iter().any(|(.., other)| *other != series) {
+    let mut versions = members.iter().filter_map(|member| member.version);
+    let Some(version) = versions.next() else { return Vec::new() };
+    if versions.any(|other| other.series() != version.series()) {
         return Vec::new();
     }
-    let differs = |(key, default): (&str, &str)| {
-        let default = match key {
-            "enable-v2" if series >= (3, 6) => return None,
-            "enable-v2" if series < (3, 4) => "true",
-            _ => default,
-        };
-        let mut hosts_by_value: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-        for (host, service, _) in &members {
-            hosts_by_value.entry(effective(service, key, default)).or_default().push(host);
+    let db_size = observed.members.iter().filter_map(|seen| seen.db_size).max().unwrap_or(0);
+    let differs = |name: &str| {
+        let known = catalog::find(name).filter(|known| known.is_in(version))?;
+        let setting = Some(effective::setting(name.to_owned(), &members)).filter(|setting| setting.differs)?;
+        let mut hosts_by_value: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for member in &setting.members {
+            hosts_by_value.entry(member.canonical.as_deref()?).or_default().push(&member.host);
         }
-        let values: Vec<String> =
-            hosts_by_value.iter().map(|(value, hosts)| format!("{value} on {}", and_list(hosts))).collect();
+        let values =
+            hosts_by_value.iter().map(|(value, hosts)| format!("{} on {}", known.kind.display(value), and_list(hosts)));
         let problem = warning(
             Code::SettingsDiffer,
-            format!("The setting {key} differs between members: {}.", values.join(", ")),
-            hint(key, &hosts_by_value),
+            format!("The setting {name} differs between members: {}.", values.collect::<Vec<_>>().join(", ")),
+            advice(name, &members, db_size)
+                .unwrap_or_else(|| Hint::when("To compare the values", etcdops("settings").arg(name))),
         );
-        let hosts = members.iter().map(|(host, ..)| (*host).to_owned()).collect();
-        (values.len() > 1).then(|| CheckResult::failed(hosts, problem))
+        Some(CheckResult::failed(members.iter().map(|member| member.host.to_owned()).collect(), problem))
     };
     COMPARED.into_iter().filter_map(differs).collect()
 }
 
-/// Suggests the value that most members have.
-fn hint(key: &str, hosts_by_value: &BTreeMap<String, Vec<&str>>) -> Hint {
-    // The options of a token are not compared, so its value is incomplete.
-    match hosts_by_value.iter().max_by_key(|(_, hosts)| hosts.len()).filter(|_| key != "auth-token") {
-        Some((value, _)) => {
-            Hint::when(format!("To use {value} on all members"), etcdops("settings set").arg(format!("{key}={value}")))
+/// The command that gives all members the preferred value.
+fn advice(name: &str, members: &[Inspected<'_>], db_size: u64) -> Option<Hint> {
+    // The canonical value of a token lacks the paths of its keys.
+    let best = effective::preferred(name, members, db_size).filter(|_| name != "auth-token")?;
+    let value_of = |name: &str| effective::setting(name.to_owned(), &[best]).members.pop()?.canonical;
+    let mut command = etcdops("settings set");
+    for name in effective::group_of(name) {
+        if effective::setting(name.to_owned(), members).differs {
+            let kind = catalog::kind_of(name);
+            let value = value_of(name).filter(|value| kind.parse(value).is_ok())?;
+            command = command.arg(format!("{name}={}", kind.typed(&value)));
         }
-        None => Hint::when("To compare the values", etcdops("settings").arg(key)),
     }
+    Some(Hint::when(format!("To use {} on all members", catalog::kind_of(name).display(&value_of(name)?)), command))
 }
 
-/// The value in force, written so that equal values compare as equal.
-fn effective(service: &ServiceSeen, key: &str, default: &str) -> String {
-    let setting = service.settings.get(key).or_else(|| service.settings.get(&key_of(key)));
-    let Some(setting) = setting.filter(|setting| !setting.value.is_empty()) else { return default.to_owned() };
-    let value = setting.value.trim();
-    match key {
-        "enable-v2" | "client-cert-auth" => is_true(value, &setting.from).to_string(),
-        "quota-backend-bytes" if value == "0" => default.to_owned(),
-        // A plain number means hours in periodic mode.
-        "auto-compaction-retention" => value.strip_suffix('h').unwrap_or(value).to_owned(),
-        // The paths of the keys may differ.
-        "auth-token" => value.split(',').next().unwrap_or(value).to_owned(),
-        _ => value.to_owned(),
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::observed::MemberSeen;
+    use crate::cluster::version::Version;
+    use crate::findings::Report;
+    use crate::host::settings::{Setting, SettingFrom};
+    use crate::observe::sample;
+
+    /// The hints for members with these flags and a database of 3 MiB.
+    fn hints(flags: [&str; 3]) -> Vec<String> {
+        let (mut observed, mut units) = (Observed::default(), Vec::new());
+        for (number, flags) in (1..).zip(flags) {
+            let host = format!("etcd-{number}");
+            observed.members.push(MemberSeen {
+                member: Some(sample::member(number)),
+                host: Some(host.clone()),
+                version: Some(Version::new(3, 6, 5)),
+                db_size: Some(3 << 20),
+                ..MemberSeen::without_answer("")
+            });
+            let pairs = flags.split(' ').filter_map(|flag| flag.split_once('='));
+            let settings = pairs
+                .map(|(name, value)| (name.to_owned(), Setting { value: value.to_owned(), from: SettingFrom::Flag }));
+            units.push((
+                host,
+                ServiceSeen { active: "active".to_owned(), settings: settings.collect(), ..ServiceSeen::default() },
+            ));
+        }
+        let report = Report { results: check(&observed, &units.iter().collect::<Vec<_>>()), ..Report::default() };
+        report.problems().map(|problem| problem.hint.to_string().replace('\'', "")).collect()
+    }
+
+    #[test]
+    fn equivalent_values_do_not_differ() {
+        for flags in [
+            ["auto-compaction-retention=60m", "auto-compaction-retention=1h", "auto-compaction-retention=1"],
+            ["quota-backend-bytes=0", "quota-backend-bytes=0x80000000", ""],
+            ["auth-token=jwt,priv-key=/a", "auth-token=jwt,priv-key=/b", "auth-token=jwt,priv-key=/a enable-v2=true"],
+        ] {
+            assert_eq!(hints(flags), Vec::<String>::new(), "{flags:?}");
+        }
+    }
+
+    #[test]
+    fn advice_prefers_an_explicit_value_that_allows_writes() {
+        let by_revision = "auto-compaction-mode=revision auto-compaction-retention=500";
+        for (flags, shown, set) in [
+            ("quota-backend-bytes=4294967296", "4 GiB", "quota-backend-bytes=4GiB"),
+            ("quota-backend-bytes=8000000000", "7.5 GiB", "quota-backend-bytes=8000000000"),
+            ("quota-backend-bytes=2097152", "2 GiB", "quota-backend-bytes=2GiB"),
+            ("auto-compaction-retention=1", "1h", "auto-compaction-retention=1h"),
+            (by_revision, "revision", by_revision),
+        ] {
+            assert_eq!(hints(["", flags, ""])[0], format!("To use {shown} on all members: etcdops settings set {set}"));
+        }
     }
 }

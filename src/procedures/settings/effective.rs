@@ -1,11 +1,14 @@
-//! The settings in effect on each member, with their sources. Values that may be secret do not leave this module.
+//! The settings in effect on each member, with their sources, and the one comparison between members.
+//! Values that may be secret do not leave this module.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use super::member::{MODE, RETENTION};
 use crate::cluster::version::Version;
 use crate::host::service::ServiceSeen;
+use crate::host::settings::value::nanoseconds;
 use crate::host::settings::{Setting, SettingFrom, catalog, quota};
 
 /// Replaces a value that may be secret.
@@ -46,6 +49,9 @@ pub struct OnMember {
     pub host: String,
     /// In the form of a flag. `None`: not set, and the default is unknown.
     pub value: Option<String>,
+    /// `value` in a spelling that is the same for all equivalent values.
+    #[serde(skip)]
+    pub canonical: Option<String>,
     pub source: Source,
     pub file: Option<String>,
     pub line: Option<usize>,
@@ -84,15 +90,16 @@ pub fn of(members: &[Inspected<'_>]) -> Vec<Effective> {
     names.into_iter().map(|name| setting(name, members)).collect()
 }
 
-fn setting(name: String, members: &[Inspected<'_>]) -> Effective {
+/// One setting on these members.
+pub fn setting(name: String, members: &[Inspected<'_>]) -> Effective {
     let mut members: Vec<OnMember> = members.iter().map(|member| on_member(&name, member)).collect();
     let per_member = catalog::structural(&name).is_some();
-    let values: BTreeSet<&Option<String>> = members.iter().map(|member| &member.value).collect();
+    let values: BTreeSet<&Option<String>> = members.iter().map(|member| &member.canonical).collect();
     // Defaults change between versions, and a metrics listener usually has the address of its host.
     let is_set = members.iter().any(|member| member.source != Source::Default);
     let differs = is_set && !per_member && name != "listen-metrics-urls" && values.len() > 1;
     for member in &mut members {
-        for value in member.value.iter_mut().chain(&mut member.pending) {
+        for value in member.value.iter_mut().chain(&mut member.canonical).chain(&mut member.pending) {
             if !value.is_empty() && !catalog::is_public(&name, value) {
                 HIDDEN.clone_into(value);
             }
@@ -101,7 +108,44 @@ fn setting(name: String, members: &[Inspected<'_>]) -> Effective {
     Effective { name, per_member, differs, members }
 }
 
-fn on_member(name: &str, member: &Inspected<'_>) -> OnMember {
+/// The setting, together with any other that determines its meaning.
+pub fn group_of(name: &str) -> Vec<&str> {
+    if [MODE, RETENTION].contains(&name) { vec![MODE, RETENTION] } else { vec![name] }
+}
+
+/// The member whose value all should have. An explicit value wins over a default, then the most common value, then the
+/// largest. A quota must be above `db_size`.
+pub fn preferred<'a>(name: &str, members: &[Inspected<'a>], db_size: u64) -> Option<Inspected<'a>> {
+    let name = if name == MODE { RETENTION } else { name };
+    let values: Vec<OnMember> = members.iter().map(|member| on_member(name, member)).collect();
+    let ranked = members.iter().zip(&values).filter_map(|(member, one)| {
+        let value = one.canonical.as_deref()?;
+        let is_quota = name == quota::SETTING;
+        let amount =
+            if is_quota { Some(quota::in_force(Some(value))) } else { value.parse().ok().or(nanoseconds(value)) };
+        // A quota of 0 selects the default.
+        let is_explicit = one.source != Source::Default && !(is_quota && member.service.setting(name) == Some("0"));
+        let count = values.iter().filter(|other| other.canonical == one.canonical).count();
+        (!is_quota || amount > Some(db_size)).then_some(((is_explicit, count, amount), *member))
+    });
+    ranked.max_by_key(|(rank, _)| *rank).map(|(_, member)| member)
+}
+
+fn canonical(name: &str, value: &str, service: &ServiceSeen) -> String {
+    match (name, value.parse::<u64>()) {
+        (RETENTION, Ok(hours @ 1..)) if service.setting(MODE) != Some("revision") => format!("{hours}h"),
+        // Each host may keep the keys in another place.
+        ("auth-token", _) => {
+            let mut options: Vec<&str> = value.split(',').filter(|option| !option.contains("-key=")).collect();
+            options.sort_by_key(|option| (option.contains('='), *option));
+            options.join(",")
+        }
+        _ => value.to_owned(),
+    }
+}
+
+/// One setting on one member. Its value is not hidden.
+pub(super) fn on_member(name: &str, member: &Inspected<'_>) -> OnMember {
     let (service, kind) = (member.service, catalog::kind_of(name));
     let key = service.config.key_for(name);
     let set = given(&service.settings, &key);
@@ -117,9 +161,11 @@ fn on_member(name: &str, member: &Inspected<'_>) -> OnMember {
     };
     let place = service.config.place_of(&key).filter(|_| !matches!(source, Source::Process | Source::Default));
     let next = || given(&service.config.settings, &key).map(|setting| kind.normalize(setting)).unwrap_or_default();
+    let value = value.or(default);
     OnMember {
         host: member.host.to_owned(),
-        value: value.or(default),
+        canonical: value.as_deref().map(|value| canonical(name, value, service)),
+        value,
         source,
         line: place.as_ref().and_then(|place| place.line),
         file: place.map(|place| place.path),
