@@ -248,3 +248,44 @@ fn a_member_that_kubelet_kills_for_want_of_a_quorum_comes_back_with_the_others()
     assert_eq!(keys(&lab, "entry"), 10);
     serves(&lab);
 }
+
+/// A restore by hand often leaves a node like this, with outdated data at the usual path.
+#[test]
+fn a_restore_follows_the_host_path_and_is_refused_without_one() {
+    let lab = Lab::up(&["--pods", "--members", "1"]);
+    let restart_after = |script: &str| {
+        taken_out(&lab, "etcd-1");
+        lab.exec("etcd-1", &format!("set -e; {script} {ASIDE}; mv {ASIDE} {MANIFEST}"));
+        wait_until("etcd responds", || lab.try_etcdctl(&["get", "any"]).code == Some(0));
+    };
+    lab.etcdctl(&["put", "before", "x"]);
+    ends(&lab, &["backup", "--yes"], 0);
+    let backup = lab.newest_backup();
+    let restore = ["recover", "--from-backup", &backup, "--yes"];
+    restart_after(
+        "cp -a /var/lib/etcd /srv/moved; cp -a /etc/kubernetes/pki/etcd /srv/tls; rm /etc/kubernetes/pki/etcd/peer.*; \
+         sed -i 's| path: /var/lib/etcd$| path: /srv/moved|; s| path: /etc/kubernetes/pki/etcd$| path: /srv/tls|'",
+    );
+    lab.etcdctl(&["put", "after", "x"]);
+    let unused = || lab.exec("etcd-1", "ls -d /var/lib/etcd.*; cksum /var/lib/etcd/member/snap/db");
+    let untouched = unused();
+    ends(&lab, &restore, 0);
+    assert_eq!((keys(&lab, "before"), keys(&lab, "after")), (1, 0));
+    assert_eq!(unused(), untouched);
+    let checked = ends(&lab, &["config", "check"], 0);
+    assert!(checked.contains("/srv/moved"), "{checked}");
+    let health = ends(&lab, &["health", "--timeout", "60s"], 0);
+    assert!(!health.to_lowercase().contains("not checked") && !health.contains("unsafe"), "{health}");
+
+    restart_after(
+        r"sed -i 's| path: /srv/moved$| path: /srv|; s|^      name: etcd-data$|&\n      subPathExpr: moved|'",
+    );
+    lab.etcdctl(&["put", "after", "x"]);
+    let process = lab.exec("etcd-1", "pgrep -x etcd");
+    for (command, code) in [(&restore[..], 3), (&["config", "check"], 0), (&["health", "--timeout", "60s"], 0)] {
+        let said = ends(&lab, command, code);
+        assert!(said.contains("has no fixed path on the host"), "{said}");
+    }
+    assert_eq!((lab.exec("etcd-1", "pgrep -x etcd"), unused()), (process, untouched));
+    assert_eq!((keys(&lab, "before"), keys(&lab, "after")), (1, 1));
+}

@@ -18,7 +18,9 @@ systemctl disable -q --now etcd
   sed -n 's/^ETCD_\([A-Z_]*\)=\(.*\)/\1 \2/p' /etc/default/etcd | while read -r k v; do
     echo "    - --$(echo "$k" | tr 'A-Z_' 'a-z-')=$v"
   done
-  printf '    image: registry.k8s.io/etcd:%s-0\n    name: etcd\n  hostNetwork: true\n' "$(etcd --version | sed -n 's/^etcd Version: //p')"
+  printf '    image: registry.k8s.io/etcd:%s-0\n    name: etcd\n' "$(etcd --version | sed -n 's/^etcd Version: //p')"
+  printf '    volumeMounts: [{name: data, mountPath: /var/lib/etcd}]\n  hostNetwork: true\n'
+  printf '  volumes: [{name: data, hostPath: {path: /var/lib/etcd}}]\n'
 } >/root/etcd.yaml
 chmod 600 /root/etcd.yaml
 mv /root/etcd.yaml /etc/kubernetes/manifests/

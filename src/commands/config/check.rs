@@ -234,6 +234,11 @@ fn missing_etcd(host: &Host, seen: &ServiceSeen, is_new: bool) -> String {
 
 fn check_data_dir(host: &Host, seen: &ServiceSeen) -> Finding {
     let tell = |verdict, text: String| finding(&host.name, "data directory", verdict, text);
+    if let Some(doubt) =
+        seen.data_dir_doubt().filter(|_| seen.data_dir.is_some() || seen.config.unmapped_data.is_some())
+    {
+        return tell(CheckVerdict::Warning, format!("{}; {}", doubt.says, doubt.remedy));
+    }
     match (&host.data_dir, &seen.data_dir) {
         (Some(listed), Some(used)) if used != listed && seen.data_dir_link.as_ref() != Some(listed) => tell(
             CheckVerdict::Wrong,

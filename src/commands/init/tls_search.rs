@@ -76,7 +76,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
     /// The paths under which the host may have a file that etcd calls `path`.
     fn places(&self, path: &str) -> Vec<String> {
         let is_absolute = path.starts_with('/');
-        let mounted = self.service.config.container.as_ref().and_then(|container| container.outside(path));
+        let mounted = self.service.config.mounts().and_then(|container| container.outside(path));
         let process = self.service.main_pid.filter(|_| !path.starts_with("/proc/"));
         let of_process = process
             .map(|pid| if is_absolute { format!("/proc/{pid}/root{path}") } else { format!("/proc/{pid}/cwd/{path}") });

@@ -2,6 +2,7 @@
 //! Each kind is one file with its shell functions next to it; `of_kind` chooses between them.
 
 pub mod cold_copy;
+mod data_dir;
 mod detected;
 mod directories;
 mod facts;

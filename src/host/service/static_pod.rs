@@ -120,11 +120,12 @@ pub fn config(
     };
     let version = version.or_else(|| manifest::version(one.text.as_deref()?));
     let later = |file: &&ConfigText| Later { path: later(&file.path, folder.aside), there: folder.changed };
+    let read = manifest::read((*one).clone(), version, file);
     ConfigSeen {
         later: live.first().filter(|_| !folder.linked).map(later),
         live: !live.is_empty(),
-        blocked: blocked(&live, folder.kubelet),
-        ..manifest::read((*one).clone(), version, file)
+        blocked: blocked(&live, folder.kubelet).or(read.blocked),
+        ..read
     }
 }
 

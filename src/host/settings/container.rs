@@ -150,9 +150,7 @@ impl Container {
         if !is_path(key) {
             return Ok(value.to_owned());
         }
-        let missing = || {
-            format!("{value} is not in the container: the unit must mount it, with --volume, before etcd can use it")
-        };
+        let missing = || format!("{value} is not in the container: mount it as a volume before etcd can use it");
         self.inside(value).ok_or_else(missing)
     }
 

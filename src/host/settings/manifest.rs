@@ -1,13 +1,16 @@
 //! etcd in the manifest of a pod: reads and changes the settings of its container. Pure.
 
+mod volumes;
+
 use std::collections::BTreeMap;
 
 use serde_yaml::Value;
 
+use self::volumes::Volumes;
 use super::container::{file_name, version_of_image};
-use super::reader::{Flag, Variables, finish, flags};
+use super::reader::{Flag, Variables, finish, flags, settings};
 use super::writer::Edit;
-use super::{ConfigKind, ConfigSeen, ConfigText, Doubt, Place, SettingFrom, literal, unclear, variable_of};
+use super::{Blocked, ConfigKind, ConfigSeen, ConfigText, Doubt, Place, SettingFrom, literal, unclear, variable_of};
 use crate::base::yaml::edit::{self, pointer};
 use crate::cluster::version::Version;
 use crate::host::systemd::Argument;
@@ -27,6 +30,7 @@ struct PodContainer {
     at: String,
     /// `command:`, then `args:`.
     words: Vec<ManifestWord>,
+    volumes: Volumes,
 }
 
 impl PodContainer {
@@ -37,7 +41,7 @@ impl PodContainer {
         let found = containers.iter().enumerate().map(|(number, value)| {
             let at = pointer(["spec", "containers", &number.to_string()]);
             let words = ["command", "args"].into_iter().flat_map(|list| words(value, &at, list));
-            Self { words: words.collect(), value: value.clone(), at: at.clone() }
+            Self { words: words.collect(), value: value.clone(), at: at.clone(), volumes: Volumes::of(&pod, value) }
         });
         found.into_iter().find(|container| {
             let program = container.words.first();
@@ -132,26 +136,22 @@ pub fn read(
         }
     }
     let arguments: Vec<Argument> = container.words.iter().map(|word| literal(&word.text)).collect();
-    seen.doubts.extend(doubt_about_paths(&text, &container, &path));
+    let (pod, mut unread) = (container.volumes.container(), Vec::new());
+    let (mut inside, _) = settings(&environment, &arguments, version, Some(&pod), file, &mut unread);
+    pod.resolve_data_dir(&mut inside);
+    if let Some(doubt) = unread.first() {
+        seen.unmapped_data = Some(Blocked {
+            says: format!("the data directory is unknown ({doubt})"),
+            remedy: format!("in {path}, mount a valid configuration file at the path that it has on the host"),
+        });
+    } else {
+        let directories = ["wal-dir", "data-dir"].into_iter().filter_map(|key| inside.get(key));
+        for directory in directories.filter(|directory| !directory.value.is_empty()) {
+            container.volumes.check(&directory.value, &path, &mut seen);
+        }
+    }
+    seen.pod = Some(pod);
     finish(seen, &environment, &arguments, version, file)
-}
-
-/// A doubt if a folder has another path in the container than on the host: the paths in settings are then not the host's.
-fn doubt_about_paths(text: &str, container: &PodContainer, path: &str) -> Option<Doubt> {
-    let pod: Value = serde_yaml::from_str(text).ok()?;
-    let volumes = pod.get("spec")?.get("volumes")?.as_sequence()?;
-    let text_of = |value: &Value, key: &str| Some(value.get(key)?.as_str()?.trim_end_matches('/').to_owned());
-    let mounts = container.value.get("volumeMounts")?.as_sequence()?;
-    let (inside, outside) = mounts.iter().find_map(|mount| {
-        let name = text_of(mount, "name")?;
-        let volume = volumes.iter().find(|volume| text_of(volume, "name").as_ref() == Some(&name))?;
-        let outside = text_of(volume.get("hostPath")?, "path")?;
-        let inside = text_of(mount, "mountPath")?;
-        (inside != outside || mount.get("subPath").is_some()).then_some((inside, outside))
-    })?;
-    Some(Doubt::of_all(format!(
-        "{path}: what is {inside} for etcd is {outside} on the host, which etcdops does not know how to handle"
-    )))
 }
 
 /// The line that gives a setting its value.
@@ -191,8 +191,9 @@ pub(super) fn edits(
         after = remove(&after, key).ok_or_else(|| unclear(key))?;
         says.push(format!("{key} made a comment"));
     }
+    let pod = PodContainer::of(&before).map(|found| found.volumes.container()).unwrap_or_default();
     for (key, value) in set {
-        after = set_value(&after, key, value).ok_or_else(|| unclear(key))?;
+        after = set_value(&after, key, &pod.value_inside(key, value)?).ok_or_else(|| unclear(key))?;
         says.push((*key).clone());
     }
     if let Some(within) = within {

@@ -61,6 +61,10 @@ pub struct ConfigSeen {
     pub blocked: Option<Blocked>,
     /// The container that the unit starts etcd in. Paths in `settings` are the host's.
     pub container: Option<Container>,
+    /// The mounts of etcd's container in a static pod. Paths in `settings` are the host's.
+    pub pod: Option<Container>,
+    /// Why the data in a container or pod has no known directory on the host.
+    pub unmapped_data: Option<Blocked>,
 }
 
 /// A changed manifest that replaces the present one when etcdops restarts etcd.
@@ -187,6 +191,11 @@ impl ConfigSeen {
     /// The value of a setting at the next start.
     pub fn value(&self, key: &str) -> Option<&str> {
         Some(self.settings.get(key)?.value.as_str())
+    }
+
+    /// The container or pod whose mounts translate etcd's paths.
+    pub fn mounts(&self) -> Option<&Container> {
+        self.container.as_ref().or(self.pod.as_ref())
     }
 
     /// The manifest, if etcd runs in a pod.

@@ -93,7 +93,7 @@ impl Start<'_> {
 
     /// Whether a path in the settings is a path on the host, and not one in a container's image.
     fn is_on_host(&self, path: &str) -> bool {
-        self.config.container.as_ref().is_none_or(|container| container.inside(path).is_some())
+        self.config.mounts().is_none_or(|container| container.inside(path).is_some())
     }
 }
 

@@ -6,7 +6,7 @@ mod through_script;
 
 use std::collections::BTreeMap;
 
-use self::in_container::unsafe_container;
+use self::in_container::{restarts_itself, unmapped_data};
 use super::container::Container;
 use super::{ConfigKind, ConfigSeen, ConfigText, Doubt, Place, Setting, SettingFrom, literal, shell};
 use crate::cluster::version::Version;
@@ -223,12 +223,14 @@ pub(super) fn finish(
 ) -> ConfigSeen {
     seen.variables = values_of(environment);
     seen.arguments = arguments.iter().map(|argument| argument.text.clone()).collect();
-    let (mut settings, own) =
-        settings(environment, arguments, version, seen.container.as_ref(), file, &mut seen.doubts);
-    if let Some(container) = &seen.container {
+    let mounts = seen.mounts().cloned();
+    let (mut settings, own) = settings(environment, arguments, version, mounts.as_ref(), file, &mut seen.doubts);
+    if let Some(container) = &mounts {
         container.resolve_data_dir(&mut settings);
-        let data = settings.get("data-dir").map(|setting| setting.value.as_str());
-        seen.blocked = unsafe_container(container, data);
+        if seen.container.is_some() {
+            seen.unmapped_data = settings.get("data-dir").and_then(|data| unmapped_data(container, &data.value));
+            seen.blocked = restarts_itself(container).or_else(|| seen.unmapped_data.clone());
+        }
         to_outside(container, &mut settings);
     }
     seen.settings = settings;

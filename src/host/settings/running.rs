@@ -21,7 +21,7 @@ pub fn read(
         pairs.map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::Process))).collect();
     let arguments: Vec<Argument> = command.iter().map(literal).collect();
     // Doubts about the process also concern the next start, and are reported there.
-    let container = next.container.as_ref();
+    let container = next.mounts();
     let (mut found, _) = settings(&environment, &arguments, version, container, file, &mut Vec::new());
     if let Some(container) = container {
         container.resolve_data_dir(&mut found);

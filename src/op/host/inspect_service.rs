@@ -35,12 +35,12 @@ impl Query for InspectService {
 impl ServiceSeen {
     /// The reason why it is unknown whether the host has data.
     pub fn why_data_unknown(&self) -> Option<(Fault, String)> {
-        let known = self.data_dir.as_deref().is_some_and(|path| path.starts_with('/'));
-        if known && (self.data_dir_empty || !self.data_dir_exists) {
+        let doubt = self.data_dir_doubt();
+        if doubt.is_none() && (self.data_dir_empty || !self.data_dir_exists) {
             return None;
         }
-        let why = "etcd's data directory is unknown: name it with `data_dir:` in the inventory";
-        let unknown = || (self.exists && !known).then(|| (Fault::Missing, why.to_owned()));
+        let unknown =
+            || doubt.filter(|_| self.exists).map(|why| (Fault::Missing, format!("{}: {}", why.says, why.remedy)));
         self.why_masked().map(|why| (Fault::Masked, why)).or_else(unknown)
     }
 }

@@ -150,15 +150,8 @@ impl Condition for ServiceIs {
 
 /// The refusal for a host whose data directory is unknown.
 pub(crate) fn unknown_data_dir(host: &str, service: &ServiceSeen) -> Option<Verdict> {
-    let saw = match &service.data_dir {
-        None => format!("{host}: etcd's data directory is unknown"),
-        Some(path) if path.starts_with('/') => return None,
-        Some(path) => format!("{host}: the data directory {path} is relative to an unknown directory"),
-    };
-    let hint = format!(
-        "give etcd on {host} an absolute data-dir (ETCD_DATA_DIR=/var/lib/etcd/default), or the inventory its `data_dir:`"
-    );
-    Some(refuse(saw, hint))
+    let doubt = service.data_dir_doubt()?;
+    Some(refuse(format!("{host}: {}", doubt.says), format!("on {host}: {}", doubt.remedy)))
 }
 
 /// The refusal for a host on which etcd could not start with new data.

@@ -131,3 +131,19 @@ fn temporary_settings_are_not_edited() {
     let refusals = plan(&world, &cluster, "max-txn-ops=256").unwrap_err();
     assert_eq!(refusals[0].hint.as_deref(), Some("etcdops debug-log off"));
 }
+
+#[test]
+fn no_step_touches_a_data_directory_that_etcd_may_not_use() {
+    let unit = "/etc/systemd/system/etcd.service.d/bind.conf";
+    for (path, lines, expected) in [
+        (ENV_FILE, "ETCD_DATA_DIR=/srv/etcd\n", "its next start uses /srv/etcd"),
+        (unit, "[Service]\nBindPaths=/srv/etcd:/var/lib/etcd\n", "mounts /srv/etcd over the data directory"),
+    ] {
+        let (world, cluster) = configured_with("3.5.35", "");
+        world.write_file("etcd-3", path, &(world.read_file("etcd-3", path).unwrap_or_default() + lines));
+        for (runbook, name) in [("remove-member", "member"), ("replace-member", "member"), ("backup-offline", "host")] {
+            let refusals = planned(&world, &cluster, runbook, &[(name.to_owned(), json!("etcd-3"))].into()).err();
+            assert!(format!("{refusals:?}").contains(expected), "{runbook}, {lines}: {refusals:#?}");
+        }
+    }
+}

@@ -86,6 +86,7 @@ impl Builder<'_> {
             return Ok(());
         }
         self.check_support(&planned);
+        self.check_data_dirs(&planned);
         self.check_changeable(&planned);
         self.check_units(&planned);
         self.check_starts(&planned);

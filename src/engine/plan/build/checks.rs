@@ -13,7 +13,7 @@ use crate::engine::plan::guarded::not_checked_text;
 use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::engine::registry::condition;
 use crate::findings::Check;
-use crate::host::service;
+use crate::host::service::{self, ServiceSeen};
 use crate::host::settings::next_start::uses_certificates;
 use crate::op;
 use crate::step::checks::next_start::{NEXT_START, prepares};
@@ -55,6 +55,24 @@ impl Builder<'_> {
             match self.refusals.get_mut(index) {
                 Some(known) => *known = refusal,
                 None => self.refusals.push(refusal),
+            }
+        }
+    }
+
+    /// Refuses a step that touches a data directory which may not be the one that etcd uses.
+    pub(super) fn check_data_dirs(&mut self, planned: &PlannedStep) {
+        for call in planned.calls.iter().filter(|_| planned.risk > Risk::Look) {
+            // A salvage runs on this machine, and reads several hosts.
+            let sources = call.action.with["from"].as_array().into_iter().flatten().filter_map(Value::as_str);
+            for host in call.host.as_deref().into_iter().chain(sources) {
+                let service =
+                    self.service(host).and_then(Result::ok).filter(|service| touches_data(&call.action, service));
+                let Some(doubt) = service.and_then(ServiceSeen::data_dir_doubt) else { continue };
+                if !self.refusals.iter().any(|known| known.why.contains(host) && known.why.contains(&doubt.says)) {
+                    let hint = Some(format!("on {host}: {}\nthen run the command again", doubt.remedy));
+                    self.refusals
+                        .push(Refusal { hint, ..Refusal::at(&planned.path, format!("{host}: {}", doubt.says)) });
+                }
             }
         }
     }
@@ -175,4 +193,15 @@ impl Builder<'_> {
         let is_removed = |member: Id| self.observed.by_id(member).is_none();
         copy.is_some_and(|copy| copy.cluster == Some(cluster) && copy.member.is_some_and(is_removed))
     }
+}
+
+/// Whether an action finds the data directory by itself, or has a parameter with a path in the data or WAL directory.
+fn touches_data(action: &Named, service: &ServiceSeen) -> bool {
+    let is_data = |path: &str| {
+        let mut rests =
+            service.data_dir.iter().chain(&service.wal_dir).filter_map(|own| path.strip_prefix(own.as_str()));
+        rests.any(|rest| rest.is_empty() || rest.starts_with('/') || rest.starts_with(".etcdops-"))
+    };
+    matches!(action.name.as_str(), "backup.copy" | "backup.salvage" | "etcd.force_new_cluster" | "etcd.revoke_leases")
+        || action.with.as_object().is_some_and(|with| with.values().filter_map(Value::as_str).any(is_data))
 }

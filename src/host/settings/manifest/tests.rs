@@ -181,10 +181,41 @@ spec:
 }
 
 #[test]
-fn a_manifest_with_other_paths_than_the_host_is_not_changed() {
-    let moved = KUBEADM.replace("      path: /var/lib/etcd\n", "      path: /srv/etcd\n");
-    let refused = edits("etcd", &seen(&moved), &wanted(&[("name", "b")], &[])).unwrap_err();
-    assert!(refused.why.contains("/var/lib/etcd for etcd is /srv/etcd on the host"), "{refused:?}");
+fn paths_are_translated_through_the_volumes() {
+    let moved = KUBEADM
+        .replace(" path: /var/lib/etcd\n", " path: /srv/etcd/\n")
+        .replace(" path: /etc/kubernetes/pki/etcd\n", " path: /srv/tls\n");
+    let read = seen(&moved);
+    assert_eq!((read.value("data-dir"), read.value("key-file")), (Some("/srv/etcd"), Some("/srv/tls/server.key")));
+    assert_eq!((read.unreadable(), &read.unmapped_data), (None, &None));
+    assert_eq!(
+        written(&moved, &wanted(&[("key-file", "/srv/tls/new.key")], &[])),
+        moved.replace("server.key", "new.key")
+    );
+    assert!(edits("etcd", &read, &wanted(&[("key-file", "/root/new.key")], &[])).is_err());
+    let below = moved.replace("      name: etcd-data\n", "      name: etcd-data\n      subPath: main\n");
+    assert_eq!(seen(&below).value("data-dir"), Some("/srv/etcd/main"));
+}
+
+#[test]
+fn data_without_a_single_host_directory_is_reported() {
+    for (old, new, is_lost_with_pod) in [
+        ("hostPath:\n      path: /var/lib/etcd\n      type: DirectoryOrCreate", "emptyDir: {}", true),
+        ("--data-dir=/var/lib/etcd", "--data-dir=/var/lib/etcd-from-backup", true),
+        ("--snapshot-count=10000", "--wal-dir=/wal", true),
+        ("hostPath:\n      path: /var/lib/etcd", "nfs:\n      path: /var/lib/etcd", false),
+        ("      name: etcd-data", "      name: etcd-data\n      subPathExpr: $(NODE)", false),
+        ("--data-dir=/var/lib/etcd", "--data-dir=/var/lib/etcd/$(NODE)", false),
+        ("mountPath: /etc/kubernetes/pki/etcd", "mountPath: /var/lib/etcd/member/wal", false),
+        ("--snapshot-count=10000", "--config-file=/etcd.yaml", false),
+    ] {
+        let read = seen(&KUBEADM.replace(old, new));
+        assert_eq!((read.unmapped_data.is_some(), read.blocked.is_some()), (true, is_lost_with_pod), "{new}");
+    }
+}
+
+#[test]
+fn a_manifest_on_one_line_is_not_changed() {
     let on_one_line = "spec: {containers: [{command: [etcd, --name=a]}]}";
     let refused = edits("etcd", &seen(on_one_line), &wanted(&[], &["name"])).unwrap_err();
     assert!(refused.why.contains("cannot be changed for sure"), "{refused:?}");

@@ -8,6 +8,8 @@ use crate::findings::{Check, Gap};
 /// The files, accounts and ports that etcd needs to start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Needs {
+    /// A data file that etcd has open outside its data directory, because a script or the unit gives it other paths.
+    pub open_elsewhere: Option<String>,
     pub unusable: Vec<Unusable>,
     /// The contents of the readable certificate and key files, by path.
     pub pem: BTreeMap<String, PemFile>,

@@ -66,22 +66,25 @@ impl UnitReading<'_> {
     }
 }
 
-/// A reason to change nothing in a container: the engine restarts etcd on its own, or etcd's data would be lost with the container.
-pub(super) fn unsafe_container(container: &Container, data: Option<&str>) -> Option<Blocked> {
+/// The reason to change nothing in a container that the engine restarts on its own.
+pub(super) fn restarts_itself(container: &Container) -> Option<Blocked> {
     let engine = &container.engine;
-    if container.restarts {
-        return Some(Blocked {
-            says: format!(
-                "{engine} starts the container again by itself (--restart), so that its unit cannot keep etcd stopped"
-            ),
-            remedy: match container.wrapper().and_then(|wrapper| wrapper.path.as_ref()) {
-                Some(script) => format!("remove --restart from {script}, and use Restart= in the unit"),
-                None => "take --restart out of the unit, which has Restart= for this, then: systemctl daemon-reload"
-                    .to_owned(),
-            },
-        });
-    }
-    let data = data?;
+    container.restarts.then(|| Blocked {
+        says: format!(
+            "{engine} starts the container again by itself (--restart), so that its unit cannot keep etcd stopped"
+        ),
+        remedy: match container.wrapper().and_then(|wrapper| wrapper.path.as_ref()) {
+            Some(script) => format!("remove --restart from {script}, and use Restart= in the unit"),
+            None => {
+                "take --restart out of the unit, which has Restart= for this, then: systemctl daemon-reload".to_owned()
+            }
+        },
+    })
+}
+
+/// Why the container's data directory has no known path on the host.
+pub(super) fn unmapped_data(container: &Container, data: &str) -> Option<Blocked> {
+    let engine = &container.engine;
     let script = container.wrapper().and_then(|wrapper| wrapper.path.as_deref()).unwrap_or("the unit");
     let outside = container.outside(data);
     let is_computed = match &outside {

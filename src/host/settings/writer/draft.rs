@@ -149,7 +149,7 @@ impl<'a> SettingsDraft<'a> {
             return Err(format!("`{key}` cannot be set to `{value}`"));
         }
         let container = self.seen.container.as_ref();
-        let inside = container.map(|container| container.value_inside(key, value)).transpose()?;
+        let inside = self.seen.mounts().map(|container| container.value_inside(key, value)).transpose()?;
         let value = inside.as_deref().unwrap_or(value);
         if let Some(path) = self.config_file() {
             return self.change(&path, key, |text| set_in_config(text, key, value));

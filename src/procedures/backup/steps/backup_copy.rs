@@ -52,8 +52,8 @@ impl Action for BackupCopy {
         if let Some(why) = service.why_not_stopped() {
             return conflict(format!("a copy of the data could be torn: {why}"));
         }
-        if service.data_dir.is_none() {
-            return conflict("etcd's data directory is unknown: name it with `data_dir` in the inventory");
+        if let Some(doubt) = service.data_dir_doubt() {
+            return conflict(format!("{}: {}", doubt.says, doubt.remedy));
         }
         not_yet("not copied yet")
     }

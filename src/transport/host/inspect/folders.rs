@@ -101,7 +101,11 @@ fn ground(host: &Host, service: &ServiceSeen, frame: &Frame, working: Option<&st
     let log = folder("wal-dir", &host.wal_dir).filter(|log| Some(&log.path) != usual.as_ref());
     // k3s runs etcd in its own process.
     let runs = (service.main_pid.is_some() || frame.bytes("held").is_some()) && service.process_unread.is_none();
-    let named = |path: &String| data.as_ref().is_some_and(|data| data.path == *path);
+    // The script also reports the host's unrelated directory at the path that the data has in a container.
+    let named = |path: &String| {
+        let outside = service.config.mounts().and_then(|mounts| mounts.outside(path));
+        data.as_ref().is_some_and(|data| data.path == *path || outside.as_ref() == Some(&data.path))
+    };
     Ground {
         runs_on: service.data_dir.clone().filter(|_| runs),
         logs_to: service.wal_dir.clone().filter(|_| runs),

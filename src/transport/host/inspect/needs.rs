@@ -12,7 +12,6 @@ use crate::host::settings::next_start::needs::{
     DataFiles, Needs, OpenFiles, OutsideProcess, PathFault, PemFile, Purpose, Sockets, StrayFile, UnitFault, Unusable,
 };
 use crate::host::settings::next_start::tls_files;
-use crate::host::systemd::env_file::About;
 
 /// etcd cannot even open its database with fewer free bytes.
 const LEAST_FREE: u64 = 1 << 20;
@@ -21,8 +20,13 @@ const NEEDS_ROOT: &str = "needs root on the host";
 
 pub(super) fn read(unit: &str, service: &ServiceSeen, frame: &Frame) -> Needs {
     let mut needs = Needs { unit: unit_fault(unit, service, frame), ..Needs::default() };
-    if has_private_paths(service, frame) {
-        let gap = Gap::Unavailable("etcd sees other paths than the host".to_owned());
+    let files = data_files(service, frame);
+    if frame.yes("wrapped") || frame.yes("private_paths") {
+        needs.open_elsewhere = files.as_ref().ok().and_then(|files| Some(files.displaced()?.path.clone()));
+    }
+    let private = || frame.yes("private_paths").then(|| "etcd sees other paths than the host".to_owned());
+    if let Some(why) = service.config.unmapped_data.as_ref().map(|why| why.says.clone()).or_else(private) {
+        let gap = Gap::Unavailable(why);
         needs.unchecked = [Check::DataFiles, Check::Certificates].map(|check| (check, gap.clone())).into();
         return needs;
     }
@@ -36,7 +40,7 @@ pub(super) fn read(unit: &str, service: &ServiceSeen, frame: &Frame) -> Needs {
         let is_holder = service.holders.iter().any(|holder| holder.split(' ').next() == Some(pid));
         Some(OutsideProcess { pid: pid.parse().ok().filter(|_| is_holder)?, user: user.to_owned() })
     });
-    match data_files(service, frame) {
+    match if needs.open_elsewhere.is_some() { Err("a script starts etcd with other paths") } else { files } {
         Ok(files) => needs.stored = Some(files),
         Err(reason) => needs.unchecked.push((Check::DataFiles, Gap::Unavailable(reason.to_owned()))),
     }
@@ -68,13 +72,6 @@ pub(in super::super) fn new_flags(service: &ServiceSeen, frame: &Frame) -> Vec<S
     let running: Vec<String> = command.split('\0').filter_map(flag).collect();
     let next = service.config.arguments.iter().filter_map(|word| flag(word));
     next.filter(|flag| flag.len() > 2 && !running.contains(flag) && !flag.contains(char::is_control)).collect()
-}
-
-/// Whether a path in etcd's settings may be another file on the host.
-fn has_private_paths(service: &ServiceSeen, frame: &Frame) -> bool {
-    let config = &service.config;
-    let is_remapped = config.manifest().is_some() && config.doubts.iter().any(|doubt| doubt.about == About::Anything);
-    frame.yes("private_paths") || is_remapped || config.container.is_some() && config.blocked.is_some()
 }
 
 fn unit_fault(unit: &str, service: &ServiceSeen, frame: &Frame) -> Option<UnitFault> {
@@ -193,12 +190,7 @@ fn data_files(service: &ServiceSeen, frame: &Frame) -> Result<DataFiles, &'stati
         stray_wal: stray.lines().find(|path| !is_db(path)).map(stray_file),
     });
     let has_db = on_disk.lines().any(|path| path == db);
-    let files = DataFiles { has_db, wal, snapshot: service.raft_snapshot, open };
-    // The script may give etcd another data directory than the settings say.
-    if frame.yes("wrapped") && files.displaced().is_some() {
-        return Err("a script starts etcd with other paths");
-    }
-    Ok(files)
+    Ok(DataFiles { has_db, wal, snapshot: service.raft_snapshot, open })
 }
 
 fn stray_file(link: &str) -> StrayFile {

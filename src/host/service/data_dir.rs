@@ -1,0 +1,56 @@
+//! Decides whether the data directory that was found on a host is the one that etcd uses.
+
+use std::path::Path;
+
+use super::ServiceSeen;
+use crate::host::settings::{Blocked, ConfigKind};
+
+impl ServiceSeen {
+    /// Why `data_dir` and `wal_dir` may not hold etcd's data, now or after its next start. No step may touch them then.
+    pub fn data_dir_doubt(&self) -> Option<Blocked> {
+        const NAME_IT: &str = "give etcd an absolute data-dir, or name it with `data_dir:` in the inventory";
+        let doubt = |says: String, remedy: &str| Some(Blocked { says, remedy: remedy.to_owned() });
+        if self.config.unmapped_data.is_some() {
+            return self.config.unmapped_data.clone();
+        }
+        let Some(data) = &self.data_dir else {
+            return doubt("etcd's data directory is unknown".to_owned(), NAME_IT);
+        };
+        for (what, path) in std::iter::once(("data", data)).chain(self.wal_dir.iter().map(|path| ("WAL", path))) {
+            if !path.starts_with('/') {
+                return doubt(format!("the {what} directory {path} is relative to an unknown directory"), NAME_IT);
+            }
+            if path.contains(['$', '`']) {
+                return doubt(
+                    format!("the {what} directory {path} is computed when etcd starts"),
+                    "write it as a literal path",
+                );
+            }
+            if let Some(source) = self.bound_over(path) {
+                let says = format!("the unit mounts {source} over the {what} directory {path}");
+                return doubt(says, "remove that BindPaths= entry, and give etcd the path on the host");
+            }
+        }
+        if let Some(file) = &self.ground.needs.open_elsewhere {
+            let says = format!("etcd has {file} open, which is not in the host's {data}");
+            return doubt(says, "set data-dir in the unit to the host directory that etcd really uses");
+        }
+        let (now, next) = (self.ground.runs_on.as_ref()?, &self.ground.data.as_ref()?.path);
+        let says = format!("etcd runs on {now}, but its next start uses {next}");
+        doubt(says, &format!("set data-dir back to {now}, or stop etcd and move the data")).filter(|_| now != next)
+    }
+
+    /// The other directory that the unit's `BindPaths=` mounts at or above this path.
+    fn bound_over(&self, path: &str) -> Option<&str> {
+        let units = self.config.files.iter().filter(|file| matches!(file.kind, ConfigKind::Unit | ConfigKind::DropIn));
+        let lines = units.filter_map(|file| file.text.as_deref()).flat_map(str::lines);
+        // An empty assignment resets the list.
+        let lists =
+            lines.rev().filter_map(|line| line.trim().strip_prefix("BindPaths=")).take_while(|list| !list.is_empty());
+        lists.flat_map(str::split_whitespace).find_map(|entry| {
+            let mut parts = entry.trim_matches('"').trim_start_matches('-').split(':');
+            let (source, target) = (parts.next()?, Path::new(parts.next()?));
+            (Path::new(source) != target && Path::new(path).starts_with(target)).then_some(source)
+        })
+    }
+}
