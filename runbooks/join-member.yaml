@@ -2,7 +2,8 @@ title: Join ${{ host.name }} to ${{ cluster.name }}
 description: |
   The steps that `add-member` and `replace-member` share. All checks run before the first change. On
   etcd 3.4 and newer the member joins as a learner and is promoted when it has caught up. An
-  existing data directory is renamed, never deleted.
+  existing data directory is renamed, never deleted. The member gets the cluster's quota,
+  compaction and request limits.
 parameters:
   host: {type: host, help: The host for the new member.}
   recovering: {type: bool, default: false, help: Earlier steps of the same plan restore the quorum.}
@@ -12,6 +13,7 @@ parameters:
     help: "Expect other connections to the peer port, from members or from the checks of other joins."
   several: {type: bool, default: false, help: "Other new members are not running yet, so a refused connection counts as reachable."}
   size: {type: number, default: cluster.db_size, help: "The database size in bytes, for when no member responds."}
+  like: {type: host, default: none, help: "The host whose settings to copy, for when no member responds."}
 let:
   # A database to receive and one to keep, and some air; two log files of 64 MB.
   room: ${{ size * 2 + 134217728 }}
@@ -26,6 +28,7 @@ let:
 facts:
   data: {do: {members.compare: {}}}
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
+  settings: {hosts: "${{ host }}", do: {settings.inherit: {like: "${{ like }}", size: "${{ size }}"}}}
   # Asked only where another learner may be in the way.
   members:
     hosts: "${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='host') | list if cluster.learners else [] }}"
@@ -42,6 +45,7 @@ requires:
   - listens: {on: "${{ host }}", at: "${{ host.peer_url }}", clients_at: "${{ host.client_url }}"}
   - version: {of: "${{ host }}", may_join: "${{ not recovering }}"}
   - configurable: {of: ["${{ host }}"], at: "${{ host.peer_url }}", beside: "${{ cluster.named_peers }}"}
+  - quota: {of: ["${{ host }}"], above: "${{ size }}", planned: "${{ facts.settings.quota }}"}
   - clock: {of: ["${{ host }}"], within: 60s}
   - disk: {of: ["${{ host }}"], found: "${{ facts.etcd.all }}", free: "${{ room }}", log: 134217728}
   - peers:
@@ -55,6 +59,8 @@ requires:
       # Members dial a listed host, whether it has started or not; those of an earlier cluster still dial a host that has its data.
       dialled: ${{ dialled or host.is_member or not facts.etcd.data_dir_empty }}
 steps:
+  - {id: inherited, do: {plan.diff: {lines: "${{ facts.settings.diff }}"}}}
+  - {id: not_inherited, do: {plan.warn: {text: "${{ facts.settings.warnings }}"}}}
   - id: old_data
     when: not recovering and not facts.etcd.data_dir_empty
     do: {plan.warn: {text: "The old data directory on ${{ host.name }} is renamed, not deleted."}}
@@ -99,6 +105,8 @@ steps:
             name: "${{ called }}"
             initial_cluster: "${{ steps.add.initial_cluster }}"
             state: existing
+            settings: ${{ facts.settings.set }}
+            unset: ${{ facts.settings.unset }}
             ready_within: "${{ 3600 if hurried else none }}"
       - id: start
         guard: [{majority: {}}]

@@ -59,7 +59,7 @@ requires:
   - service: {on: "${{ chosen }}", exists: true, may_override: force-new-cluster}
   - clock: {of: ["${{ chosen }}"], within: 60s}
   - certificates: {of: "${{ members }}"}
-  - quota: {of: "${{ members }}", above: "${{ facts.rebuild.size }}"}
+  - quota: {of: ["${{ chosen }}"], above: "${{ facts.rebuild.size }}"}
 steps:
   - {id: impact, do: {plan.impact: {data_loss: "${{ facts.rebuild.data_loss }}"}}}
   - {id: warnings, do: {plan.warn: {text: "${{ facts.rebuild.warnings }}"}}}
@@ -166,7 +166,7 @@ steps:
         steps:
           - id: join
             include: join-member
-            with: {host: "${{ joiner }}", recovering: true, dialled: true, size: "${{ facts.rebuild.size }}"}
+            with: {host: "${{ joiner }}", like: "${{ chosen }}", recovering: true, dialled: true, size: "${{ facts.rebuild.size }}"}
             if_stuck: >-
               to continue without ${{ joiner }}: etcdops runs abandon ${{ run.id }}, then etcdops remove-member
               ${{ joiner }}${{ ', then for each host that has not joined yet: etcdops add-member ' ~ others if others else '' }}

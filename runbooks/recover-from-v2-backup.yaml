@@ -135,7 +135,9 @@ steps:
           to continue without ${{ joiner }}: etcdops runs abandon ${{ run.id }}, then etcdops remove-member
           ${{ joiner }}, then etcdops add-member for each host that has not joined yet (${{ others | reject('eq', joiner) | join(', ') or 'none' }})
         steps:
-          - {id: join, include: join-member, with: {host: "${{ joiner }}", recovering: true, dialled: true, size: "${{ backup.size }}"}}
+          - id: join
+            include: join-member
+            with: {host: "${{ joiner }}", like: "${{ chosen }}", recovering: true, dialled: true, size: "${{ backup.size }}"}
       - id: members
         phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}
         include: parts/prove-members

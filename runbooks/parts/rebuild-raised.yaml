@@ -63,7 +63,7 @@ steps:
     steps:
       - id: join
         include: join-member
-        with: {host: "${{ joiner }}", recovering: true, dialled: true, size: "${{ size }}"}
+        with: {host: "${{ joiner }}", like: "${{ host }}", recovering: true, dialled: true, size: "${{ size }}"}
         if_stuck: >-
           to continue without ${{ joiner }}: etcdops runs abandon ${{ run.id }}, then etcdops remove-member ${{ joiner }}, then
           etcdops add-member for each host that has not joined yet

@@ -100,3 +100,40 @@ fn a_full_database_gets_a_larger_quota_and_a_bad_setting_is_rolled_back() {
     healthy_with(&lab, &HOSTS);
     tell("a change of settings", writer.end(&lab));
 }
+
+/// Sets a quota of 2 MiB in a place that etcdops does not edit.
+const FIXED_QUOTA: &str = r#"set -e
+mkdir -p /etc/systemd/system/etcd.service.d
+printf '[Service]\nExecStart=\nExecStart=/usr/bin/env ETCD_QUOTA_BACKEND_BYTES=2097152 /usr/bin/etcd\n' \
+  >"/etc/systemd/system/etcd.service.d/quota.conf"
+systemctl daemon-reload"#;
+
+#[test]
+fn a_new_member_gets_the_limits_of_the_cluster_while_a_client_writes() {
+    let shared = ["--set", "ETCD_AUTO_COMPACTION_RETENTION=1h", "--set", "ETCD_MAX_REQUEST_BYTES=4194304"];
+    let lab = Lab::up(&[&["--etcd", "3.6.16", "--spare", "1"][..], &shared].concat());
+    lab.exec("etcd-1", "for n in $(seq 6); do head -c 500000 /dev/zero | tr '\\0' x | etcdctl put big/$n; done");
+    let replace = ["replace-member", "etcd-3", "--host", "etcd-4", "--no-backup", "--yes"];
+    let members = lab.etcdctl(&["member", "list"]);
+    lab.exec("etcd-4", FIXED_QUOTA);
+    let said = ends(&lab, &replace, 3);
+    assert!(said.contains("quota of etcd-4 is 2 MiB"), "{said}");
+    assert_eq!(lab.etcdctl(&["member", "list"]), members);
+
+    lab.exec(
+        "etcd-4",
+        "rm /etc/systemd/system/etcd.service.d/quota.conf; systemctl daemon-reload; \
+         sed -i '/RETENTION\\|MAX_REQUEST/d' /etc/default/etcd; echo ETCD_QUOTA_BACKEND_BYTES=2097152 >>/etc/default/etcd",
+    );
+    let writer = Writer::start(&lab, "3.6.16", &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
+    let said = ends(&lab, &replace, 0);
+    for line in ["- quota-backend-bytes=2097152 (2 MiB)", "+ auto-compaction-retention=1h"] {
+        assert!(said.contains(line), "{said}");
+    }
+    // This value exceeds the default request limit, and the host's former quota.
+    lab.exec("etcd-4", "head -c 1900000 /dev/zero | tr '\\0' x | etcdctl --endpoints etcd-4:2379 put big/new");
+    lab.exec("etcd-4", "grep -qzx ETCD_AUTO_COMPACTION_RETENTION=1h /proc/$(pgrep -x etcd)/environ");
+    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-4"]);
+    assert!(!ends(&lab, &["health", "-o", "json"], 0).contains("settings-differ"));
+    tell("a replacement with other settings", writer.end(&lab));
+}

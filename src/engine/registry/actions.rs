@@ -17,7 +17,7 @@ use crate::procedures::recovery::steps::{
     self, cluster_report, etcd_delete_data, etcd_force_new_cluster, etcd_prove, etcd_restore, etcd_restore_for,
     etcd_send_data, etcd_survey,
 };
-use crate::procedures::settings::steps::{settings_apply, settings_compare};
+use crate::procedures::settings::steps::{settings_apply, settings_compare, settings_inherit};
 use crate::procedures::upgrade::steps::{
     cluster_downgrade, etcd_raft_snapshot, etcd_send_programs, etcd_upgrade, etcd_upgrade_path,
 };
@@ -63,6 +63,7 @@ pub static ACTIONS: &[ActionKind] = &[
     etcd_defragment::KIND,
     etcd_configure::KIND,
     settings_compare::KIND,
+    settings_inherit::KIND,
     settings_apply::KIND,
     certificates_inspect::KIND,
     certificates_make::KIND,

@@ -2,7 +2,7 @@
 //!
 //! - Commands: `settings`, `settings set`, `settings unset`
 //! - Runbooks: `change-settings`
-//! - Actions: `settings.apply`, `settings.compare`
+//! - Actions: `settings.apply`, `settings.compare`, `settings.inherit`
 //! - Conditions: `settings_valid`
 
 pub mod change;

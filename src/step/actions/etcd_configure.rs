@@ -42,6 +42,9 @@ pub struct EtcdConfigure {
     pub urls_of_inventory: bool,
     /// Additional settings, such as `snapshot-count`.
     pub settings: BTreeMap<String, String>,
+    /// The names of settings to remove.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unset: Vec<String>,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdConfigure>("etcd.configure").gives(OUTPUT);
@@ -120,6 +123,7 @@ impl Action for EtcdConfigure {
         parts.extend(self.for_version.iter().map(|version| format!("for etcd {version}")));
         parts.extend(self.name.iter().map(|name| format!("name {name}")));
         parts.extend(self.settings.iter().map(|(name, value)| format!("{name} {value}")));
+        parts.extend(self.unset.iter().map(|name| format!("default {name}")));
         parts.extend(self.ready_within.map(|seconds| format!("{seconds} s to be ready")));
         format!("configure etcd: {}", parts.join(", "))
     }
@@ -189,7 +193,8 @@ impl Action for EtcdConfigure {
         let (place, afterwards) =
             site.host.map_or_else(|| service::of_kind(ServiceKind::Systemd), service::manager).settings_by_hand();
         let place = named.unwrap_or(place);
-        let lines = self.lines_by_hand(site).into_iter().map(|line| format!("# in {place}: {line}"));
+        let removed = self.unset.iter().map(|name| format!("remove {name}"));
+        let lines = self.lines_by_hand(site).into_iter().chain(removed).map(|line| format!("# in {place}: {line}"));
         lines
             .chain(afterwards.map(str::to_owned))
             .map(|line| {

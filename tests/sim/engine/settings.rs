@@ -147,3 +147,60 @@ fn no_step_touches_a_data_directory_that_etcd_may_not_use() {
         }
     }
 }
+
+/// Members with these lines in their environment file, and two spare hosts. etcd-4 has lines of its own.
+fn with_spares(members: &str, spare: &str) -> (World, ClusterConfig) {
+    let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).spare(2).build();
+    for host in HOSTS {
+        append(&world, host, members);
+        world.stop_etcd(host);
+        world.start_etcd(host);
+        world.pass(Duration::from_secs(30));
+    }
+    append(&world, "etcd-4", spare);
+    (world, cluster)
+}
+
+fn append(world: &World, host: &str, lines: &str) {
+    world.write_file(host, ENV_FILE, &(world.read_file(host, ENV_FILE).unwrap_or_default() + lines));
+}
+
+fn assert_inherits(world: &World, plan: Prepared, hosts: [&str; 2]) {
+    is_done(&told(world, &plan.unwrap_or_else(|why| panic!("{why:#?}")), At::Begins("none"), |_| {}));
+    let names = ["quota-backend-bytes", "auto-compaction-mode", "auto-compaction-retention", "max-txn-ops"];
+    for host in hosts {
+        let values = names.map(|name| world.running_setting(host, name).unwrap_or_default());
+        assert_eq!(values, ["4294967296", "", "1", ""], "{host}");
+    }
+}
+
+const SHARED: &str = "ETCD_QUOTA_BACKEND_BYTES=4294967296\nETCD_AUTO_COMPACTION_RETENTION=1\n";
+const STALE: &str = "ETCD_QUOTA_BACKEND_BYTES=4096\nETCD_AUTO_COMPACTION_MODE=revision\nETCD_MAX_TXN_OPS=5\n";
+
+#[test]
+fn joining_members_inherit_from_the_cluster_and_not_from_each_other() {
+    let (world, cluster) = with_spares(SHARED, STALE);
+    let plan = planned(&world, &cluster, "converge", &[("members".to_owned(), json!(5))].into());
+    assert_inherits(&world, plan, ["etcd-4", "etcd-5"]);
+}
+
+#[test]
+fn rejoining_members_inherit_from_the_survivor() {
+    let (world, cluster) = configured_with("3.5.35", "");
+    append(&world, "etcd-1", SHARED);
+    append(&world, "etcd-2", STALE);
+    world.stop_etcd("etcd-2");
+    world.stop_etcd("etcd-3");
+    world.pass(Duration::from_secs(30));
+    let plan = planned(&world, &cluster, "recover-from-survivor", &[("survivor".to_owned(), json!("etcd-1"))].into());
+    assert_inherits(&world, plan, ["etcd-2", "etcd-3"]);
+}
+
+#[test]
+fn a_quota_below_the_database_size_is_neither_copied_nor_kept() {
+    let full = "ETCD_QUOTA_BACKEND_BYTES=4096\n";
+    let (world, cluster) = with_spares(full, full);
+    let add = |host: &str| planned(&world, &cluster, "add-member", &[("host".to_owned(), json!(host))].into());
+    assert_eq!(add("etcd-4").unwrap_err()[0].accept.as_deref(), Some("quota"));
+    assert_eq!(add("etcd-5").unwrap().summary.diff, Vec::<String>::new());
+}

@@ -20,6 +20,9 @@ pub struct Quota {
     /// The size of the database.
     #[schemars(extend("x-bytes" = true))]
     pub above: u64,
+    /// The quota in bytes that the plan sets before etcd starts. Default: the configured quota.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub planned: Option<u64>,
 }
 
 pub const KIND: ConditionKind =
@@ -41,7 +44,7 @@ impl Condition for Quota {
         let mut least = u64::MAX;
         for (host, service) in seen.ask_each(hosts(&self.of, site), &op::InspectService) {
             let service = service?;
-            let quota = quota(service);
+            let quota = self.planned.unwrap_or_else(|| quota(service));
             if quota <= self.above {
                 return refuse(
                     format!(
@@ -78,7 +81,7 @@ mod tests {
 
     fn judged(set: Option<&str>, above: u64) -> Verdict {
         let observation = Observation::Host(HostAnswer::Service(Box::new(service_with(set))));
-        let quota = Quota { of: vec!["etcd-1".to_owned()], above };
+        let quota = Quota { of: vec!["etcd-1".to_owned()], above, planned: None };
         let mut verdict = None;
         site_of(|site| verdict = Some(quota.judged(site, std::slice::from_ref(&observation))));
         verdict.unwrap()

@@ -2,3 +2,4 @@
 
 pub mod settings_apply;
 pub mod settings_compare;
+pub mod settings_inherit;

@@ -91,7 +91,7 @@ fn grouped<'h, T: PartialEq>(each: impl Iterator<Item = (&'h str, T)>) -> Vec<(T
 }
 
 /// The edited files, and the changed settings. The lines of the files are not shown, because they can hold secrets.
-fn diff(member: &MemberChange<'_>, edits: &[Edit]) -> (String, Vec<String>) {
+pub(super) fn diff(member: &MemberChange<'_>, edits: &[Edit]) -> (String, Vec<String>) {
     let wanted = member.wanted();
     let mut lines = Vec::new();
     let names: BTreeSet<&str> = wanted.set.keys().map(String::as_str).chain(member.change.names()).collect();

@@ -16,8 +16,8 @@ use crate::step::Site;
 pub(super) const BY_DNS: &str = "discovery-srv";
 
 pub(super) fn of(action: &EtcdConfigure, site: &Site<'_>, seen: &ConfigSeen) -> Result<WantedSettings, String> {
-    let mut wanted =
-        WantedSettings { set: action.own_settings(site), without: Vec::new(), ready_within: action.ready_within };
+    let without = action.unset.iter().map(|name| seen.key_for(name)).collect();
+    let mut wanted = WantedSettings { set: action.own_settings(site), without, ready_within: action.ready_within };
     if let Some(version) = &action.for_version {
         let version: upgrade::WantedVersion = version.parse().map_err(|error: NoVersion| error.to_string())?;
         let own = renamed::for_version(seen, version.version())?;

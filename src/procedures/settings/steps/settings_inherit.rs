@@ -1,0 +1,131 @@
+//! The action `settings.inherit`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::settings_compare::diff;
+use crate::base::counted::and_list;
+use crate::cluster::version::Version;
+use crate::host::service::ServiceSeen;
+use crate::host::settings::understood::Known;
+use crate::host::settings::{catalog, quota};
+use crate::op::{self, Observations};
+use crate::procedures::settings::change::Change;
+use crate::procedures::settings::effective::{Inspected, Source, group_of, on_member, preferred};
+use crate::procedures::settings::member::{MemberChange, RETENTION};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
+
+/// Computes the edits that give a joining member the cluster's quota, compaction and request limits. Read-only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SettingsInherit {
+    /// The host whose configuration to follow. Default: the settings that the members run with.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub like: Option<String>,
+    /// The size of the database. A quota that is not above it is never copied.
+    #[schemars(extend("x-bytes" = true))]
+    pub size: u64,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<SettingsInherit>("settings.inherit").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::object("set", "The `settings` for `etcd.configure`."),
+    Output::list("unset", "The settings to remove, because the cluster uses their defaults."),
+    Output::number("quota", "The new quota in bytes, or none if it does not change."),
+    Output::list("diff", "The lines for `plan.diff`."),
+    Output::list("warnings", "The settings that cannot be compared or copied."),
+];
+
+/// The retention includes its mode.
+const INHERITED: [&str; 4] = [quota::SETTING, RETENTION, "max-request-bytes", "max-txn-ops"];
+
+impl SettingsInherit {
+    /// The hosts that define the cluster's settings. Hosts that join earlier in the same plan are not among them.
+    fn sources<'a>(&'a self, site: &Site<'_>, seen: &'a Observations) -> Vec<(&'a str, ServiceSeen)> {
+        if let Some(host) = self.like.as_deref() {
+            return seen.service(host).into_iter().map(|service| (host, after_start(service))).collect();
+        }
+        let members = seen.cluster().into_iter().flat_map(|observed| &observed.members);
+        let hosts =
+            members.filter(|row| row.member.is_some() && row.version.is_some()).filter_map(|row| row.host.as_ref());
+        let services = seen.ask_each(hosts.filter(|host| !site.dead.contains(host)), &op::InspectService).into_iter();
+        services
+            .filter_map(|(host, service)| Some((host, service.ok().filter(|one| one.is_active())?.clone())))
+            .collect()
+    }
+}
+
+impl Action for SettingsInherit {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        "compare the settings with those of the cluster".to_owned()
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (host, sources) = (site.host_name(), self.sources(site, seen));
+        let (mut change, mut warnings, mut unknown) = (Change::default(), Vec::new(), Vec::new());
+        let own = after_start(MemberChange::of(site, host, &change, seen)?.service);
+        for name in INHERITED {
+            let readable = sources.iter().filter(|(_, service)| is_readable(name, service));
+            let members: Vec<_> = readable.map(|(host, service)| inspected(host, service)).collect();
+            unknown.extend(members.is_empty().then_some(name));
+            let Some(best) = preferred(name, &members, self.size) else { continue };
+            let values: Vec<_> = group_of(name).into_iter().map(|name| (name, on_member(name, &best))).collect();
+            if values.iter().all(|(name, one)| one.canonical == on_member(name, &inspected(host, &own)).canonical) {
+                continue;
+            }
+            let explicit = values
+                .iter()
+                .map(|(name, one)| ((*name).to_owned(), one.value.clone().filter(|_| one.source != Source::Default)));
+            let part = Change(explicit.collect());
+            if MemberChange::of(site, host, &part, seen)?.edits().is_ok() {
+                change.0.extend(part.0);
+            } else {
+                let lines = values.iter().filter_map(|(name, one)| Some(format!("{name}={}", one.value.as_ref()?)));
+                let lines = and_list(&lines.collect::<Vec<_>>());
+                warnings.push(format!(
+                    "etcdops cannot copy the cluster's {lines} to {host}. Edit its configuration by hand."
+                ));
+            }
+        }
+        if !unknown.is_empty() {
+            warnings.push(format!("{host} keeps its own {}. The members' values cannot be read.", and_list(&unknown)));
+        }
+        let member = MemberChange::of(site, host, &change, seen)?;
+        let (files, mut lines) = diff(&member, &member.edits().unwrap_or_default());
+        if !lines.is_empty() {
+            lines.insert(0, format!("{files} on {host}, to match the cluster"));
+        }
+        let wanted = member.wanted();
+        Ok(json!({
+            "set": wanted.set,
+            "unset": wanted.without,
+            "quota": change.0.get(quota::SETTING).map(|value| quota::in_force(value.as_deref())),
+            "diff": lines,
+            "warnings": warnings,
+        }))
+    }
+}
+
+/// The service with the settings of its next start.
+fn after_start(service: &ServiceSeen) -> ServiceSeen {
+    ServiceSeen { settings: service.config.settings.clone(), main_pid: None, ..service.clone() }
+}
+
+/// The version of an image may be unknown, but the inherited settings have the same defaults in all versions.
+fn inspected<'a>(host: &'a str, service: &'a ServiceSeen) -> Inspected<'a> {
+    Inspected { host, service, version: Some(Version::new(3, 6, 0)) }
+}
+
+fn is_readable(name: &str, service: &ServiceSeen) -> bool {
+    group_of(name).into_iter().all(|name| match service.known(name) {
+        Known::Value(_) => service.settings.get(name).is_some_and(|set| catalog::expected(name, set).is_none()),
+        Known::Unset => true,
+        Known::NotUnderstood(_) => false,
+    })
+}
