@@ -11,7 +11,7 @@ const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 fn configured_with(version: &str, lines: &str) -> (World, ClusterConfig) {
     let (world, cluster) = World::of(version.parse().unwrap(), 3).build();
     for host in HOSTS {
-        world.write_file(host, ENV_FILE, &(world.read_file(host, ENV_FILE).unwrap() + lines));
+        append(&world, host, lines);
     }
     (world, cluster)
 }

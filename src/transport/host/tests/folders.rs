@@ -104,7 +104,7 @@ async fn an_unknown_data_directory_is_not_taken_for_an_empty_one() {
     for flags in ["60", "--data-dir=default.etcd"] {
         write(world.path("argv"), format!("sleep\n{flags}\n"));
         let error = world.ask(op::ReadCopy.into()).await.unwrap_err();
-        assert!(error.message.contains("etcd's data directory is unknown"), "{error}");
+        assert!(error.message.contains("name it with `data_dir:`"), "{error}");
     }
 }
 
