@@ -32,6 +32,9 @@ fn a_survivor_recovery_promotes_only_a_synchronous_node() {
     let before = sync();
     lab.kill("etcd-1");
     lab.kill("etcd-2");
+    wait_until("etcd-3 has no leader", || {
+        lab.try_etcdctl(&["--endpoints", &urls(3)[2], "endpoint", "status"]).stdout.contains("no leader")
+    });
 
     lab.etcdops(&["recover", "--force-new-cluster", "etcd-3", "--dead", "etcd-1", "--dead", "etcd-2", "--yes"]).good();
     patroni.start_node("pg3");
