@@ -19,8 +19,12 @@ pub fn journal(bastion: &Bastion) -> Option<PathBuf> {
     found.pop()
 }
 
+/// The number of records in the newest journal. Those about promises are not counted, so that a number names a step.
 pub fn records(bastion: &Bastion) -> usize {
-    journal(bastion).and_then(|path| fs::read_to_string(path).ok()).map_or(0, |text| text.lines().count())
+    let counts = |line: &&str| !line.contains(r#""kind":{"baseline""#) && !line.contains(r#""kind":{"verified""#);
+    journal(bastion)
+        .and_then(|path| fs::read_to_string(path).ok())
+        .map_or(0, |text| text.lines().filter(counts).count())
 }
 
 pub fn run_id(bastion: &Bastion) -> String {

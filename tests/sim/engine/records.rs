@@ -15,9 +15,15 @@ fn whole() -> (Plan, Vec<Event>) {
     (*plan, events.iter().map(|record| (**record).clone()).collect())
 }
 
-/// Completed events, and not only announced ones.
+/// Completed events, and not only announced ones. Journals before format 3 have no verifications.
 fn counts(kind: &EventKind) -> bool {
-    !matches!(kind, EventKind::Locked { .. } | EventKind::CallStarted { .. })
+    !matches!(
+        kind,
+        EventKind::Locked { .. }
+            | EventKind::CallStarted { .. }
+            | EventKind::Baseline { .. }
+            | EventKind::Verified { .. }
+    )
 }
 
 #[test]
