@@ -1,21 +1,27 @@
 //! Verifies a server certificate by the rules of Go's `crypto/x509`, which etcdctl uses.
 //!
 //! These rules allow some certificates that the web's PKI does not: a server certificate that is itself in the CA bundle or
-//! has `CA:TRUE`, the extended key usage `any`, critical certificate policies, and wildcards such as `*.internal`. A path with
-//! name or policy constraints is never accepted here.
+//! has `CA:TRUE`, the extended key usage `any`, critical certificate policies, and wildcards such as `*.internal`. They are
+//! stricter about issuers, and they also apply to the trusted CA. Only name and policy constraints are left to webpki.
 
 use std::cell::Cell;
+use std::cmp::Reverse;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use jiff::Timestamp;
-use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, alg_id};
+use rustls::RootCertStore;
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime, alg_id};
+use rustls::server::ParsedCertificate;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::{GeneralName, ParsedExtension, X509Extension};
 use x509_parser::x509::X509Version;
 
+use super::Certificate;
 use super::der::elements;
 
-/// The most signatures that are verified for one server. It also ends the search in a cycle of CAs.
+/// The most signatures that are verified for one server. It limits the search among cross-signed CAs.
 const MOST_SIGNATURES: u32 = 100;
 
 /// The encoding of an RSA public key of 2048 bits is longer than this.
@@ -50,6 +56,16 @@ pub enum PathError {
     IssuerNotValid(String),
 }
 
+impl PathError {
+    /// Whether every Go client with this CA rejects the chain. Other errors can be due to this machine or to etcdops.
+    pub const fn is_fault_of_chain(&self) -> bool {
+        matches!(
+            self,
+            Self::CriticalExtension(_) | Self::WrongPurpose(_) | Self::NotAnIssuer(_) | Self::IssuerNotValid(_)
+        )
+    }
+}
+
 type Algorithms<'a> = &'a [&'a dyn SignatureVerificationAlgorithm];
 
 fn algorithms() -> Algorithms<'static> {
@@ -66,56 +82,101 @@ fn label(certificate: &X509Certificate<'_>) -> String {
     format!("`{}`", super::name(certificate.subject()).escape_debug())
 }
 
-/// Verifies that `leaf` is one of `roots` or leads to one, and that it is valid for a server at this time.
+/// Verifies that `leaf` is one of `roots` or leads to one, and that it is valid for a server at this time. Returns
+/// that root, or `None` if `leaf` itself is trusted.
+///
+/// Unlike Go, this accepts a root outside its validity period if no other path exists, so that etcdops can replace an
+/// expired CA. `health` checks the dates of the returned root.
 pub fn verify_server(
     leaf: &[u8],
     intermediates: &[CertificateDer<'_>],
     roots: &[CertificateDer<'_>],
     now: Timestamp,
-) -> Result<(), PathError> {
+) -> Result<Option<Certificate>, PathError> {
     let parsed = parse(leaf).ok_or(PathError::Damaged)?;
-    check_own_fields(&parsed, now)?;
+    check_dates(&parsed, now)?;
+    check_extensions(&parsed)?;
     if roots.iter().any(|root| root.as_ref() == leaf) {
-        return Ok(());
+        return Ok(None);
     }
-    let roots = roots.iter().filter_map(|der| Some((parse(der)?, true)));
-    let intermediates = intermediates.iter().filter_map(|der| Some((parse(der)?, false)));
-    let search = Search { issuers: roots.chain(intermediates).collect(), now, budget: Cell::new(MOST_SIGNATURES) };
-    search.lead_to_root(&parsed, 0)
+    let mut issuers: Vec<_> = roots.iter().filter_map(|der| Some((parse(der)?, true))).collect();
+    issuers.sort_by_key(|(root, _)| Reverse(root.validity().not_after.timestamp()));
+    issuers.extend(intermediates.iter().filter_map(|der| Some((parse(der)?, false))));
+    let search = |checks_root_dates| {
+        Search { leaf: &parsed, issuers: &issuers, now, checks_root_dates, budget: Cell::new(MOST_SIGNATURES) }
+            .extend(&[])
+    };
+    search(true).or_else(|_| search(false)).map(Some)
 }
 
 struct Search<'a> {
+    leaf: &'a X509Certificate<'a>,
     /// Each possible issuer, and whether it is trusted.
-    issuers: Vec<(X509Certificate<'a>, bool)>,
+    issuers: &'a [(X509Certificate<'a>, bool)],
     now: Timestamp,
+    checks_root_dates: bool,
     budget: Cell<u32>,
 }
 
-impl Search<'_> {
-    /// `below`: the number of intermediate CAs between the leaf and the issuer of `child`.
-    fn lead_to_root(&self, child: &X509Certificate<'_>, below: u32) -> Result<(), PathError> {
+impl<'a> Search<'a> {
+    /// Extends a path of intermediate CAs, which starts with the leaf's issuer, to a root.
+    fn extend(&self, path: &[&'a X509Certificate<'a>]) -> Result<Certificate, PathError> {
+        let child = path.last().copied().unwrap_or(self.leaf);
         let mut error = PathError::UnknownIssuer;
-        for (issuer, is_root) in &self.issuers {
-            if issuer.subject().as_raw() != child.issuer().as_raw() || issuer.as_raw() == child.as_raw() {
+        for (issuer, is_root) in self.issuers {
+            let is_used = path.iter().chain([&self.leaf]).any(|used| used.as_raw() == issuer.as_raw());
+            if issuer.subject().as_raw() != child.issuer().as_raw() || is_used {
                 continue;
             }
             let Some(left) = self.budget.get().checked_sub(1) else { break };
             self.budget.set(left);
-            let result = check_signature(child, issuer)
-                .and_then(|()| check_issuer(issuer, *is_root, below, self.now))
-                .and_then(|()| if *is_root { Ok(()) } else { self.lead_to_root(issuer, below + 1) });
-            match result {
-                Ok(()) => return Ok(()),
+            match check_signature(child, issuer).and_then(|()| self.extend_through(path, issuer, *is_root)) {
+                Ok(root) => return Ok(root),
                 Err(PathError::UnknownIssuer) => {}
+                // Another CA with the same name explains less than the real issuer.
+                Err(PathError::BadSignature) if error != PathError::UnknownIssuer => {}
                 Err(other) => error = other,
             }
         }
         Err(error)
     }
+
+    fn extend_through(
+        &self,
+        path: &[&'a X509Certificate<'a>],
+        issuer: &'a X509Certificate<'a>,
+        is_root: bool,
+    ) -> Result<Certificate, PathError> {
+        if !is_root || self.checks_root_dates {
+            check_dates(issuer, self.now).map_err(|_| PathError::IssuerNotValid(label(issuer)))?;
+        }
+        check_issuer(issuer, is_root, path.len())?;
+        if !is_root {
+            return self.extend(&[path, &[issuer]].concat());
+        }
+        if path.iter().copied().chain([issuer]).any(has_constraints) {
+            self.check_constraints(path, issuer).ok_or(PathError::Constrained)?;
+        }
+        Certificate::read(issuer.as_raw()).ok_or(PathError::Damaged)
+    }
+
+    /// webpki gets only this path. Otherwise it could find one that meets the constraints but breaks another rule.
+    fn check_constraints(&self, path: &[&X509Certificate<'_>], root: &X509Certificate<'_>) -> Option<()> {
+        let mut store = RootCertStore::empty();
+        store.add(root.as_raw().into()).ok()?;
+        let path: Vec<CertificateDer<'_>> = path.iter().map(|ca| ca.as_raw().into()).collect();
+        let leaf = CertificateDer::from(self.leaf.as_raw());
+        let leaf = ParsedCertificate::try_from(&leaf).ok()?;
+        let now = UnixTime::since_unix_epoch(Duration::try_from(self.now.as_duration()).ok()?);
+        verify_server_cert_signed_by_trust_anchor(&leaf, &store, &path, now, algorithms()).ok()
+    }
 }
 
-/// The rules for every certificate of a path.
-fn check_own_fields(certificate: &X509Certificate<'_>, now: Timestamp) -> Result<(), PathError> {
+fn has_constraints(ca: &X509Certificate<'_>) -> bool {
+    !matches!((ca.name_constraints(), ca.policy_constraints()), (Ok(None), Ok(None)))
+}
+
+fn check_dates(certificate: &X509Certificate<'_>, now: Timestamp) -> Result<(), PathError> {
     let validity = certificate.validity();
     if now.as_second() > validity.not_after.timestamp() {
         return Err(PathError::Expired);
@@ -123,6 +184,11 @@ fn check_own_fields(certificate: &X509Certificate<'_>, now: Timestamp) -> Result
     if now.as_second() < validity.not_before.timestamp() {
         return Err(PathError::NotValidYet);
     }
+    Ok(())
+}
+
+/// The rules for every certificate of a path.
+fn check_extensions(certificate: &X509Certificate<'_>) -> Result<(), PathError> {
     if certificate.extensions().iter().any(|extension| extension.critical && !is_understood(extension)) {
         return Err(PathError::CriticalExtension(label(certificate)));
     }
@@ -143,16 +209,19 @@ fn is_understood(extension: &X509Extension<'_>) -> bool {
             | ParsedExtension::CertificatePolicies(_)
             | ParsedExtension::CRLDistributionPoints(_)
             | ParsedExtension::NameConstraints(_)
+            | ParsedExtension::PolicyConstraints(_)
+            | ParsedExtension::PolicyMappings(_)
+            | ParsedExtension::InhibitAnyPolicy(_)
     )
 }
 
-fn check_issuer(issuer: &X509Certificate<'_>, is_root: bool, below: u32, now: Timestamp) -> Result<(), PathError> {
-    check_own_fields(issuer, now).map_err(|error| match error {
-        PathError::Expired | PathError::NotValidYet => PathError::IssuerNotValid(label(issuer)),
-        other => other,
-    })?;
+/// `below`: the number of intermediate CAs between the leaf and the issuer.
+fn check_issuer(issuer: &X509Certificate<'_>, is_root: bool, below: usize) -> Result<(), PathError> {
+    check_extensions(issuer)?;
     let is_ca = match issuer.basic_constraints().map_err(|_| PathError::Damaged)? {
-        Some(basic) => basic.value.ca && basic.value.path_len_constraint.is_none_or(|longest| below <= longest),
+        Some(basic) => {
+            basic.value.ca && basic.value.path_len_constraint.is_none_or(|longest| below <= longest as usize)
+        }
         // Version 1 has no extensions. Such a certificate is a CA only if the operator trusts it as one.
         None => is_root && issuer.version() == X509Version::V1,
     };
@@ -160,8 +229,7 @@ fn check_issuer(issuer: &X509Certificate<'_>, is_root: bool, below: u32, now: Ti
     if !is_ca || usage.is_some_and(|usage| !usage.value.key_cert_sign()) {
         return Err(PathError::NotAnIssuer(label(issuer)));
     }
-    let is_free = matches!((issuer.name_constraints(), issuer.policy_constraints()), (Ok(None), Ok(None)));
-    if is_free { Ok(()) } else { Err(PathError::Constrained) }
+    Ok(())
 }
 
 /// A public key as a certificate encodes it.
@@ -250,88 +318,4 @@ pub fn allows_clients(certificate: &[u8]) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use rcgen::{
-        BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa,
-        KeyPair, KeyUsagePurpose, NameConstraints,
-    };
-
-    use super::*;
-
-    type Signer = CertifiedIssuer<'static, KeyPair>;
-
-    /// A certificate with `CA:TRUE` after `change`. Without an issuer it is self-signed.
-    fn issue(name: &str, issuer: Option<&Signer>, change: impl Fn(&mut CertificateParams)) -> Signer {
-        let mut params = CertificateParams::new([name.to_owned()]).unwrap();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        change(&mut params);
-        let key = KeyPair::generate().unwrap();
-        match issuer {
-            Some(issuer) => CertifiedIssuer::signed_by(params, key, issuer).unwrap(),
-            None => CertifiedIssuer::self_signed(params, key).unwrap(),
-        }
-    }
-
-    /// The result for a server whose root and intermediate CA have these changes.
-    fn with_cas(
-        of_root: impl Fn(&mut CertificateParams),
-        of_middle: impl Fn(&mut CertificateParams),
-    ) -> Result<(), PathError> {
-        let root = issue("root", None, of_root);
-        let middle = issue("middle", Some(&root), of_middle);
-        let leaf = issue("leaf", Some(&middle), |_| {});
-        let sent = [middle.der().clone(), root.der().clone()];
-        verify_server(leaf.der(), &sent, &sent[1..], crate::base::clock::now())
-    }
-
-    #[test]
-    fn every_issuer_must_be_allowed_to_sign() {
-        let refused = |name: &str| Err(PathError::NotAnIssuer(format!("`{name}`")));
-        assert_eq!(with_cas(|_| {}, |_| {}), Ok(()));
-        assert_eq!(with_cas(|_| {}, |ca| ca.is_ca = IsCa::ExplicitNoCa), refused("middle"));
-        assert_eq!(with_cas(|_| {}, |ca| ca.is_ca = IsCa::NoCa), refused("middle"));
-        assert_eq!(with_cas(|_| {}, |ca| ca.key_usages = vec![KeyUsagePurpose::CrlSign]), refused("middle"));
-        assert_eq!(with_cas(|ca| ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0)), |_| {}), refused("root"));
-        assert_eq!(with_cas(|ca| ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(1)), |_| {}), Ok(()));
-    }
-
-    #[test]
-    fn the_limits_of_an_issuer_apply_to_the_server() {
-        let expired = with_cas(|_| {}, |ca| ca.not_after = rcgen::date_time_ymd(2020, 1, 1));
-        assert_eq!(expired, Err(PathError::IssuerNotValid("`middle`".to_owned())));
-        let for_clients = with_cas(|_| {}, |ca| ca.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]);
-        assert_eq!(for_clients, Err(PathError::WrongPurpose("`middle`".to_owned())));
-        let limit = |ca: &mut CertificateParams| {
-            let permitted_subtrees = vec![GeneralSubtree::DnsName("other".to_owned())];
-            ca.name_constraints = Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
-        };
-        assert_eq!(with_cas(limit, |_| {}), Err(PathError::Constrained));
-    }
-
-    #[test]
-    fn a_ca_that_only_the_server_sends_is_not_trusted() {
-        let (trusted, forged) = (issue("root", None, |_| {}), issue("root", None, |_| {}));
-        let leaf = issue("leaf", Some(&forged), |_| {});
-        let sent = vec![forged.der().clone(); 200];
-        let verify = |roots: &[CertificateDer<'_>]| verify_server(leaf.der(), &sent, roots, crate::base::clock::now());
-        assert_eq!(verify(std::slice::from_ref(trusted.der())), Err(PathError::BadSignature));
-        assert_eq!(verify(&[]), Err(PathError::UnknownIssuer));
-        assert_eq!(verify(std::slice::from_ref(leaf.der())), Ok(()));
-    }
-
-    #[test]
-    fn a_wildcard_matches_exactly_one_label() {
-        for (pattern, host, expected) in [
-            ("*.internal", "etcd_1.Internal.", true),
-            ("*.internal", "internal", false),
-            ("*.internal", "a.b.internal", false),
-            ("e*.internal", "etcd.internal", false),
-            ("a.*.internal", "a.b.internal", false),
-            ("*", "etcd", false),
-        ] {
-            assert_eq!(matches_name(pattern, host), expected, "{pattern} {host}");
-        }
-        assert!(!is_valid_for(issue("*.0.0.1", None, |_| {}).der(), "127.0.0.1"));
-    }
-}
+mod tests;

@@ -1,4 +1,4 @@
-//! Verifies servers. A certificate must satisfy the rules of the web's PKI or those of etcdctl.
+//! Verifies servers by the rules of etcdctl.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 #[derive(Clone, Debug)]
 pub(super) struct Verifier {
     web: Arc<WebPkiServerVerifier>,
-    roots: Vec<CertificateDer<'static>>,
+    pub(super) roots: Vec<CertificateDer<'static>>,
     /// The connection is tunneled to the loopback interface of a host.
     pub(super) on_loopback: bool,
 }
@@ -53,16 +53,11 @@ fn rejection(error: PathError) -> Error {
     })
 }
 
-/// Whether the error has dates or names, which explain more than any other cause.
-fn has_details(error: &Error) -> bool {
-    matches!(
-        error,
-        Error::InvalidCertificate(
-            CertificateError::ExpiredContext { .. }
-                | CertificateError::NotValidYetContext { .. }
-                | CertificateError::NotValidForNameContext { .. }
-        )
-    )
+/// The error for an expired certificate, with its date.
+fn expired(certificate: &CertificateDer<'_>, time: UnixTime) -> Option<Error> {
+    let not_after =
+        UnixTime::since_unix_epoch(Certificate::read(certificate)?.not_after.as_duration().try_into().ok()?);
+    Some(CertificateError::ExpiredContext { time, not_after }.into())
 }
 
 impl ServerCertVerifier for Verifier {
@@ -71,21 +66,17 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        ocsp: &[u8],
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if let Err(error @ PathError::UnsupportedKey(_)) = path::check_key(certificate) {
             return Err(rejection(error));
         }
-        let strict = match self.web.verify_server_cert(certificate, intermediates, name, ocsp, now) {
-            Ok(verified) => return Ok(verified),
-            Err(error) => error,
-        };
         let time = i64::try_from(now.as_secs()).ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
         let time = time.ok_or(Error::FailedToGetCurrentTime)?;
         match path::verify_server(certificate, intermediates, &self.roots, time) {
-            Ok(()) => self.check_name(certificate, name).map(|()| ServerCertVerified::assertion()),
-            Err(_) if has_details(&strict) => Err(strict),
+            Ok(_) => self.check_name(certificate, name).map(|()| ServerCertVerified::assertion()),
+            Err(error @ PathError::Expired) => Err(expired(certificate, now).unwrap_or_else(|| rejection(error))),
             Err(error) => Err(rejection(error)),
         }
     }
