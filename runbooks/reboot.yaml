@@ -2,24 +2,31 @@ title: Reboot ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
   Reboots hosts one at a time, the leader last. Leadership is moved away before each reboot. Each
   member must be healthy and caught up before the next host reboots. A reboot that would lose quorum
-  is refused. If a host does not come back, the run stops and can be continued with `etcdops
-  resume`.
+  or a member's data is refused. A cluster with one voter is backed up first. If a host does not come
+  back, the run stops and can be continued with `etcdops resume`.
 command:
   name: reboot
   about: Reboot hosts one at a time, leader last
   position: 4
   arguments:
     - {parameter: hosts, value: HOST, help: "Hosts to reboot (default: prompt)"}
+    - {parameter: no_backup, flag: no-backup, help: "Skip the backup of a single-member cluster"}
   examples:
     - "etcdops reboot etcd-1 etcd-2 etcd-3      # rolling reboot"
     - "etcdops reboot etcd-2 --plan"
 parameters:
   hosts: {type: host, many: true, help: The hosts to reboot.}
+  no_backup: {type: bool, default: false, help: Skip the backup that is taken before the only voter stops.}
 facts:
   unit: {hosts: "${{ hosts }}", do: {service.inspect: {}}}
 requires:
   - bootstrap: {none_on: "${{ hosts }}"}
 steps:
+  - id: backup
+    phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
+    when: not no_backup and cluster.size == 1 and hosts | selectattr('voter') | selectattr('up') | list | length > 0
+    include: backup
+    with: {copies: false, purpose: before-reboot}
   - id: each
     phase:
       title: Reboot ${{ item.name }}
