@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::certificate::Certificate;
 use super::doubt::Doubt;
 use super::member::{Id, Member};
 use super::model::{Model, ModelMember};
@@ -40,6 +42,10 @@ pub enum Symptom {
     CertificateExpired,
     /// The server rejects the client certificate, which has expired.
     ClientCertificateExpired,
+    /// The server rejects the client certificate, whose CA has expired.
+    CaExpired,
+    /// The server's certificate chain breaks a rule of X.509, for example because an issuer is not a CA.
+    ChainInvalid,
     /// A certificate is not valid yet, or is valid by the clock of only one side.
     ClockSkew,
     /// The server certificate is not valid for the name in the URL.
@@ -133,6 +139,9 @@ pub struct MemberSeen {
     pub cluster_id: Option<Id>,
     /// When the certificate of its client port ends; `None` without TLS, or not seen.
     pub certificate_not_after: Option<jiff::Timestamp>,
+    /// The CA through which that certificate is trusted.
+    #[serde(skip)]
+    pub trusted_ca: Option<Arc<Certificate>>,
     /// The members in its own view.
     #[serde(default)]
     pub own_list: OwnList,

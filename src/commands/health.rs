@@ -200,9 +200,10 @@ fn exit(format: Format, health: &Health) -> Exit {
 /// The exit code of a monitoring plugin.
 fn nagios(health: &Health) -> u8 {
     let severities = || health.report.problems().map(|problem| problem.severity);
+    let outages = [Code::QuorumReadFailed, Code::CertificateChainInvalid, Code::CertificateExpired];
     match health.verdict {
         // The members are up, and clients are not served.
-        ClusterVerdict::Unknown if health.has(Code::QuorumReadFailed) => 2,
+        ClusterVerdict::Unknown if outages.into_iter().any(|code| health.has(code)) => 2,
         ClusterVerdict::Unknown => 3,
         ClusterVerdict::NoQuorum => 2,
         _ if severities().any(|severity| severity == Severity::Critical) => 2,

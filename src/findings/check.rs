@@ -112,6 +112,8 @@ impl Check {
             Code::PeerLinkDown | Code::MemberIsolated => Self::PeerLinks,
             Code::PeerUrlWrong
             | Code::NextStartUnsafe
+            | Code::ServiceNotEnabled
+            | Code::AuthenticationDisabled
             | Code::InventoryMismatch
             | Code::MemberOutsideUnit
             | Code::NeverCompacted
@@ -119,8 +121,9 @@ impl Check {
             Code::CertificateExpiring
             | Code::CertificateExpired
             | Code::CertificateNotYetValid
+            | Code::CertificateChainInvalid
             | Code::ClientCertificateExpired => Self::Certificates,
-            Code::DataFilesLost => Self::DataFiles,
+            Code::DataFilesLost | Code::DataNotPersistent => Self::DataFiles,
             Code::DiskNearlyFull | Code::DefragLeftover => Self::DiskSpace,
             Code::HostUnreachable
             | Code::OldData

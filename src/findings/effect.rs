@@ -27,6 +27,10 @@ pub enum Effect {
     PreventsStart(Override),
     /// The members on the finding's hosts would lose their data when they stop.
     StopLosesData,
+    /// The members on the finding's hosts would not find their data after a reboot.
+    RebootLosesData,
+    /// The members on the finding's hosts do not start at boot.
+    DownAfterBoot,
     /// It is not known which data is correct. These changes are forbidden, all others get a warning, and snapshots
     /// are marked as suspect.
     DisputesData(&'static [Change]),
@@ -37,19 +41,22 @@ pub enum Effect {
 pub enum Override {
     Peers,
     NextStart,
+    NextBoot,
     Certificates,
     DataFiles,
     DataLoss,
 }
 
 impl Override {
-    pub const ALL: [Self; 5] = [Self::Peers, Self::NextStart, Self::Certificates, Self::DataFiles, Self::DataLoss];
+    pub const ALL: [Self; 6] =
+        [Self::Peers, Self::NextStart, Self::NextBoot, Self::Certificates, Self::DataFiles, Self::DataLoss];
 
     /// The name after `--accept`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Peers => "peers",
             Self::NextStart => "next_start",
+            Self::NextBoot => "next_boot",
             Self::Certificates => "certificates",
             Self::DataFiles => "data_files",
             Self::DataLoss => "data_loss",
@@ -61,6 +68,7 @@ impl Override {
         match self {
             Self::Peers => "The remaining voters can open new connections to each other.",
             Self::NextStart => "A member that is stopped can start again with its configuration.",
+            Self::NextBoot => "A member whose host is rebooted starts again with its data.",
             Self::Certificates => "A member that is stopped has valid certificates.",
             Self::DataFiles => "A member that is stopped has its database and WAL on disk.",
             Self::DataLoss => "The key history is not needed to undo a loss of keys.",
@@ -77,6 +85,8 @@ impl Code {
             Self::NextStartUnsafe | Self::PeerUrlWrong | Self::MemberOutsideUnit => Effect::PreventsStart(Override::NextStart),
             Self::MemberIsolated => Effect::PreventsStart(Override::Peers),
             Self::DataFilesLost => Effect::StopLosesData,
+            Self::DataNotPersistent => Effect::RebootLosesData,
+            Self::ServiceNotEnabled => Effect::DownAfterBoot,
             Self::CertificateExpired | Self::CertificateNotYetValid => Effect::PreventsStart(Override::Certificates),
 
             // `step::majority` guards membership changes, because it knows which member has which data.
@@ -89,6 +99,8 @@ impl Code {
             Self::RevisionRecovered | Self::MembersLost => Effect::Warns(&[Stop, Remove, Backup]),
             // The new cluster's data is sound in itself, and its backups carry its own ID.
             Self::ClusterIdChanged => Effect::Warns(&[Stop, Remove, Join, Promote, Backup, Compact]),
+            // Replacing the CA needs restarts.
+            Self::CertificateChainInvalid => Effect::Warns(&[Stop, Join]),
             Self::ForeignCluster => Effect::Warns(&[Backup]),
             Self::DiskNearlyFull | Self::MemberBehind => Effect::Warns(&[Stop]),
 
@@ -131,6 +143,7 @@ impl Code {
             | Self::HostFenced
             // No change makes these worse.
             | Self::MemberSlow
+            | Self::AuthenticationDisabled
             | Self::MemberRestarted
             | Self::FrequentElections
             | Self::FsyncSlow

@@ -76,6 +76,8 @@ pub struct Evidence {
     pub read_denied: bool,
     /// Why etcd rejected the login, if no member accepted it.
     pub login_failure: Option<String>,
+    /// A user is configured, and etcd has authentication disabled.
+    pub auth_disabled: bool,
     /// Endpoints that have refused a write for lack of space since their start, according to their metrics.
     pub refused_writes: Vec<String>,
     /// The result of `health --try-write`.

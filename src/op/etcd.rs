@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::keys::{KeySeen, KeyWrite};
+use crate::cluster::certificate::Certificate;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
@@ -210,6 +211,8 @@ pub struct StatusAnswer {
     pub revision: u64,
     /// The expiry of the certificate that the endpoint presents; `None` without TLS.
     pub certificate_not_after: Option<jiff::Timestamp>,
+    /// The CA through which that certificate is trusted.
+    pub trusted_ca: Option<Arc<Certificate>>,
 }
 
 /// Shared between clones, because the list of every member is passed on several times.
@@ -225,6 +228,8 @@ pub enum EtcdAnswer {
     Read {
         cluster_id: Id,
         revision: u64,
+        /// A login was attempted, and etcd replied that authentication is not enabled.
+        auth_disabled: bool,
     },
     /// The linearizable read was denied after it had reached quorum: quorum is proved, but the revision is unknown.
     ReadDenied,

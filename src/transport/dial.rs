@@ -126,10 +126,13 @@ impl Dialer {
             .connect(name, plain)
             .await
             .map_err(|error| tls_failure(&error, target, notes, tls, forward.as_ref()))?;
-        let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| Certificate::read(chain.first()?));
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let certificate = chain.first().and_then(|leaf| Certificate::read(leaf));
+        let trusted_ca = tls.trusted_ca(chain).map(Arc::new);
         with_notes(notes, |notes| {
             notes.stage = Stage::Secured;
             notes.certificate_not_after = certificate.map(|certificate| certificate.not_after);
+            notes.trusted_ca = trusted_ca;
         });
         let tls = Some((target.host.clone(), tls.own()));
         Ok(Stream::new(Box::new(stream), notes.clone(), tls))

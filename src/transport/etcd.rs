@@ -109,8 +109,10 @@ impl Etcd {
             Err(error) if errors::of_learner(&error) => self.log_in_elsewhere(link, credentials, op, error).await?,
             ended => ended?,
         };
+        // Authentication may have been enabled since.
+        let has_no_token = link.is_auth_disabled().await;
         match carry_out(link, op, watch).await {
-            Err(error) if errors::token_expired(&error) => {
+            Err(error) if errors::token_expired(&error) || has_no_token && error.fault == Fault::Auth => {
                 link.forget(token).await;
                 link.log_in(credentials, op.what()).await?;
                 carry_out(link, op, watch).await

@@ -11,7 +11,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::dial::{SharedNotes, with_notes};
 use super::tls;
-use crate::cluster::certificate::Certificate;
 
 /// The TLS error inside an input/output error.
 pub(super) fn inner_tls(error: &io::Error) -> Option<&rustls::Error> {
@@ -35,7 +34,7 @@ pub struct Stream {
     inner: Box<dyn Duplex>,
     notes: SharedNotes,
     /// With TLS: the name of the server, and the certificate that we sent.
-    tls: Option<(String, Option<Arc<Certificate>>)>,
+    tls: Option<(String, Option<Arc<tls::OwnCertificate>>)>,
     /// The protocol above TLS has received data.
     served: bool,
 }
@@ -122,7 +121,7 @@ impl Stream {
     pub(super) fn new(
         inner: Box<dyn Duplex>,
         notes: SharedNotes,
-        tls: Option<(String, Option<Arc<Certificate>>)>,
+        tls: Option<(String, Option<Arc<tls::OwnCertificate>>)>,
     ) -> Self {
         Self { inner, notes, tls, served: false }
     }

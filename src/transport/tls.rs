@@ -13,7 +13,8 @@ use rustls::{AlertDescription, CertificateError, ClientConfig, RootCertStore};
 use self::verifier::Verifier;
 use super::target::DialError;
 use crate::base::clock;
-use crate::cluster::certificate::{Certificate, algorithms};
+use crate::cluster::certificate::path::{self, PathError};
+use crate::cluster::certificate::{self, Certificate, algorithms};
 use crate::cluster::host::TlsFiles;
 use crate::cluster::observed::Symptom;
 use crate::cluster::tls;
@@ -33,13 +34,35 @@ pub enum TlsError {
 /// A cluster's TLS identity, read once. Without a CA file the machine's own authorities are used.
 #[derive(Debug)]
 pub struct Tls {
-    verifier: Option<Verifier>,
+    /// Without a CA file it is set on first use. `None`: the machine has no CAs.
+    verifier: OnceLock<Option<Verifier>>,
     on_loopback: bool,
     identity: Option<tls::Identity>,
     /// The certificate of the identity.
-    own: Option<Arc<Certificate>>,
+    own: Option<Arc<OwnCertificate>>,
     grpc: OnceLock<Arc<ClientConfig>>,
     http: OnceLock<Arc<ClientConfig>>,
+}
+
+/// The client certificate, with the facts that explain why a server rejects it.
+#[derive(Debug)]
+pub struct OwnCertificate {
+    certificate: Certificate,
+    /// The CAs in the local bundle that it leads to.
+    cas: Vec<Certificate>,
+}
+
+impl OwnCertificate {
+    fn of(identity: &tls::Identity, bundle: &[CertificateDer<'static>]) -> Option<Self> {
+        let first = identity.chain.first()?;
+        let chain = certificate::chain(first, &[identity.chain.as_slice(), bundle].concat());
+        let cas = chain.iter().skip(1).filter(|ca| bundle.contains(ca)).filter_map(|ca| Certificate::read(ca));
+        Some(Self { certificate: Certificate::read(first)?, cas: cas.collect() })
+    }
+
+    fn expired_ca(&self) -> Option<&Certificate> {
+        self.cas.iter().max_by_key(|ca| ca.not_after).filter(|ca| ca.not_after < clock::now())
+    }
 }
 
 /// The protocol agreed in the handshake.
@@ -64,10 +87,11 @@ impl Tls {
     pub fn load(files: &TlsFiles) -> Result<Self, TlsError> {
         install_provider();
         let material = tls::read(files)?;
-        let own = material.own_certificate().map(Arc::new);
+        let own =
+            material.identity.as_ref().and_then(|own| OwnCertificate::of(own, &material.authorities)).map(Arc::new);
         let verifier = match &files.ca {
-            Some(path) => Some(trusted(material.authorities, path)?),
-            None => None,
+            Some(path) => OnceLock::from(Some(trusted(material.authorities, path)?)),
+            None => OnceLock::new(),
         };
         Ok(Self {
             verifier,
@@ -86,7 +110,7 @@ impl Tls {
     }
 
     /// Our certificate, for [`explain`].
-    pub fn own(&self) -> Option<Arc<Certificate>> {
+    pub fn own(&self) -> Option<Arc<OwnCertificate>> {
         self.own.clone()
     }
 
@@ -114,9 +138,18 @@ impl Tls {
         Ok(config)
     }
 
+    /// The CA through which a server with this chain is trusted. The handshake does not check its dates.
+    pub fn trusted_ca(&self, chain: &[CertificateDer<'_>]) -> Option<Certificate> {
+        let (leaf, intermediates) = chain.split_first()?;
+        path::verify_server(leaf, intermediates, &self.verifier()?.roots, clock::now()).ok()?
+    }
+
+    fn verifier(&self) -> Option<&Verifier> {
+        self.verifier.get_or_init(|| Verifier::trusting(rustls_native_certs::load_native_certs().certs)).as_ref()
+    }
+
     fn build(&self) -> Result<ClientConfig, TlsError> {
-        let machine = || Verifier::trusting(rustls_native_certs::load_native_certs().certs);
-        let mut verifier = self.verifier.clone().or_else(machine).ok_or(TlsError::NoRoots)?;
+        let mut verifier = self.verifier().cloned().ok_or(TlsError::NoRoots)?;
         verifier.on_loopback = self.on_loopback;
         let builder = ClientConfig::builder().dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         Ok(match &self.identity {
@@ -135,7 +168,16 @@ fn trusted(authorities: Vec<CertificateDer<'static>>, path: &Path) -> Result<Ver
 }
 
 /// Which check failed, and what to do about it. `own`: the certificate that was sent.
-pub fn explain(error: &rustls::Error, name: &str, own: Option<&Certificate>) -> DialError {
+pub fn explain(error: &rustls::Error, name: &str, own: Option<&OwnCertificate>) -> DialError {
+    if let rustls::Error::AlertReceived(alert) = error
+        && (rejects_client(*alert) || *alert == AlertDescription::CertificateExpired)
+        && let Some(ca) = own.and_then(OwnCertificate::expired_ca)
+    {
+        let (subject, end) = (ca.subject.escape_debug(), clock::rfc3339(ca.not_after));
+        let text = format!("server rejected the client certificate, whose CA `{subject}` has expired ({end})");
+        return DialError::new(Fault::Tls, text).with_symptom(Symptom::CaExpired);
+    }
+    let own = own.map(|own| &own.certificate);
     let text = match error {
         rustls::Error::InvalidCertificate(certificate) => certificate_problem(certificate, name),
         rustls::Error::AlertReceived(alert) => alert_problem(*alert, own),
@@ -157,6 +199,9 @@ fn symptom(error: &rustls::Error, own: Option<&Certificate>) -> Option<Symptom> 
                 Some(Symptom::NameMismatch)
             }
             CertificateError::UnknownIssuer | CertificateError::BadSignature => Some(Symptom::UnknownCa),
+            CertificateError::Other(other) => {
+                other.0.downcast_ref::<PathError>()?.is_fault_of_chain().then_some(Symptom::ChainInvalid)
+            }
             _ => None,
         },
         rustls::Error::AlertReceived(AlertDescription::CertificateExpired) => {
@@ -177,10 +222,7 @@ fn certificate_problem(error: &CertificateError, name: &str) -> String {
             "server certificate is not valid for any names (reissue it with {name} among its subject alternative names)"
         ),
         CertificateError::NotValidForNameContext { presented, .. } => {
-            // rustls lists them as `DnsName("a")` and `IpAddress(10.0.0.1)`.
-            let bare = presented.iter().map(|one| one.split_once('(').map_or(one.as_str(), |(_, rest)| rest));
-            let names: Vec<&str> = bare.map(|one| one.trim_matches(['"', ')'])).collect();
-            format!("server certificate is not valid for {name}, only for {}", names.join(", "))
+            format!("server certificate is not valid for {name}, only for {}", presented.join(", "))
         }
         CertificateError::NotValidForName => format!("server certificate is not valid for {name}"),
         CertificateError::ExpiredContext { not_after, .. } => match moment(not_after.as_secs()) {
@@ -249,7 +291,8 @@ mod tests {
             params.not_after = rcgen::date_time_ymd(until, 1, 1);
             let made = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
             let alert = rustls::Error::AlertReceived(AlertDescription::CertificateExpired);
-            explain(&alert, "etcd-1", Certificate::first(&made).as_ref())
+            let own = OwnCertificate { certificate: Certificate::first(&made).unwrap(), cas: Vec::new() };
+            explain(&alert, "etcd-1", Some(&own))
         };
         let said = |from, until| explained(from, until).message;
         assert_eq!(explained(2020, 2021).symptom, Some(Symptom::ClientCertificateExpired));

@@ -13,14 +13,16 @@ enum Expected {
     Accepted,
     /// Both reject it, and etcdops says this.
     Rejected(&'static str),
+    /// etcdctl rejects it, and etcdops raises a critical alert that says this.
+    Critical(&'static str),
     /// Only etcdctl accepts it, and etcdops says this. `docs/certificates.md` lists these cases.
     Unsupported(&'static str),
 }
 
-use Expected::{Accepted, Rejected, Unsupported};
+use Expected::{Accepted, Critical, Rejected, Unsupported};
 
 /// The server's certificate, and the client's CA bundle.
-const SERVERS: [(&str, &str, Expected); 31] = [
+const SERVERS: [(&str, &str, Expected); 39] = [
     ("plain", "bundle", Accepted),
     ("p384", "ca", Accepted),
     ("ed25519", "ca", Accepted),
@@ -47,10 +49,18 @@ const SERVERS: [(&str, &str, Expected); 31] = [
     ("of-limited", "ca", Rejected("constraints")),
     ("for-clients", "ca", Rejected("serverAuth")),
     ("critical", "ca", Rejected("critical extension")),
-    ("expired", "expired", Rejected("expired")),
+    ("expired", "expired", Critical("expired")),
     ("elsewhere", "elsewhere", Rejected("only for 127.0.0.2")),
     ("v1", "ca", Rejected("not valid for any names")),
     ("sha1", "v1-ca", Rejected("unsupported signature")),
+    ("under-local-ca", "ca", Accepted),
+    ("under-limited", "ca", Rejected("constraints")),
+    ("under-old-ca", "old-ca", Critical("`old-ca` has expired")),
+    ("under-old-middle", "ca", Critical("`old-middle` has expired")),
+    ("under-pinned", "pinned", Critical("`pinned` is not allowed to sign")),
+    ("under-too-deep", "short-ca", Critical("`short-ca` is not allowed to sign")),
+    ("under-client-ca", "client-ca", Critical("serverAuth")),
+    ("under-no-signer", "ca", Critical("`no-signer` is not allowed to sign")),
     ("rsa1024", "ca", Unsupported("unsupported key")),
 ];
 
@@ -124,7 +134,7 @@ impl Bench {
     /// What differs from the expected result.
     fn compare(&self, server: &str, flags: &[String], expected: Expected) -> Option<String> {
         serve(&self.cli, server);
-        let is_valid = !matches!(expected, Rejected(_));
+        let is_valid = !matches!(expected, Rejected(_) | Critical(_));
         // etcdctl retries a rejected connection until its timeout.
         if self.etcdctl(flags, if is_valid { "20s" } else { "300ms" }) != is_valid {
             return Some(format!("{server} {flags:?}: etcdctl contradicts {expected:?}"));
@@ -135,6 +145,10 @@ impl Bench {
         let said = format!("{} {}", ran.stdout, ran.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
         let is_right = match expected {
             Accepted => ran.code == 0 && said.contains("e1"),
+            Critical(cause) => {
+                let nagios = self.cli.run(flags.iter().map(String::as_str).chain(["health", "-o", "nagios"]));
+                ran.code != 0 && said.contains(cause) && nagios.code == 2
+            }
             Rejected(cause) | Unsupported(cause) => ran.code != 0 && said.contains(cause),
         };
         (!is_right).then(|| format!("{server} {flags:?}: expected {expected:?}, got {}: {said}", ran.code))

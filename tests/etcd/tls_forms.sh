@@ -69,6 +69,18 @@ issue of-forged $ec forged "$ca $here"
 issue of-leaf $ec plain "$ca $here"
 issue of-v1 $ec v1 "$ca $here"
 issue of-limited $ec limited "$ca $here"
+issue old-ca $ec old-ca $ca -days -1
+issue pinned $ec pinned "basicConstraints=CA:FALSE $here"
+issue short-ca $ec short-ca $ca,pathlen:0
+issue too-deep $ec short-ca $ca
+issue client-ca $ec client-ca "$ca extendedKeyUsage=clientAuth"
+issue no-signer $ec ca "$ca keyUsage=digitalSignature"
+issue old-middle $ec ca $ca -days -1
+issue local-ca $ec ca "$ca nameConstraints=critical,permitted;IP:127.0.0.0/255.0.0.0"
+for signer in old-ca pinned too-deep client-ca no-signer old-middle local-ca limited; do
+    issue "under-$signer" $ec $signer $here
+    cat "$signer.crt" >>"under-$signer.crt"
+done
 cp chain.crt no-chain.crt
 cp chain.key no-chain.key
 cat middle.crt >>chain.crt

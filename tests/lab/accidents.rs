@@ -32,7 +32,7 @@ fn three_clusters_of_one_become_one_cluster() {
         // The package started etcd before it was configured.
         lab.exec(
             host,
-            "cp /etc/default/etcd /root/settings; : >/etc/default/etcd; systemctl start etcd; sleep 1
+            "cp /etc/default/etcd /root/settings; : >/etc/default/etcd; systemctl enable --now etcd; sleep 1
              cp /root/settings /etc/default/etcd; systemctl restart etcd",
         );
     }

@@ -262,3 +262,53 @@ fn a_wait_ends_if_no_server_certificate_is_valid() {
     lab.etcdops(&["resume", "--yes"]).good();
     assert_eq!(lab.etcdctl(&["get", "kept", "--print-value-only"]).trim(), "yes");
 }
+
+/// The certificates of the member and the client outlive their CA.
+#[test]
+fn an_expired_ca_is_critical_and_can_be_renewed() {
+    const ON_HOST: &str = "/etc/etcd/pki/ca.crt";
+    let lab = Lab::up(&["--members", "1", "--tls", "--client-cert-auth"]);
+    lab.etcdctl(&["put", "kept", "yes"]);
+    let pki = lab.folder().join("pki");
+    let in_pki = |script: &str| {
+        let ran = output(lab.bastion().command("sh", &["-ec", &format!("cd {}; {script}", pki.display())]));
+        assert!(ran.0, "{}", ran.1);
+    };
+    let expire = || {
+        in_pki("cat expired.crt >ca.crt");
+        lab.put(&pki.join("ca.crt"), "etcd-1", ON_HOST, "644");
+    };
+    let assert_critical = |exit_code| {
+        assert_ne!(lab.try_etcdctl(&["--command-timeout=1s", "get", "kept"]).code, Some(0));
+        assert_eq!(lab.problem_codes()[0], "certificate-chain-invalid");
+        assert_eq!(lab.etcdops(&["health", "--no-ssh"]).code, Some(exit_code));
+        assert_eq!(lab.etcdops(&["health", "--no-ssh", "-o", "nagios"]).code, Some(2));
+    };
+    let assert_repaired = || {
+        assert_eq!(lab.problem_codes(), [""; 0]);
+        assert_eq!(lab.etcdctl(&["get", "kept", "--print-value-only"]), "yes\n");
+    };
+    in_pki(
+        "openssl x509 -in ca.crt -signkey ca.key -days -1 -out expired.crt
+         openssl x509 -in expired.crt -signkey ca.key -days 3650 -out renewed.crt",
+    );
+    let [ca, key] = ["renewed.crt", "ca.key"].map(|name| pki.join(name).display().to_string());
+
+    // etcd still accepts the client.
+    expire();
+    assert_critical(10);
+    lab.etcdops(&["backup", "--yes"]).good();
+    in_pki("cat renewed.crt >>ca.crt");
+    lab.etcdops(&["certs", "replace-ca", "--ca", &ca, "--ca-key", &key, "--yes"]).good();
+    assert_repaired();
+
+    // etcd has loaded the expired CA, and rejects every client.
+    expire();
+    lab.exec("etcd-1", "systemctl restart etcd");
+    assert_critical(12);
+    in_pki("cat renewed.crt >ca.crt");
+    lab.put(&pki.join("ca.crt"), "etcd-1", ON_HOST, "644");
+    lab.exec("etcd-1", "systemctl restart etcd");
+    lab.etcdops(&["certs", "renew", "--ca-key", &key, "--yes"]).good();
+    assert_repaired();
+}

@@ -107,6 +107,10 @@ fn access_is_regained_without_losing_an_acknowledged_write() {
     let answers = [(TYPE_NAME, "lab"), (PROCEED, "y")];
     answering(lab.bastion(), "recover --from-copy --disable-auth --password-file /nonexistent", &answers, 0);
 
+    let is_reported = || lab.problem_codes().iter().any(|code| code == "authentication-disabled");
+    assert!(is_reported());
+    assert_eq!(lab.etcdops(&["health", "--no-ssh", "-o", "nagios"]).code, Some(1));
+
     set_password("", password);
     lab.exec("etcd-1", &format!("{ETCDCTL} auth enable"));
     assert_ne!(lab.try_exec("etcd-1", &format!("{ETCDCTL} get app/1")).code, Some(0));
@@ -119,4 +123,5 @@ fn access_is_regained_without_losing_an_acknowledged_write() {
     assert!(lab.etcdctl(&["lease", "list"]).contains("found 1 lease"));
     lab.etcdctl(&["get", "app/1", "--rev=1"]);
     lab.etcdops(&["health", "--timeout", "30s"]).good();
+    assert!(!is_reported());
 }

@@ -95,3 +95,65 @@ fn a_resumed_restart_waits_for_systemd(lab: &Lab) {
     let environment = lab.exec("etcd-3", "tr '\\0' '\\n' </proc/$(systemctl show -P MainPID etcd)/environ");
     assert!(environment.contains("ETCD_LOG_LEVEL=debug"), "{environment}");
 }
+
+/// `health` reports exactly this problem, `config check` shows it, and `reboot` changes nothing.
+#[track_caller]
+fn assert_reboot_refused(lab: &Lab, code: &str, cause: &str) {
+    let state = || lab.exec("etcd-1", "cat /proc/sys/kernel/random/boot_id; systemctl show -P MainPID etcd");
+    let before = state();
+    assert_eq!(lab.problem_codes(), [code]);
+    let checked = lab.etcdops(&["config", "check", "-o", "json", "--timeout", "30s"]).good();
+    assert!(checked.contains(cause), "{checked}");
+    let refused = lab.etcdops(&["reboot", "etcd-1", "--yes", "--timeout", "30s"]);
+    assert!(refused.code == Some(3) && refused.stderr.contains("next_boot"), "{refused:#?}");
+    assert_eq!(state(), before);
+}
+
+#[test]
+fn a_reboot_is_refused_until_the_member_would_come_back_with_its_data() {
+    const DATA: &str = "/var/lib/etcd/default";
+    let lab = Lab::up(&["--members", "1", "--no-start"]);
+    let on_host = |script: &str| lab.exec("etcd-1", script);
+    let run = |words: &[&str]| lab.etcdops(&[words, &["etcd-1", "--yes", "--timeout", "60s"]].concat()).good();
+    let fstab = |line: &str| on_host(&format!("echo '{line}' >/etc/fstab"));
+    let refused = |cause| assert_reboot_refused(&lab, "data-not-persistent", cause);
+    on_host(&format!("install -d -o etcd /srv/disk; mount --bind /srv/disk {DATA}; systemctl enable --now etcd"));
+    lab.etcdctl(&["put", "kept", "yes"]);
+    refused("is not mounted at boot");
+    run(&["restart"]);
+    fstab(&format!("/srv/disk {DATA} none bind,noauto"));
+    refused("is not mounted at boot");
+    fstab(&format!("/srv/other {DATA} none bind"));
+    refused("another source");
+    fstab(&format!("/srv/disk {DATA}/ none bind"));
+    assert_eq!(lab.problem_codes(), [""; 0]);
+
+    on_host(&format!(
+        "systemctl stop etcd; mv {DATA}/member/wal /dev/shm/wal
+         echo ETCD_WAL_DIR=/dev/shm/wal >>/etc/default/etcd; systemctl start etcd"
+    ));
+    refused("is in memory");
+    on_host(&format!(
+        "systemctl stop etcd; mv /dev/shm/wal {DATA}/member/wal; sed -i '$d' /etc/default/etcd
+         systemctl disable etcd; systemctl enable --runtime --now etcd"
+    ));
+    assert_reboot_refused(&lab, "service-not-enabled", "etcd.service is not enabled");
+
+    // The run starts a disabled unit itself.
+    on_host("systemctl disable --runtime etcd");
+    run(&["reboot"]);
+    assert!(lab.newest_backup().ends_with("before-reboot"));
+    assert_eq!(lab.problem_codes(), ["service-not-enabled"]);
+
+    // etcdops cannot know that this unit mounts the volume. It also pulls in the disabled etcd.
+    on_host(&format!(
+        "printf '%s\\n' [Unit] Wants=etcd.service Before=etcd.service [Service] Type=oneshot \
+           'ExecStart=mount --bind /srv/disk {DATA}' [Install] WantedBy=multi-user.target >/etc/systemd/system/disk.service
+         : >/etc/fstab; systemctl enable disk"
+    ));
+    refused("is not mounted at boot");
+    let backup = lab.newest_backup();
+    run(&["reboot", "--accept", "next_boot", "--no-backup"]);
+    assert_eq!(lab.newest_backup(), backup);
+    assert_eq!(lab.etcdctl(&["get", "kept", "--print-value-only"]), "yes\n");
+}

@@ -195,6 +195,7 @@ impl Builder {
             unpacked: BTreeSet::new(),
             damaged: BTreeSet::new(),
             deleted: BTreeMap::new(),
+            latent: super::latent::Latent::default(),
             packed: Shared::default(),
             clients_stopped: false,
         }

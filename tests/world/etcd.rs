@@ -72,6 +72,7 @@ impl State {
             EtcdOp::Snapshot { .. } => return Ok(self.snapshot(host)),
             EtcdOp::LinearizableRead if process.leader.is_some() => {
                 return Ok(EtcdAnswer::Read {
+                    auth_disabled: self.latent.auth_disabled,
                     cluster_id: Id(process.cluster),
                     revision: self.copies[process.copy].applied.revision(),
                 });
@@ -208,6 +209,7 @@ impl State {
             downgrade_to: self.downgrade,
             revision: copy.applied.revision(),
             certificate_not_after: None,
+            trusted_ca: self.latent.expired_ca.clone(),
         }
     }
 

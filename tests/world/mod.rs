@@ -22,6 +22,7 @@ mod fault_schedule;
 mod files;
 mod hostops;
 mod keys;
+mod latent;
 mod leases;
 mod library;
 mod log;

@@ -256,6 +256,7 @@ impl State {
             at_next_start: settings::changes(settings, &configured),
             config: Arc::clone(self.configured(host)),
             ground: self.ground(host),
+            boot: self.boot_faults(host),
             settings: settings.clone(),
             ..ServiceSeen::default()
         };

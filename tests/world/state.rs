@@ -100,6 +100,7 @@ pub(super) struct State {
     pub(super) damaged: BTreeSet<usize>,
     /// Data directories from which a file was deleted.
     pub(super) deleted: BTreeMap<usize, super::next_start::DataFile>,
+    pub(super) latent: super::latent::Latent,
     /// The content of each archive that a host has made for another one, by its digest.
     pub(super) packed: Shared<BTreeMap<String, DataCopy>>,
 }

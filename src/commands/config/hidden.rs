@@ -2,7 +2,8 @@
 
 use super::findings::{CheckVerdict, Finding, finding};
 use crate::cluster::observed::Standing;
-use crate::findings::{Check, Gap, Outcome};
+use crate::findings::problem::Code;
+use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::procedures::health::examine::Examined;
 
 pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
@@ -10,7 +11,12 @@ pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
     // A host that does not respond has an error of its own.
     let responded = |name: &&String| examined.hosts.iter().any(|(host, answer)| host == *name && answer.is_ok());
     let mut found = Vec::new();
-    for result in report.of(Check::PeerLinks).chain(report.of(Check::DataFiles)) {
+    let is_shown = |result: &&CheckResult| {
+        let codes = [Code::ServiceNotEnabled, Code::CertificateChainInvalid];
+        matches!(result.check, Check::PeerLinks | Check::DataFiles)
+            || matches!(&result.outcome, Outcome::Failed(problem) if codes.contains(&problem.code))
+    };
+    for result in report.results.iter().filter(is_shown) {
         let text = match &result.outcome {
             Outcome::Failed(problem) => problem.text.clone(),
             Outcome::NotChecked(Gap::Failed(reason)) => format!("not checked: {reason}"),
@@ -19,6 +25,8 @@ pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
         let hosts = result.hosts.iter().filter(responded);
         found.extend(hosts.map(|host| finding(host, result.check.subject(), CheckVerdict::Warning, &text)));
     }
+    let disabled = report.problems().filter(|problem| problem.code == Code::AuthenticationDisabled);
+    found.extend(disabled.map(|problem| finding("here", "login", CheckVerdict::Warning, &problem.text)));
     // Up to etcd 3.4 a member reports its status without a login, so it looks healthy.
     let looks_healthy = evidence.observed.members.iter().any(|seen| seen.standing == Standing::Healthy);
     match &evidence.login_failure {

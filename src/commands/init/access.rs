@@ -153,6 +153,7 @@ fn lacks_credentials(error: &CallError) -> bool {
         Some(
             Symptom::TlsRequired
             | Symptom::UnknownCa
+            | Symptom::CaExpired
             | Symptom::ClientCertificateRejected
             | Symptom::ClientCertificateExpired,
         ) => true,

@@ -127,6 +127,10 @@ impl<'p> Guarded<'p> {
             Effect::Warns(changes) => return changes.contains(&self.change).then(|| Concern::of(problem, None)),
             Effect::DisputesData(changes) => changes.contains(&self.change).then_some(Override::DataLoss),
             Effect::StopLosesData => own.map(|_| Override::DataFiles),
+            Effect::RebootLosesData | Effect::DownAfterBoot if own.is_none() || !self.is_reboot() => return None,
+            // The plan does not rely on a start at boot.
+            Effect::DownAfterBoot if self.call.action.with["starts_etcd"] == false => None,
+            Effect::RebootLosesData | Effect::DownAfterBoot => Some(Override::NextBoot),
             Effect::PreventsStart(name) => {
                 self.must_start_as_it_is(own?, model)?;
                 (!self.may_stay_down(model)).then_some(name)
@@ -215,6 +219,11 @@ impl<'p> Guarded<'p> {
             model.voters().filter(|voter| voter.up && !leaving.contains(voter)).collect();
         let needed = needed(model.voter_count() - usize::from(self.change == Change::Remove));
         (needed > 1 && remaining.len() >= needed).then_some((remaining, needed))
+    }
+
+    /// Whether the change reboots the host, which can also harm a member that is stopped.
+    pub fn is_reboot(&self) -> bool {
+        self.call.action.name == "host.reboot"
     }
 
     /// The plan announces an outage for this step, or the operator has accepted one that follows it.

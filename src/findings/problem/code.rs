@@ -31,6 +31,7 @@ codes! {
     // Connections
     NameNotResolved,
     AuthenticationFailed,
+    AuthenticationDisabled,
     TlsFailed,
     NotEtcd,
     StrayEndpoint,
@@ -90,6 +91,8 @@ codes! {
     // Hosts
     NextStartUnsafe,
     DataFilesLost,
+    DataNotPersistent,
+    ServiceNotEnabled,
     MemberOutsideUnit,
     SettingsDiffer,
     InventoryMismatch,
@@ -99,6 +102,7 @@ codes! {
     CertificateExpiring,
     CertificateExpired,
     CertificateNotYetValid,
+    CertificateChainInvalid,
     ClientCertificateExpired,
     // Runs
     RunUnfinished,

@@ -75,6 +75,7 @@ fn fill_status(row: &mut MemberSeen, status: &StatusAnswer, took_ms: f64) {
     row.leader = status.leader;
     row.cluster_id = Some(Id(status.cluster_id));
     row.certificate_not_after = status.certificate_not_after;
+    row.trusted_ca.clone_from(&status.trusted_ca);
     if status.leader.is_none() {
         row.standing = Standing::Unhealthy;
         row.cause = Some(etcd_cause("no leader"));

@@ -56,6 +56,10 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
             ..Observed::default()
         },
         login_failure: login_failure(&endpoints),
+        auth_disabled: endpoints.iter().any(|endpoint| match endpoint.read {
+            Some(Ok(EtcdAnswer::Read { cluster_id: of, auth_disabled, .. })) => auth_disabled && cluster_id == Some(of),
+            _ => false,
+        }),
         refused_writes: urls(|endpoint| endpoint.refused_writes),
         mute: urls(is_mute),
         not_ready: urls(is_not_ready),

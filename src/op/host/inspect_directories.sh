@@ -11,16 +11,16 @@ report_place() {
   [ "$existing" = "$1" ] || mount_point=$(stat -c %m -- "$existing/." 2>/dev/null)
   put place "$1$nl$real$nl$existing$nl$mount_point$nl$dangling"
 }
-# Prints each volume that the host declares: the file, a tab, and the mount point.
+# Prints each volume that the host declares: the file and the mount point, and for /etc/fstab the source and the options, separated by tabs.
 declared_volumes() {
   set --
   for f in /etc/fstab /etc/systemd/system/*.mount; do [ ! -f "$f" ] || set -- "$@" "$f"; done
   [ $# != 0 ] || return 0
-  awk 'FILENAME == "/etc/fstab" { if ($1 !~ /^#/ && $2 ~ /^\/./) { gsub(/\\040/, " ", $2); print FILENAME "\t" $2 }; next }
+  awk 'FILENAME == "/etc/fstab" { if ($1 !~ /^#/ && $2 ~ /^\/./) { $0 = $2 "\t" $1 "\t" $4; gsub(/\\040/, " "); print FILENAME "\t" $0 }; next }
     sub(/^[ \t]*Where[ \t]*=[ \t]*/, "") { sub(/[ \t\r]+$/, ""); print FILENAME "\t" $0 }' "$@" 2>/dev/null
 }
 report_if_unmounted() {
-  real=$(readlink -m -- "${1#*	}")
+  real=${1#*	}; real=$(readlink -m -- "${real%%	*}")
   # mountinfo escapes blanks.
   real=$real awk '{ gsub(/\\040/, " ", $5) } $5 == ENVIRON["real"] { found = 1 } END { exit !found }' /proc/self/mountinfo ||
     put unmounted "${1%%	*}$nl$real"

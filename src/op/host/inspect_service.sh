@@ -215,6 +215,7 @@ $({ tr '\0' '\n' <"/proc/$pid/environ"; tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/
   put listen "$listen"
   start_needs
   (identify_service) 2>/dev/null
+  (boot_facts) 2>/dev/null
   # Only the inspection itself has the functions for kubelet.
   ! command -v api_server_facts >/dev/null || (api_server_facts)
   traces

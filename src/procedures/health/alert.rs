@@ -14,6 +14,7 @@ pub enum Alert {
     MembersLost,
     DataDiffers,
     ClientCertificateExpired,
+    ChainRejected,
 }
 
 impl Alert {
@@ -28,6 +29,7 @@ impl Alert {
             Self::MembersLost => "has lost members".to_owned(),
             Self::DataDiffers => "has inconsistent data".to_owned(),
             Self::ClientCertificateExpired => "has an expired client certificate".to_owned(),
+            Self::ChainRejected => "has an invalid certificate chain".to_owned(),
         }
     }
 
@@ -42,6 +44,7 @@ impl Alert {
             Self::MembersLost => "members lost".to_owned(),
             Self::DataDiffers => "members hold different data".to_owned(),
             Self::ClientCertificateExpired => "client certificate expired".to_owned(),
+            Self::ChainRejected => "certificate chain invalid".to_owned(),
         }
     }
 }

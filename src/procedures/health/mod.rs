@@ -14,6 +14,7 @@ pub mod events;
 pub mod examine;
 pub mod leftovers;
 pub mod log_levels;
+mod next_boot;
 pub mod next_start;
 pub mod notes;
 mod package_defaults;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::problems::and_list;
 use super::problems::groups::without_details;
-use super::settings_drift;
+use super::{next_boot, settings_drift};
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host};
@@ -55,6 +55,7 @@ pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost])
         found.extend(gap.map(|gap| CheckResult::of_host(Check::Configuration, host, gap)));
     }
     found.extend(settings_drift::check(observed, &units));
+    found.extend(next_boot::check(observed, &units));
     found.extend(before_upgrade(&units));
     found
 }

@@ -3,6 +3,7 @@
 mod advertised;
 mod alarms;
 mod cause;
+mod chains;
 mod concerned;
 mod difference;
 mod etcdctl;
@@ -98,6 +99,7 @@ pub(super) fn all(
     let ill = members
         .iter()
         .filter(|seen| !separate::is_reported(evidence, seen) && !losses::is_reported(evidence, seen))
+        .filter(|seen| !chains::prevents_connection(seen))
         .filter_map(|seen| Some((seen, member(evidence, cluster, seen, (verdict, quorum), around)?)));
     let mut ill = groups(evidence, ill);
     let mut first = alarms::all(evidence);
@@ -106,6 +108,7 @@ pub(super) fn all(
     first.extend(losses::all(evidence, cluster));
     first.extend(separate::all(evidence, cluster));
     let mut found: Vec<CheckResult> = first.into_iter().map(placed).collect();
+    found.extend(chains::all(members, around.now));
     // A plugin's line has room for one problem: the reason for the verdict comes before a warning about the coming weeks.
     found.extend(ill.iter().map(TroubledMembers::result));
     let strays = members.iter().filter_map(|seen| Some((seen, stray(evidence, seen)?)));
@@ -115,7 +118,7 @@ pub(super) fn all(
     let unreachable = members.iter().filter_map(|seen| Some((seen, advertised(cluster, seen)?)));
     found.extend(groups(evidence, unreachable).iter().map(TroubledMembers::result));
     found.extend(certificates(members, around.now));
-    let mut last = Vec::new();
+    let mut last: Vec<Problem> = auth_disabled(evidence, cluster).into_iter().collect();
     if around.inventory {
         last.extend(unknown_to_inventory(cluster, members));
     }
@@ -132,6 +135,17 @@ pub(super) fn all(
     last.extend(proxy::ignored(evidence));
     found.extend(last.into_iter().map(placed));
     found
+}
+
+fn auth_disabled(evidence: &Evidence, cluster: &ClusterConfig) -> Option<Problem> {
+    evidence.auth_disabled.then(|| {
+        warning(
+            Code::AuthenticationDisabled,
+            "Authentication is disabled, although an etcd user is configured. Every client can read and write all keys.",
+            Hint::text(format!("To enable it: {}", etcdctl::command(evidence, cluster, "auth enable")))
+                .line("If it is meant to be disabled, remove `auth:` from the inventory, or omit --user."),
+        )
+    })
 }
 
 fn old_data(evidence: &Evidence) -> Option<Problem> {

@@ -39,6 +39,10 @@ pub(super) fn apply(health: &mut Health, observed: &Observed) {
     if loses_data && health.verdict == ClusterVerdict::Healthy {
         health.verdict = ClusterVerdict::Degraded;
     }
+    if health.has(Code::CertificateChainInvalid) && health.verdict == ClusterVerdict::Healthy {
+        health.verdict = ClusterVerdict::Degraded;
+        health.alert.get_or_insert(Alert::ChainRejected);
+    }
     // etcd serves, but the API server cannot connect to it.
     let locks_out =
         |problem: &Problem| (problem.code, problem.severity) == (Code::ClientCertificateExpired, Severity::Critical);
@@ -48,11 +52,16 @@ pub(super) fn apply(health: &mut Health, observed: &Observed) {
     }
 }
 
-/// Whether a finding lowers the tolerance, or makes a restart unsafe.
+/// Whether a finding lowers the tolerance, or makes a restart or a reboot unsafe.
 pub fn is_at_risk(health: &Health) -> bool {
     let quorum = health.quorum;
     quorum.tolerates < quorum.healthy.saturating_sub(quorum.needed)
         || health.report.results.iter().any(makes_restart_unsafe)
+        || health
+            .report
+            .results
+            .iter()
+            .any(|result| matches!(effect(result), Effect::RebootLosesData | Effect::DownAfterBoot))
 }
 
 /// Whether every check that could lower the tolerance has run.

@@ -186,8 +186,9 @@ impl Watch<'_> {
 
 /// The obstacle if no endpoint has a valid server certificate. The cluster may work, but no wait can verify that.
 fn invalid_certificates(observed: &Observed) -> Option<Obstacle> {
-    let is_invalid =
-        |seen: &MemberSeen| matches!(seen.symptom(), Some(Symptom::NameMismatch | Symptom::CertificateExpired));
+    let is_invalid = |seen: &MemberSeen| {
+        matches!(seen.symptom(), Some(Symptom::NameMismatch | Symptom::CertificateExpired | Symptom::ChainInvalid))
+    };
     let first = observed.members.first().filter(|_| observed.members.iter().all(is_invalid))?;
     Some(Obstacle {
         text: format!(

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::base::duration::in_seconds;
+use crate::cluster::certificate::Certificate;
 use crate::op::Fault;
 use crate::transport::lock;
 use crate::transport::target::DialError;
@@ -28,6 +29,7 @@ pub struct Notes {
     /// The first bytes that were received, at most eight.
     pub first_bytes: Vec<u8>,
     pub certificate_not_after: Option<jiff::Timestamp>,
+    pub trusted_ca: Option<Arc<Certificate>>,
     /// Why the connection was refused or closed, if TLS gives a reason.
     pub broke: Option<DialError>,
     /// The last connection that received data or was closed. This is not always the newest: a parallel call can reconnect

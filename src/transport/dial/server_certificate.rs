@@ -12,6 +12,7 @@ use tokio_rustls::TlsConnector;
 
 use super::{Dialer, SharedNotes};
 use crate::cluster::inventory::address::Address;
+use crate::cluster::observed::Symptom;
 use crate::op::Fault;
 use crate::transport::lock;
 use crate::transport::stream::{Socket, inner_tls};
@@ -42,7 +43,7 @@ impl Dialer {
             let error = ended.err()?;
             let error = explain(inner_tls(&error)?, &target.host, tls.own().as_deref());
             // This machine's own certificate says nothing about the port.
-            (error.symptom != Some(crate::cluster::observed::Symptom::ClientCertificateExpired))
+            (!matches!(error.symptom, Some(Symptom::ClientCertificateExpired | Symptom::CaExpired)))
                 .then_some(error.message)
         };
         tokio::time::timeout(BOUND, attempt).await.ok()?

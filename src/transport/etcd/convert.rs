@@ -46,6 +46,7 @@ pub(super) fn status(answer: &StatusResponse, notes: &SharedNotes) -> EtcdAnswer
             .and_then(|downgrade| downgrade.target_version().parse().ok()),
         revision,
         certificate_not_after: with_notes(notes, |notes| notes.certificate_not_after),
+        trusted_ca: with_notes(notes, |notes| notes.trusted_ca.clone()),
     })
 }
 
@@ -67,9 +68,9 @@ pub(super) fn members(answer: &MemberListResponse) -> EtcdAnswer {
     }
 }
 
-pub(super) fn read(answer: &GetResponse) -> EtcdAnswer {
+pub(super) fn read(answer: &GetResponse, auth_disabled: bool) -> EtcdAnswer {
     let (cluster_id, _, revision) = header(answer.header());
-    EtcdAnswer::Read { cluster_id: Id(cluster_id), revision }
+    EtcdAnswer::Read { cluster_id: Id(cluster_id), revision, auth_disabled }
 }
 
 pub(super) fn count(answer: &GetResponse) -> EtcdAnswer {

@@ -48,6 +48,7 @@ pub(super) struct Link {
 struct Login {
     count: u64,
     valid: bool,
+    auth_disabled: bool,
 }
 
 impl Link {
@@ -84,6 +85,11 @@ impl Link {
         self.login.lock().await.valid
     }
 
+    /// Whether etcd replied to the last login that authentication is not enabled.
+    pub(super) async fn is_auth_disabled(&self) -> bool {
+        self.login.lock().await.auth_disabled
+    }
+
     /// Logs in if necessary, and returns the number of the login. A cluster without authentication needs none.
     ///
     /// This is the only code that sends the password. A token exists only on a link that has logged in.
@@ -94,8 +100,10 @@ impl Link {
         let mut login = self.login.lock().await;
         if !login.valid {
             let user = (credentials.user.clone(), credentials.password.expose().clone());
-            if let Err(error) = self.client.clone().update_user(Some(user)).await
-                && !errors::auth_is_off(&error)
+            let reply = self.client.clone().update_user(Some(user)).await;
+            login.auth_disabled = reply.as_ref().is_err_and(errors::auth_is_off);
+            if let Err(error) = reply
+                && !login.auth_disabled
             {
                 // The other member may be gone by now, and this one a voter.
                 *lock(&self.elsewhere) = None;

@@ -44,7 +44,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer,
         EtcdOp::MemberList => convert::members(&client.member_list().await?),
         EtcdOp::LinearizableRead => {
             let options = GetOptions::new().with_limit(1).with_keys_only();
-            convert::read(&client.get(PROBE_KEY, Some(options)).await?)
+            convert::read(&client.get(PROBE_KEY, Some(options)).await?, link.is_auth_disabled().await)
         }
         EtcdOp::HashKv { revision } => convert::hash(&client.hash_kv(signed(*revision)).await?),
         EtcdOp::CheckRootRole => done(client.hash_kv(i64::MAX).await?),

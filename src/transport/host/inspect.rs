@@ -1,5 +1,6 @@
 //! Interprets the raw facts that the host reports about its service.
 
+mod boot;
 mod directories;
 mod folders;
 mod identity;
@@ -32,6 +33,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
     service.config = Arc::new(config);
     folders::read(host, &mut service, frame);
     service.ground.needs = needs::read(&host.service.unit, &service, frame);
+    boot::read(&mut service, frame);
     service.ports_open = open_ports(host, &service, frame);
     service.identity = identity::read(frame);
     let overrides = titled(frame, "override").into_iter().map(|(name, lines)| {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::programs::ProgramVersions;
 use super::{HostCall, inspect};
+use crate::host::boot;
 use crate::host::service::{ServiceSeen, kubelet, manager, signs};
 use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::check_flags::EtcdBinary;
@@ -63,8 +64,14 @@ impl HostCall<'_> {
     ) -> Result<ServiceSeen, CallError> {
         let host = &self.state.host;
         let mut dirs: Vec<String> = [&host.data_dir, &host.wal_dir].into_iter().flatten().cloned().collect();
-        let functions =
-            [kubelet::FUNCTIONS, manager(host).script(), FILE, inspect_service::FUNCTIONS, inspect_service::IDENTIFY];
+        let functions = [
+            kubelet::FUNCTIONS,
+            manager(host).script(),
+            FILE,
+            inspect_service::FUNCTIONS,
+            inspect_service::IDENTIFY,
+            boot::FUNCTIONS,
+        ];
         let mut peer_links = Vec::new();
         loop {
             let known = lock(&self.state.programs).clone();

@@ -260,3 +260,15 @@ fn settings_that_can_never_be_read_are_one_warning() {
         assert!(warnings[0].starts_with("Not checked: configuration of etcd-2 ("), "{warnings:?}");
     }
 }
+
+#[test]
+fn a_mount_that_would_not_return_forbids_only_the_reboot_of_its_host() {
+    let setting = with_fault(3, |world| world.remove_from_fstab("etcd-2"));
+    let refused = || refusal(&setting, "reboot", json!({ "hosts": "etcd-2" })).accept;
+    assert_eq!(refused().as_deref(), Some("next_boot"));
+    assert!(plan(&setting, "reboot", json!({ "hosts": "etcd-2" }), &["next_boot"]).is_ok());
+    assert!(plan(&setting, "reboot", json!({ "hosts": "etcd-3" }), &[]).is_ok());
+    assert!(plan(&setting, "restart", json!({ "hosts": "etcd-2" }), &[]).is_ok());
+    setting.0.stop_etcd("etcd-2");
+    assert_eq!(refused().as_deref(), Some("next_boot"));
+}

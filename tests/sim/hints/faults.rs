@@ -115,6 +115,10 @@ fn heal(scene: &Scene<'_>) {
     scene.world.heal_all();
 }
 
+fn repair_latent(scene: &Scene<'_>) {
+    scene.world.repair_latent_faults();
+}
+
 fn roll_back(scene: &Scene<'_>) {
     scene.each(&[World::stop_etcd]);
     for host in &scene.hosts {
@@ -153,7 +157,9 @@ pub static FAULTS: &[Fault] = &[
     fault("killed", |scene| scene.each(&[World::kill_etcd])),
     fault("masked", |scene| scene.each(&[World::stop_etcd, World::mask_unit]))
         .repaired(|scene| scene.each(&[World::unmask_unit])),
-    fault("disabled-and-rebooted", |scene| scene.each(&[World::disable, World::power_off, World::power_on])),
+    fault("disabled-and-rebooted", |scene| scene.each(&[World::disable, World::power_off, World::power_on]))
+        .repaired(|scene| scene.each(&[World::enable])),
+    fault("disabled", |scene| scene.each(&[World::disable])).repaired(|scene| scene.each(&[World::enable])),
     // Hosts and the network
     fault("powered-off", |scene| scene.each(&[World::power_off])).repaired(heal),
     fault("host-lost", |scene| scene.each(&[World::scrap])).only(not_all),
@@ -165,6 +171,9 @@ pub static FAULTS: &[Fault] = &[
     fault("disk-full-and-restarted", |scene| scene.each(&[World::fill_disk, World::stop_etcd, World::start_etcd]))
         .repaired(heal),
     fault("certificates-expired", expire_certificates).only(|affected, members| affected == members),
+    fault("ca-expired", |scene| scene.world.expire_ca()).repaired(repair_latent).only(once),
+    fault("auth-disabled", |scene| scene.world.disable_auth()).repaired(repair_latent).only(once),
+    fault("mount-undeclared", |scene| scene.each(&[World::remove_from_fstab])).repaired(repair_latent),
     // Data
     fault("wiped", |scene| scene.each(&[World::stop_etcd, World::wipe_data])).destructive(),
     fault("wiped-and-started", |scene| scene.each(&[World::stop_etcd, World::wipe_data, World::start_etcd]))

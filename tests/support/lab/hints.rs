@@ -12,6 +12,13 @@ impl Lab {
         serde_json::from_str(&ran.stdout).unwrap_or_else(|_| panic!("{ran:#?}"))
     }
 
+    /// The codes of the problems that `health` reports.
+    pub fn problem_codes(&self) -> Vec<String> {
+        let document = self.document("health");
+        let problems = document["problems"].as_array().unwrap().iter();
+        problems.map(|problem| problem["code"].as_str().unwrap().to_owned()).collect()
+    }
+
     /// The first problem of `health`.
     pub fn advice(&self) -> Option<Advice> {
         Advice::first(&self.document("health"))

@@ -74,7 +74,8 @@ impl<'a> Builder<'a> {
         let Some(host) = guarded.call.host.as_deref().filter(|_| guarded.change == Change::Stop) else {
             return self.observed.member_list_known;
         };
-        model.on_host(host).is_some_and(|member| member.up)
+        guarded.is_reboot()
+            || model.on_host(host).is_some_and(|member| member.up)
             || matches!(self.service(host), Some(Ok(service)) if service.is_active())
     }
 

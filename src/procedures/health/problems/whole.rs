@@ -1,5 +1,6 @@
 //! Problems of the cluster as a whole: it has no quorum, or its state is unknown.
 
+use super::chains::prevents_connection;
 use super::groups::TroubledMembers;
 use super::limits::has_expired;
 use super::names::host_or_name;
@@ -20,8 +21,11 @@ pub(super) fn whole(
     (verdict, quorum): (ClusterVerdict, Quorum),
     ill: &mut Vec<TroubledMembers>,
 ) -> Option<Problem> {
+    let members = &evidence.observed.members;
     match verdict {
         ClusterVerdict::NoQuorum => Some(no_quorum(evidence, cluster, quorum, ill)),
+        // The chains have a problem of their own.
+        ClusterVerdict::Unknown if !members.is_empty() && members.iter().all(prevents_connection) => None,
         ClusterVerdict::Unknown => Some(unknown(evidence, cluster, ill)),
         ClusterVerdict::Degraded if !evidence.observed.quorum_proved && !evidence.read_denied => Some(critical(
             Code::QuorumReadFailed,

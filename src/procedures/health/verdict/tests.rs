@@ -45,6 +45,7 @@ fn row(number: u64) -> MemberSeen {
         leader: Some(Id(1)),
         cluster_id: Some(Id(77)),
         certificate_not_after: None,
+        trusted_ca: None,
         own_list: OwnList::Same,
         cause: None,
     }

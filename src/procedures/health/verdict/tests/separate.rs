@@ -44,7 +44,11 @@ fn answering(host: u64, (cluster_id, id): (u64, u64), members: &[Member], keys: 
     EndpointAnswers {
         status: Some(Ok((status, 1.0))),
         members: Some(Ok((Id(cluster_id), members.to_vec().into()))),
-        read: Some(Ok(crate::op::EtcdAnswer::Read { cluster_id: Id(cluster_id), revision: keys + 1 })),
+        read: Some(Ok(crate::op::EtcdAnswer::Read {
+            cluster_id: Id(cluster_id),
+            revision: keys + 1,
+            auth_disabled: false,
+        })),
         keys: Some(Counted { keys, revision: keys + 1 }),
         ..EndpointAnswers::new(&url(host), true, None)
     }

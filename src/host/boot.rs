@@ -1,0 +1,29 @@
+//! What the next boot of a host would not bring back.
+
+/// The shell functions that find these faults during an inspection.
+pub const FUNCTIONS: &str = include_str!("boot.sh");
+
+/// Why a member that can restart would not survive a reboot of its host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BootFault {
+    /// The unit of etcd, kubelet or the container engine does not start at boot.
+    UnitDisabled(String),
+    /// The restart policy of a container without a unit does not start it at boot.
+    NoRestartPolicy,
+    /// The data or WAL directory would be empty or missing.
+    Storage { directory: String, mount_point: String, fault: StorageFault },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StorageFault {
+    /// tmpfs, ramfs or a RAM disk.
+    InMemory,
+    /// Below /tmp.
+    Temporary,
+    /// Nothing mounts the volume at boot.
+    Undeclared,
+    /// /etc/fstab names another source than the mounted one.
+    OtherSource,
+    /// /etc/fstab has a volume that is not mounted now, and that would hide the data.
+    Hidden,
+}

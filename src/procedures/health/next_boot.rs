@@ -1,0 +1,73 @@
+//! Checks that each member would come back with its data after a reboot of its host.
+
+use super::next_start::UnitOnHost;
+use super::problems::and_list;
+use crate::base::hint::{Hint, etcdops};
+use crate::base::quote::quote;
+use crate::cluster::observed::Observed;
+use crate::findings::CheckResult;
+use crate::findings::problem::{Code, Problem, warning};
+use crate::host::boot::{BootFault, StorageFault};
+
+/// Hosts with the same fault share a problem.
+pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResult> {
+    let mut shared: Vec<(&BootFault, Vec<String>)> = Vec::new();
+    for (host, service) in units.iter().filter(|(host, _)| !observed.is_new_on(host)) {
+        // A stopped member may be disabled on purpose, and a masked or deleted unit has a problem of its own.
+        let should_start = service.is_active() && service.ground.needs.unit.is_none();
+        let matters = |fault: &&BootFault| should_start || matches!(fault, BootFault::Storage { .. });
+        for fault in service.boot.iter().filter(matters) {
+            match shared.iter_mut().find(|(known, _)| *known == fault) {
+                Some((_, hosts)) => hosts.push(host.clone()),
+                None => shared.push((fault, vec![host.clone()])),
+            }
+        }
+    }
+    shared.iter().map(|(fault, hosts)| CheckResult::failed(hosts.clone(), problem(fault, &and_list(hosts)))).collect()
+}
+
+fn problem(fault: &BootFault, hosts: &str) -> Problem {
+    let not_enabled = |cause: &str, remedy: &str| {
+        let text = format!("etcd on {hosts} does not start at boot. {cause}.");
+        warning(Code::ServiceNotEnabled, text, format!("On {hosts}: {remedy}"))
+    };
+    match fault {
+        BootFault::UnitDisabled(unit) => {
+            not_enabled(&format!("{unit} is not enabled"), &format!("systemctl enable {}", quote(unit)))
+        }
+        BootFault::NoRestartPolicy => not_enabled(
+            "The container's restart policy is neither `always` nor `unless-stopped`",
+            "set the container's restart policy to `always`",
+        ),
+        BootFault::Storage { directory, mount_point, fault } => {
+            let (cause, remedy) = explain(*fault, directory, mount_point);
+            warning(
+                Code::DataNotPersistent,
+                format!("etcd on {hosts} would not find its data in {directory} after a reboot. {cause}."),
+                Hint::text(format!("On {hosts}: {remedy}"))
+                    .line(Hint::when("To take a backup first", etcdops("backup"))),
+            )
+        }
+    }
+}
+
+/// The cause and the remedy.
+fn explain(fault: StorageFault, directory: &str, mount: &str) -> (String, String) {
+    let move_data = format!("stop etcd and move {directory} to persistent storage");
+    match fault {
+        StorageFault::InMemory => (format!("The file system at {mount} is in memory"), move_data),
+        StorageFault::Temporary => (format!("{mount} may be cleared at boot"), move_data),
+        StorageFault::Undeclared => (
+            format!("The volume at {mount} is not mounted at boot by /etc/fstab or a mount unit"),
+            format!("add {mount} to /etc/fstab, without `noauto`"),
+        ),
+        StorageFault::OtherSource => (
+            format!("/etc/fstab has another source for {mount} than the mounted one"),
+            format!("correct the entry for {mount} in /etc/fstab"),
+        ),
+        StorageFault::Hidden => (
+            format!("/etc/fstab has a volume at {mount} that is not mounted now, and would hide the data"),
+            format!("remove {mount} from /etc/fstab, or stop etcd and move the data to that volume"),
+        ),
+    }
+}

@@ -1,0 +1,35 @@
+//! Reads the records of `boot.sh`.
+
+use super::super::frame::Frame;
+use crate::findings::{Check, Gap};
+use crate::host::boot::{BootFault, StorageFault};
+use crate::host::service::{ServiceSeen, titled};
+
+pub(super) fn read(service: &mut ServiceSeen, frame: &Frame) {
+    service.boot.extend(frame.filled("not_at_boot").map(BootFault::UnitDisabled));
+    service.boot.extend(frame.yes("no_restart_policy").then_some(BootFault::NoRestartPolicy));
+    // The data files of such a unit are reported as not checked.
+    if frame.yes("private_paths") {
+        return;
+    }
+    let own = [service.data_dir.as_ref(), service.wal_dir.as_ref()];
+    for (directory, record) in titled(frame, "storage").into_iter().filter(|(path, _)| own.contains(&Some(path))) {
+        let (fault, mount_point) = record.split_once(' ').unwrap_or_default();
+        let fault = match fault {
+            "memory" => StorageFault::InMemory,
+            "temporary" => StorageFault::Temporary,
+            "undeclared" => StorageFault::Undeclared,
+            "other-source" => StorageFault::OtherSource,
+            "hidden" => StorageFault::Hidden,
+            _ => {
+                service
+                    .ground
+                    .needs
+                    .unchecked
+                    .push((Check::DataFiles, Gap::Unavailable(format!("the mount of {directory} is unknown"))));
+                continue;
+            }
+        };
+        service.boot.push(BootFault::Storage { directory, mount_point: mount_point.to_owned(), fault });
+    }
+}

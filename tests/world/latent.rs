@@ -1,0 +1,61 @@
+//! Faults with which etcd keeps serving etcdops, and which only a person can repair.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use etcdops::cluster::certificate::Certificate;
+use etcdops::cluster::host::ServiceKind;
+use etcdops::host::boot::{BootFault, StorageFault};
+
+use super::World;
+use super::state::State;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Latent {
+    pub(super) auth_disabled: bool,
+    pub(super) expired_ca: Option<Arc<Certificate>>,
+    /// The hosts whose data volume is not in /etc/fstab.
+    undeclared_mounts: BTreeSet<usize>,
+}
+
+impl State {
+    pub(super) fn boot_faults(&self, host: usize) -> Vec<BootFault> {
+        let unit = &self.hosts[host].unit;
+        let is_disabled = !unit.enabled && unit.kind != ServiceKind::StaticPod;
+        let storage = self.latent.undeclared_mounts.contains(&host).then(|| {
+            let directory = self.unit_setting(host, "data-dir").unwrap();
+            BootFault::Storage { mount_point: directory.clone(), directory, fault: StorageFault::Undeclared }
+        });
+        storage.into_iter().chain(is_disabled.then(|| BootFault::UnitDisabled("etcd.service".to_owned()))).collect()
+    }
+}
+
+impl World {
+    /// The host starts etcd at boot.
+    pub fn enable(&self, host: &str) {
+        let mut state = self.state();
+        let host = state.find(host).unwrap();
+        state.hosts[host].unit.enabled = true;
+    }
+
+    pub fn remove_from_fstab(&self, host: &str) {
+        let mut state = self.state();
+        let host = state.find(host).unwrap();
+        state.latent.undeclared_mounts.insert(host);
+    }
+
+    pub fn disable_auth(&self) {
+        self.state().latent.auth_disabled = true;
+    }
+
+    pub fn expire_ca(&self) {
+        let mut params = rcgen::CertificateParams::default();
+        params.not_after = rcgen::date_time_ymd(2020, 1, 1);
+        let ca = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+        self.state().latent.expired_ca = Certificate::read(ca.der()).map(Arc::new);
+    }
+
+    pub fn repair_latent_faults(&self) {
+        self.state().latent = Latent::default();
+    }
+}
