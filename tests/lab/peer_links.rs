@@ -57,22 +57,22 @@ fn a_removal_that_depends_on_a_one_way_link_is_refused() {
 
     // Removing one end of the link is a repair.
     lab.etcdops(&["remove-member", "etcd-3", "--yes"]).good();
-    lab.etcdctl_on("etcd-2", &["put", "other", "written"]).good();
-    assert_eq!(lab.etcdctl_on("etcd-2", &["get", "key", "--print-value-only"]).good().trim(), "kept");
+    let etcdctl = "etcdctl --endpoints http://etcd-2:2379";
+    lab.exec("etcd-2", &format!("{etcdctl} put other written"));
+    assert_eq!(lab.exec("etcd-2", &format!("{etcdctl} get key --print-value-only")).trim(), "kept");
 }
 
 #[test]
 fn a_rolling_restart_continues_after_it_has_restored_quorum() {
-    let lab = Lab::up(&["--members", "3", "--tls"]);
+    let lab = Lab::up(&["--members", "3"]);
     lab.etcdctl(&["put", "key", "kept"]);
-    // Members with this setting reject all peers.
-    for host in ["etcd-1", "etcd-2", "etcd-3"] {
-        lab.exec(host, "echo ETCD_PEER_CERT_ALLOWED_CN=nobody >>/etc/default/etcd; systemctl stop etcd; systemctl start --no-block etcd");
+    lab.etcdops(&["move-leader", "etcd-3", "--yes"]).good();
+    // Members with this setting cannot connect to their peers, so the last one never becomes ready.
+    for (host, option) in [("etcd-1", ""), ("etcd-2", ""), ("etcd-3", "--no-block")] {
+        lab.exec(host, "echo HTTP_PROXY=http://127.0.0.1:1 >>/etc/default/etcd; systemctl stop etcd");
+        lab.exec(host, &format!("systemctl start {option} etcd"));
         wait_until("etcd runs", || lab.try_exec(host, "pidof etcd").code == Some(0));
-        if host != "etcd-3" {
-            wait_until("etcd serves", || lab.etcdctl_on(host, &["get", "key"]).code == Some(0));
-        }
-        lab.exec(host, "sed -i /ALLOWED_CN/d /etc/default/etcd");
+        lab.exec(host, "sed -i /HTTP_PROXY/d /etc/default/etcd");
     }
     wait_until("quorum is lost", || lab.try_etcdctl(&["get", "key"]).code != Some(0));
     let before = pids(&lab);

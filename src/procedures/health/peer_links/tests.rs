@@ -159,5 +159,5 @@ fn links_from_a_host_that_did_not_respond_are_not_checked() {
     let (links, _) = case.checked();
     let up = ["etcd-1", "etcd-2", "etcd-3"];
     assert!(matches!(links.quorum_without(&up, &["etcd-3"], 2), Outcome::NotChecked(Gap::Unavailable(_))));
-    assert!(matches!(links.quorum_without(&up, &["etcd-1"], 2), Outcome::NotChecked(crate::findings::Gap::Failed(_))));
+    assert!(matches!(links.quorum_without(&up, &["etcd-1"], 2), Outcome::NotChecked(Gap::Failed(_))));
 }
