@@ -299,7 +299,7 @@ fn an_expired_ca_is_critical_and_can_be_renewed() {
     assert_critical(10);
     lab.etcdops(&["backup", "--yes"]).good();
     in_pki("cat renewed.crt >>ca.crt");
-    lab.etcdops(&["certs", "replace-ca", "--ca", &ca, "--ca-key", &key, "--yes"]).good();
+    lab.etcdops(&["certs", "replace-ca", "--ca", &ca, "--ca-key", &key, "--accept", "certificates", "--yes"]).good();
     assert_repaired();
 
     // etcd has loaded the expired CA, and rejects every client.
