@@ -1,6 +1,5 @@
 //! How a host runs etcd: its settings, its service manager, and systemd's file formats. Pure.
 
-pub mod boot;
 pub mod misplaced;
 pub mod service;
 pub mod settings;

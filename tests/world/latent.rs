@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use etcdops::cluster::certificate::Certificate;
 use etcdops::cluster::host::ServiceKind;
-use etcdops::host::boot::{BootFault, StorageFault};
+use etcdops::host::service::boot::{BootFault, StorageFault};
 
 use super::World;
 use super::state::State;

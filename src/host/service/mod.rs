@@ -1,6 +1,7 @@
 //! The kinds of services that run etcd on a host: a systemd unit, a container with or without a unit, a static pod, k3s or rke2, or a plain process.
 //! Each kind is one file with its shell functions next to it; `of_kind` chooses between them.
 
+pub mod boot;
 pub mod cold_copy;
 mod data_dir;
 mod detected;

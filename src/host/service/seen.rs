@@ -50,7 +50,7 @@ pub struct ServiceSeen {
     /// The other conditions on the host for the next start.
     pub ground: Ground,
     /// What the next boot would not bring back.
-    pub boot: Vec<crate::host::boot::BootFault>,
+    pub boot: Vec<super::boot::BootFault>,
     /// Settings whose configuration has changed since the start, with their new value; `None`: no longer set.
     pub at_next_start: BTreeMap<String, Option<String>>,
     /// Why the running process's settings cannot be read. `settings` are then those of the unit, and may differ from those of the process.

@@ -7,7 +7,7 @@ use crate::base::quote::quote;
 use crate::cluster::observed::Observed;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, warning};
-use crate::host::boot::{BootFault, StorageFault};
+use crate::host::service::boot::{BootFault, StorageFault};
 
 /// Hosts with the same fault share a problem.
 pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResult> {

@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::programs::ProgramVersions;
 use super::{HostCall, inspect};
-use crate::host::boot;
-use crate::host::service::{ServiceSeen, kubelet, manager, signs};
+use crate::host::service::{ServiceSeen, boot, kubelet, manager, signs};
 use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::check_flags::EtcdBinary;
 use crate::op::host::script::{FILE, Script};

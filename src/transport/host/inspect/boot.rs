@@ -2,7 +2,7 @@
 
 use super::super::frame::Frame;
 use crate::findings::{Check, Gap};
-use crate::host::boot::{BootFault, StorageFault};
+use crate::host::service::boot::{BootFault, StorageFault};
 use crate::host::service::{ServiceSeen, titled};
 
 pub(super) fn read(service: &mut ServiceSeen, frame: &Frame) {

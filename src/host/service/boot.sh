@@ -6,6 +6,8 @@ is_boot_unit() {
   [ ! -L "/etc/systemd/system/multi-user.target.wants/$1" ] || return 0
   case $(systemctl is-enabled -- "$1") in
     enabled | alias) return 0 ;;
+    # Such a service cannot be enabled, and is usually started by configuration management.
+    static) case $1 in *.service) return 0 ;; esac ;;
     enabled-runtime | transient) return 1 ;;
   esac
   systemctl list-dependencies --reverse --all --plain -- "$1" | grep -qE ' (multi-user|graphical|default)\.target$' && return 0
