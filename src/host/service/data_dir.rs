@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::ServiceSeen;
+use crate::cluster::host::ServiceKind;
 use crate::host::settings::{Blocked, ConfigKind};
 
 impl ServiceSeen {
@@ -20,7 +21,8 @@ impl ServiceSeen {
             if !path.starts_with('/') {
                 return doubt(format!("the {what} directory {path} is relative to an unknown directory"), NAME_IT);
             }
-            if path.contains(['$', '`']) {
+            let is_literal = self.kind == ServiceKind::Process || path == data && self.data_dir_exists;
+            if path.contains(['$', '`']) && !is_literal {
                 return doubt(
                     format!("the {what} directory {path} is computed when etcd starts"),
                     "write it as a literal path",

@@ -41,9 +41,9 @@ impl Driver<'_, '_> {
         let (call, text) = match call.action.name.as_str() {
             // A member with any other fault is more useful running.
             "service.start" if others_serve && blocks_writes => {
-                let stop = op::Stop { disable: call.action.with["enable"] == true, start_again: None };
+                let request = op::Stop { disable: call.action.with["enable"] == true, start_again: None };
                 let text = format!("Stopping etcd on {host} again, because it blocks all writes.");
-                (observation::slow_on_host(&site, stop, STOP_WITHIN), text)
+                (observation::slow_on_host(&site, request, STOP_WITHIN), text)
             }
             "settings.apply" if others_serve || step.outage.is_some() => {
                 let rollback = settings_apply::rollback(&site, "The new settings broke a promise of the plan");
