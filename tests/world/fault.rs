@@ -123,9 +123,7 @@ impl State {
         ) {
             self.changes_of_steps.push(now);
         }
-        // A restore of keys reads them back within the same call.
-        if due.contains(&(When::Before, Mishap::Ignored)) && !matches!(call.to, To::Library(LibraryOp::RestoreKeys(_)))
-        {
+        if due.contains(&(When::Before, Mishap::Ignored)) {
             return self.pretend(call);
         }
         for (_, mishap) in due.iter().filter(|(when, _)| *when == When::Before) {
@@ -148,6 +146,10 @@ impl State {
 
     /// The reply that the change would get. Only the host's record of its success remains.
     fn pretend(&mut self, call: &Call) -> Result<Reply, CallError> {
+        // These two check their own effect before they reply.
+        if matches!(call.to, To::Library(LibraryOp::RestoreKeys(_)) | To::Host { op: HostOp::Thaw(_), .. }) {
+            return Err(refused(Fault::Refused, &describe(call), &place(call), "it had no effect"));
+        }
         let mut changed = self.clone();
         let reply = changed.effect(call);
         for (host, changed) in self.hosts.iter_mut().zip(changed.hosts) {

@@ -14,7 +14,10 @@ impl Op for Thaw {
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[COMMAND, include_str!("thaw.sh")], "op_thaw").with("command", &freeze::commands(host)?.off))
+        let freeze = freeze::commands(host)?;
+        Ok(Script::new(&[COMMAND, include_str!("thaw.sh")], "op_thaw")
+            .with("command", &freeze.off)
+            .maybe("check", freeze.check.as_ref()))
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {

@@ -53,7 +53,7 @@ fn cluster(folder: &Path) -> Arc<ClusterConfig> {
         },
         freeze: Some(FreezeCommands {
             on: format!("touch {}/frozen", folder.display()),
-            off: format!("rm {}/frozen", folder.display()),
+            off: format!("test -e {0}/stuck || rm {0}/frozen", folder.display()),
             check: Some(format!("test -e {}/frozen", folder.display())),
             busy: None,
         }),

@@ -142,6 +142,20 @@ async fn a_fence_holds_under_every_name_of_the_cluster() {
 }
 
 #[tokio::test]
+async fn a_thaw_fails_while_the_check_still_reports_the_freeze() {
+    let folder = tempfile::tempdir().unwrap();
+    let (cluster, flag) = (of_cluster(folder.path(), "a"), folder.path().join("frozen"));
+    let change = async |op: HostOp, key: &str| cluster.perform("h", &op, Some(&tag(key)), BOUND, &Unwatched).await;
+    change(op::Freeze { at_most: None }.into(), "freeze").await.unwrap();
+    let stuck = folder.path().join("stuck");
+    std::fs::create_dir(&stuck).unwrap();
+    assert!(change(op::Thaw.into(), "without-effect").await.is_err() && flag.exists());
+    std::fs::remove_dir(&stuck).unwrap();
+    change(op::Thaw.into(), "again").await.unwrap();
+    assert!(!flag.exists(), "the freeze is still ours to end");
+}
+
+#[tokio::test]
 async fn a_freeze_that_two_clusters_share_ends_with_the_last_of_them() {
     let folder = tempfile::tempdir().unwrap();
     let clusters = [of_cluster(folder.path(), "a"), of_cluster(folder.path(), "b")];
