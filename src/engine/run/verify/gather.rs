@@ -67,7 +67,10 @@ impl Driver<'_, '_> {
             |name: &&String| cluster.host(name).is_some_and(|host| host.service.kind != ServiceKind::Process);
         let hosts = self.locked.hosts.iter().filter(may_have_one).filter(|_| self.promises.changes_members());
         let found = seen.ask_each(hosts, &READYZ).into_iter().filter_map(|(host, plane)| {
-            let readiness = plane.ok()?.readiness.clone().filter(|found| *found != Readiness::ABSENT)?;
+            let readiness = match plane {
+                Ok(plane) => plane.readiness.clone().filter(|found| *found != Readiness::ABSENT)?,
+                Err(_) => Readiness::Unverified("the query failed"),
+            };
             seen.service(host).ok()?;
             Some((ApiServer::on(cluster, host, seen)?, readiness))
         });

@@ -140,6 +140,15 @@ impl<'p> Expected<'p> {
             issues.extend(self.must_serve().then(|| Issue::broken(Promise::Availability, timeout, found.to_owned())));
             return issues;
         }
+        // The host of a member may be unknown.
+        if let Some((found, promised)) = observed.cluster_id.zip(self.cluster_id()).filter(|(one, other)| one != other)
+        {
+            return vec![Issue::broken(
+                Promise::Data,
+                SETTLE,
+                format!("The cluster ID is {found} instead of {promised}."),
+            )];
+        }
         issues.extend(self.members(observed, goal));
         issues.extend(self.revision(observed));
         issues.extend(self.alarms(evidence, alarms));
@@ -151,13 +160,17 @@ impl<'p> Expected<'p> {
         issues
     }
 
-    /// The members that serve another cluster than the promised one.
-    pub(super) fn identity(&self, observed: &Observed) -> Vec<Issue> {
-        let promised = match self.promises.data {
+    fn cluster_id(&self) -> Option<Id> {
+        match self.promises.data {
             Data::Kept | Data::Reduced => self.plan.baseline.cluster_id,
             Data::Recovered { cluster_id, .. } => cluster_id,
             Data::Founded | Data::Swapped => None,
-        };
+        }
+    }
+
+    /// The members that serve another cluster than the promised one.
+    pub(super) fn identity(&self, observed: &Observed) -> Vec<Issue> {
+        let promised = self.cluster_id();
         let foreign = observed.members.iter().filter_map(|seen| {
             let (host, found, promised) = (seen.host.as_deref()?, seen.cluster_id?, promised?);
             (found != promised && self.model.on_host(host)?.up).then(|| {
