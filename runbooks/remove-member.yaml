@@ -65,11 +65,14 @@ steps:
     steps:
       - {id: stop, do: {service.stop: {fence: true, disable: true}}, within: 2m}
       - id: aside
-        when: facts.left.data_dir is not none
+        when: facts.left.data_dir_doubt is none
         do: {file.move_aside: {path: "${{ facts.left.data_dir }}"}}
       - id: wal_aside
-        when: facts.left.wal_dir is not none
+        when: facts.left.wal_dir is not none and facts.left.data_dir_doubt is none
         do: {file.move_aside: {path: "${{ facts.left.wal_dir }}"}}
+      - id: uncertain
+        when: facts.left.data_dir_doubt is not none
+        do: {plan.warn: {text: "The data on ${{ host.name }} stays in place, because ${{ facts.left.data_dir_doubt }}."}}
   - id: bare
     when: member.is_member and bare
     do: {plan.warn: {text: "There is nothing to stop or fence on ${{ member.host }} (${{ facts.left.says }})."}}

@@ -153,8 +153,8 @@ impl Restoration<'_> {
         self.next_steps(&mut briefing);
         Ok(briefing.add_to(json!({
             "stopped": self.members().chain(self.others()).collect::<Vec<_>>(),
-            "other_data": others_with(|service| service.data_dir.is_some()),
-            "other_logs": others_with(|service| service.wal_dir.is_some()),
+            "other_data": others_with(|service| service.data_dir_doubt().is_none()),
+            "other_logs": others_with(|service| service.wal_dir.is_some() && service.data_dir_doubt().is_none()),
             "leaving": self.leaving(),
             "able": able,
             "helper": helper,
