@@ -189,8 +189,10 @@ fn rejoining_members_inherit_from_the_survivor() {
     let (world, cluster) = configured_with("3.5.35", "");
     append(&world, "etcd-1", SHARED);
     append(&world, "etcd-2", STALE);
-    world.stop_etcd("etcd-2");
-    world.stop_etcd("etcd-3");
+    for host in ["etcd-2", "etcd-3"] {
+        world.stop_etcd(host);
+        world.wipe_data(host);
+    }
     world.pass(Duration::from_secs(30));
     let plan = planned(&world, &cluster, "recover-from-survivor", &[("survivor".to_owned(), json!("etcd-1"))].into());
     assert_inherits(&world, plan, ["etcd-2", "etcd-3"]);
