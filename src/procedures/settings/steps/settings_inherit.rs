@@ -51,8 +51,12 @@ impl SettingsInherit {
         let hosts =
             members.filter(|row| row.member.is_some() && row.version.is_some()).filter_map(|row| row.host.as_ref());
         let services = seen.ask_each(hosts.filter(|host| !site.dead.contains(host)), &op::InspectService).into_iter();
-        services
-            .filter_map(|(host, service)| Some((host, service.ok().filter(|one| one.is_active())?.clone())))
+        let running = services.filter_map(|(host, service)| Some((host, service.ok().filter(|one| one.is_active())?)));
+        // The process that is replaced on the same host must not undo the operator's edits.
+        running
+            .map(|(host, service)| {
+                (host, if host == site.host_name() { after_start(service) } else { service.clone() })
+            })
             .collect()
     }
 }
