@@ -21,7 +21,7 @@ impl ServiceSeen {
             if !path.starts_with('/') {
                 return doubt(format!("the {what} directory {path} is relative to an unknown directory"), NAME_IT);
             }
-            let is_literal = self.kind == ServiceKind::Process || path == data && self.data_dir_exists;
+            let is_literal = self.kind == ServiceKind::Process || self.data_dir_exists;
             if path.contains(['$', '`']) && !is_literal {
                 return doubt(
                     format!("the {what} directory {path} is computed when etcd starts"),
