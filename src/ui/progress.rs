@@ -274,6 +274,9 @@ impl Renderer for Progress {
                 self.waiting(event.at, host.as_deref(), &step_output::transferred(*done, *total));
             }
             EventKind::Ended { outcome, .. } => self.ended(event.at, *outcome),
+            EventKind::Verified { enforced: true, broken, .. } if !broken.is_empty() => {
+                self.end_unfinished(event.at, Some(Outcome::Failed));
+            }
             EventKind::Verified { .. } => self.ui.bars.end(""),
             _ => {}
         }

@@ -101,6 +101,17 @@ fn a_problem_from_before_the_run_does_not_fail_it() {
 }
 
 #[test]
+fn different_data_on_a_member_that_was_down_is_a_warning() {
+    let (world, cluster) = cluster("3.5.35", 3);
+    world.make_leader("etcd-1");
+    world.corrupt("etcd-2");
+    world.stop_etcd("etcd-2");
+    let kept = KeptJournal::until(usize::MAX);
+    assert_finishes(&world, &plan(&world, &cluster, "start", json!({ "hosts": "etcd-2" })), &kept);
+    assert!(warnings(&kept).concat().contains("The data on etcd-2 differs"), "{:?}", warnings(&kept));
+}
+
+#[test]
 fn a_sound_cluster_is_verified_after_each_member_without_a_warning() {
     let (world, cluster) = cluster("3.5.35", 3);
     let kept = KeptJournal::until(usize::MAX);

@@ -295,17 +295,25 @@ impl<'p> Expected<'p> {
         disarms.any(|action| action.with["alarm"] == kind.to_lowercase())
     }
 
+    /// Whether the member on this host has data from before the run that could not be compared then.
+    fn was_down(&self, host: &str) -> bool {
+        let (then, id) = (&self.plan.baseline.model, self.model.on_host(host).and_then(|member| member.id));
+        let is_same_and_down = |member: &ModelMember| !member.up && !member.name.is_empty() && member.id == id;
+        self.promises.replacement.is_none()
+            && (then.members.is_empty() || then.on_host(host).is_some_and(is_same_and_down))
+    }
+
     pub(super) fn hashes(&self, found: &Comparison) -> Option<Issue> {
         if found.differs() {
             let groups: Vec<String> = found.groups.iter().map(|group| and_list(&group.places)).collect();
             let differ = format!("The data on {} differs from the data on {}", groups[1..].join(", "), groups[0]);
-            return Some(match self.before.hashes_agree {
-                Some(false) => Issue::unverified(
-                    Promise::Data,
-                    AT_ONCE,
-                    format!("{differ}. The members also differed before the run."),
-                ),
-                _ => Issue::broken(Promise::Data, DIAL, format!("{differ}.")),
+            let known = found.groups.iter().filter(|group| !group.places.iter().all(|place| self.was_down(place)));
+            let is_new = self.before.hashes_agree != Some(false) && known.count() > 1;
+            return Some(if is_new {
+                Issue::broken(Promise::Data, DIAL, format!("{differ}."))
+            } else {
+                let older = format!("{differ}, probably since before the run. To compare them: etcdops health --deep");
+                Issue::unverified(Promise::Data, RETRY, older)
             });
         }
         let compacted = found.by_count.iter().map(|member| (member, "it has another compact revision"));
