@@ -141,7 +141,11 @@ fn no_step_touches_a_data_directory_that_etcd_may_not_use() {
     ] {
         let (world, cluster) = configured_with("3.5.35", "");
         world.write_file("etcd-3", path, &(world.read_file("etcd-3", path).unwrap_or_default() + lines));
-        for (runbook, name) in [("remove-member", "member"), ("replace-member", "member"), ("backup-offline", "host")] {
+        let member = [("member".to_owned(), json!("etcd-3"))].into();
+        let removal = planned(&world, &cluster, "remove-member", &member).unwrap();
+        assert!(removal.calls().all(|(_, call)| call.action.name != "file.move_aside"), "{lines}");
+        assert!(removal.summary.warnings.concat().contains(expected), "{:?}", removal.summary);
+        for (runbook, name) in [("replace-member", "member"), ("backup-offline", "host")] {
             let refusals = planned(&world, &cluster, runbook, &[(name.to_owned(), json!("etcd-3"))].into()).err();
             assert!(format!("{refusals:?}").contains(expected), "{runbook}, {lines}: {refusals:#?}");
         }
