@@ -231,6 +231,13 @@ impl Progress {
         }
     }
 
+    /// The engine verifies the promises of the plan between phases, which takes a while with a large database.
+    fn between_phases(&self, plan: &Plan) {
+        if self.is_live() && self.current.is_none() && plan.locks_hosts() {
+            self.ui.bars.heading("Verifying the cluster");
+        }
+    }
+
     fn ended(&mut self, at: Timestamp, outcome: RunOutcome) {
         let in_doubt = (outcome == RunOutcome::InDoubt).then_some(Outcome::InDoubt);
         self.end_unfinished(at, in_doubt);
@@ -259,11 +266,14 @@ impl Renderer for Progress {
                     self.call_done(&plan, &plan.steps[index], host.as_deref(), output);
                 }
             }
-            EventKind::StepEnded { outcome, .. } => self.step_ended(event.at, &plan, *outcome),
-            EventKind::Waiting { host, text, .. } if self.is_live() => {
-                if self.current.is_none() && host.is_none() {
-                    self.ui.bars.heading("Verifying the cluster");
+            EventKind::Locked { .. } => self.between_phases(&plan),
+            EventKind::StepEnded { outcome, .. } => {
+                self.step_ended(event.at, &plan, *outcome);
+                if *outcome == Outcome::Done {
+                    self.between_phases(&plan);
                 }
+            }
+            EventKind::Waiting { host, text, .. } if self.is_live() => {
                 self.ui.bars.reason(host.as_deref().unwrap_or_default(), &plan.in_names(text));
             }
             EventKind::Waiting { host, text, .. } => self.waiting(event.at, host.as_deref(), text),

@@ -120,6 +120,7 @@ fn only_a_clear_yes_begins_a_run() {
         told.push_str(&agreed.ends(0));
         let words = anstream::adapter::strip_str(&told).to_string();
         assert!(words.contains("✓ Restarted etcd on etcd-1"), "{told}");
+        assert_eq!(words.contains("Verifying the cluster"), drawn, "{settings}: {told}");
         assert_eq!(world.runs()[0]["state"], "done");
         assert_eq!(colours(&told), coloured, "{settings}: {told:?}");
         assert_eq!(told.contains('\x1b'), drawn, "{settings}: {told:?}");
