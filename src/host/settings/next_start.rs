@@ -17,7 +17,7 @@ pub use files::{in_use as tls_files, names_any as uses_certificates};
 pub use listen::{LISTENERS, SharedPort, excludes};
 
 use self::needs::Needs;
-use super::{ConfigSeen, Place, Setting, SettingFrom, is_true, renamed, variable_of};
+use super::{ConfigSeen, Place, Setting, SettingFrom, is_true, reader, renamed, variable_of};
 use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::findings::problem::Code;
@@ -348,8 +348,9 @@ fn unusable_flags(config: &ConfigSeen, ground: &Ground) -> Vec<StartTrouble> {
     let Some(version) = ground.version.filter(|_| config.value("config-file").is_none()) else {
         return Vec::new();
     };
-    let is_flag = |from: &SettingFrom| matches!(from, SettingFrom::Flag | SettingFrom::ArgsVariable { .. });
-    let given = config.settings.iter().filter(|(_, setting)| is_flag(&setting.from));
+    // A setting's source does not tell, because `env NAME=VALUE etcd` also puts a variable on the command line.
+    let flags = reader::flags(&config.arguments, String::as_str);
+    let given = config.settings.iter().filter(|(key, _)| flags.iter().any(|flag| flag.key == key.as_str()));
     let trouble = |(key, setting): (&String, &Setting)| {
         let twice = version >= ONE_PLACE_ONLY && config.variables.get(&variable_of(key)).is_some_and(|v| !v.is_empty());
         let (says, remedy) = if renamed::is_unsupported(key, setting, version) {

@@ -198,6 +198,14 @@ fn settings_that_keep_etcd_from_starting_are_found() {
 }
 
 #[test]
+fn a_variable_on_the_command_line_is_not_a_flag() {
+    let outcome = |flags: &str| {
+        judged(NEW, &[(UNIT, &unit("", flags).replace("ExecStart=", "ExecStart=/usr/bin/env ETCD_NAME=a "))]).0
+    };
+    assert_eq!([outcome(""), outcome("--name b")], [StartOutcome::Continues, StartOutcome::Fails]);
+}
+
+#[test]
 fn an_older_version_starts_only_during_a_downgrade() {
     let next = |installed: Version, downgrade_to: Option<Version>| {
         let around = KnownCluster { lowest: Some(Version::new(3, 6, 16)), downgrade_to, ..around() };
