@@ -79,6 +79,28 @@ fn a_restore_and_a_reboot_that_start_other_data_fail() {
 }
 
 #[test]
+fn a_start_and_a_survivor_recovery_that_serve_older_data_fail() {
+    let survivor = ["recover", "--from-survivor", "etcd-1", "--dead", "etcd-2"];
+    for (members, command) in [("1", &["start", "etcd-1"][..]), ("2", &survivor)] {
+        let lab = Lab::up(&["--members", members, "--inventory", "smallest"]);
+        lab.etcdctl(&["put", "key", "old"]);
+        lab.exec("etcd-1", "cp -a /var/lib/etcd/default /root/old");
+        // After more writes, the forced start would already fail on its Raft index.
+        lab.exec("etcd-1", "etcdctl put key new && systemctl stop etcd");
+        if command == survivor {
+            lab.kill("etcd-2");
+        }
+        before_each_start(
+            &lab,
+            "etcd-1",
+            "cd /var/lib/etcd; [ ! -d /root/old ] || { rm -r default; mv /root/old default; }",
+        );
+        assert_breaks(&lab, command, "data");
+        assert_eq!(lab.exec("etcd-1", "etcdctl get key --print-value-only").trim(), "old");
+    }
+}
+
+#[test]
 fn a_new_member_whose_quota_stops_all_writes_is_stopped() {
     let lab = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.5.35"]);
     for number in 0..5 {

@@ -53,6 +53,17 @@ pub struct Before {
     pub api_servers: Vec<ApiServer>,
     /// The hosts of API servers whose readiness is unknown.
     pub unknown_api_servers: Vec<String>,
+    /// Recorded just before the step [`Promises::cold_start`].
+    pub on_disk: Option<OnDisk>,
+}
+
+/// The data directories from which a cluster without quorum is started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OnDisk {
+    /// `None`: they belong to several clusters.
+    pub cluster_id: Option<Id>,
+    /// A revision that all of their databases have reached.
+    pub revision: u64,
 }
 
 /// The data at one revision.
@@ -98,6 +109,8 @@ pub struct Promises {
     pub checkpoints: Vec<Checkpoint>,
     /// The index of the last step that replaces the data.
     pub replacement: Option<usize>,
+    /// The index of the step that starts data which neither a running cluster nor a backup's manifest describes.
+    pub cold_start: Option<usize>,
 }
 
 impl Promises {
@@ -109,11 +122,19 @@ impl Promises {
             (None, DataLoss::None | DataLoss::Unknown(_)) => Data::Kept,
         };
         let replacement = replaced.map(|(at, _)| at);
+        let is_described = match data {
+            Data::Kept | Data::Reduced => plan.baseline.model.has_quorum(),
+            Data::Recovered { cluster_id, keys, .. } => cluster_id.is_some() && keys.is_some(),
+            Data::Founded => true,
+            Data::Swapped => false,
+        };
+        let starts = |at: &usize| plan.steps[*at].calls.iter().any(PlannedCall::starts_member);
         Self {
             data,
             are_enforced: is_built_in(&plan.runbook) || plan.summary.enforce,
             checkpoints: if plan.locks_hosts() { checkpoints(plan, replacement.unwrap_or(0)) } else { Vec::new() },
             replacement,
+            cold_start: (replacement.unwrap_or(0)..plan.steps.len()).find(starts).filter(|_| !is_described),
         }
     }
 

@@ -165,7 +165,10 @@ impl<'a, 'r> Driver<'a, 'r> {
             let next = self.recorder.with_state(|state| next(self.plan, state));
             let end = match (self.recorder.with_state(|state| self.due(state, next)), next) {
                 (Some(checkpoint), _) => Box::pin(self.verify(checkpoint)).await,
-                (None, Next::Step(place)) => self.watched(place, self.step(&self.plan.steps[place])).await,
+                (None, Next::Step(place)) => {
+                    self.record_cold_start(place).await?;
+                    self.watched(place, self.step(&self.plan.steps[place])).await
+                }
                 (None, Next::End(outcome)) => return Ok(outcome),
             };
             match end {

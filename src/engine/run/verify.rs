@@ -19,7 +19,7 @@ use super::state::State;
 use crate::base::duration::Span;
 use crate::cluster::observed::Observed;
 use crate::engine::event::{EventKind, RunOutcome};
-use crate::engine::plan::promises::{Before, Checkpoint, Promise, Shortfall};
+use crate::engine::plan::promises::{Before, Checkpoint, Data, Promise, Shortfall};
 use crate::engine::plan::types::PlannedStep;
 use crate::observe::{Depth, observe};
 
@@ -75,6 +75,23 @@ impl Driver<'_, '_> {
         let is_recorded = self.recorder.with_state(|state| state.changes_began && state.before.is_some());
         if !is_recorded && !self.promises.checkpoints.is_empty() {
             self.recorder.record(EventKind::Baseline { before: Box::pin(self.before()).await })?;
+        }
+        Ok(())
+    }
+
+    /// Adds the data directories to the baseline if this step is about to start them for the first time.
+    pub(super) async fn record_cold_start(&self, index: usize) -> Result<(), Halt> {
+        if self.promises.cold_start != Some(index) {
+            return Ok(());
+        }
+        let step = &self.plan.steps[index];
+        let before = self.recorder.with_state(|state| state.before.clone().filter(|_| !state.has_record(step)));
+        let is_known =
+            |before: &Before| before.on_disk.is_some() || self.promises.data == Data::Kept && before.revision.is_some();
+        if let Some(before) = before.filter(|before| !is_known(before))
+            && let on_disk @ Some(_) = Box::pin(self.on_disk(step)).await
+        {
+            self.recorder.record(EventKind::Baseline { before: Before { on_disk, ..before } })?;
         }
         Ok(())
     }

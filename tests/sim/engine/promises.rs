@@ -240,10 +240,44 @@ fn a_runbook_of_a_user_gets_a_warning_unless_it_opts_in() {
 }
 
 #[test]
-fn the_revision_of_a_cluster_that_was_down_is_reported_as_not_verified() {
+fn a_cluster_that_was_down_must_serve_the_data_that_its_disks_had() {
+    for (runbook, parameters, started) in [
+        ("start", json!({ "hosts": "etcd-1" }), "/cold_start"),
+        ("recover-start", json!({}), "start"),
+        ("recover-put-back", json!({}), "frozen/start"),
+    ] {
+        let (world, cluster) = cluster("3.5.35", 1);
+        let earlier = world.fork();
+        write(&world, 20);
+        world.stop_etcd("etcd-1");
+        if runbook == "recover-put-back" {
+            world.put_data_aside("etcd-1");
+        }
+        let plan = plan(&world, &cluster, runbook, parameters);
+        let sound = KeptJournal::until(usize::MAX);
+        assert_finishes(&world.fork(), &plan, &sound);
+        assert_eq!(warnings(&sound), Vec::<String>::new(), "{runbook}");
+
+        let kept = killed_after(&world, &plan, started);
+        world.restore_disk_image("etcd-1", &earlier);
+        world.start_etcd("etcd-1");
+        assert_breaks(&world, &plan, &kept, Promise::Data);
+    }
+}
+
+#[test]
+fn a_revision_that_cannot_be_read_before_the_start_is_reported_as_not_verified() {
     let (world, cluster) = cluster("3.5.35", 1);
     world.stop_etcd("etcd-1");
-    let kept = KeptJournal::until(usize::MAX);
-    assert_finishes(&world, &plan(&world, &cluster, "start", json!({ "hosts": "etcd-1" })), &kept);
+    let plan = plan(&world, &cluster, "start", json!({ "hosts": "etcd-1" }));
+    let kept = killed_after(&world, &plan, "/cold_start");
+    for record in kept.events.lock().unwrap().iter_mut() {
+        let mut event = Event::clone(record);
+        if let EventKind::Baseline { before } = &mut event.kind {
+            before.on_disk = None;
+        }
+        *record = Record::of(event).unwrap();
+    }
+    assert_finishes(&world, &plan, &kept);
     assert!(warnings(&kept)[0].starts_with("Not verified: no data loss"), "{:?}", warnings(&kept));
 }

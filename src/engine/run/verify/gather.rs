@@ -3,9 +3,10 @@
 use futures_util::future::join_all;
 
 use super::judge::{self, Expected, Issue};
+use crate::base::duration::Span;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::observed::MemberSeen;
-use crate::engine::plan::promises::{Before, Content, Data};
+use crate::engine::plan::promises::{Before, Content, Data, OnDisk};
 use crate::engine::plan::types::PlannedStep;
 use crate::engine::run::driver::Driver;
 use crate::observe::alarms::Alarm;
@@ -13,10 +14,13 @@ use crate::observe::streams::{self, Logs, Stream};
 use crate::observe::{Depth, Evidence, compare, observe_with_metrics, stores};
 use crate::op::comparison::Comparison;
 use crate::op::host::inspect_control_plane::Readiness;
-use crate::op::{self, Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To, Unwatched};
+use crate::op::{self, Call, CallError, CopySeen, EtcdAnswer, EtcdOp, Observations, Reply, To, Unwatched};
 use crate::step::api_server::ApiServer;
+use crate::transport::ask_host;
 
 const READYZ: op::InspectControlPlane = op::InspectControlPlane { readyz: true };
+/// The cluster is down meanwhile. The reader reports the revision even if it has no time to check every page.
+const READ_WITHIN: Span = Span::seconds(10);
 
 impl Driver<'_, '_> {
     /// Everything that a later verification compares with.
@@ -58,6 +62,15 @@ impl Driver<'_, '_> {
         };
         let down = streams.into_iter().filter(|stream| stream.state.is_down());
         Before { content, hashes_agree, links_down: down.map(|stream| (stream.from, stream.to)).collect(), ..before }
+    }
+
+    /// The intact data directories on the hosts of this step. `None`: there are none, or they cannot be read.
+    pub(super) async fn on_disk(&self, step: &PlannedStep) -> Option<OnDisk> {
+        let hosts = step.service_hosts().filter(|host| self.locked.hosts.iter().any(|locked| locked == host));
+        let read = join_all(hosts.map(|host| ask_host(host, op::ReadCopy, self.transport, READ_WITHIN))).await;
+        let copies: Vec<CopySeen> = read.into_iter().flatten().filter(CopySeen::intact).collect();
+        let cluster_id = copies.first()?.cluster.filter(|id| copies.iter().all(|copy| copy.cluster == Some(*id)));
+        Some(OnDisk { cluster_id, revision: copies.iter().map(|copy| copy.revision).min()? })
     }
 
     /// The API servers that use this cluster.

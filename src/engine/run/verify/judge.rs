@@ -117,8 +117,9 @@ impl<'p> Expected<'p> {
     pub(super) fn shortfall(&self, issue: &Issue) -> Shortfall {
         let promised = match (issue.promise, self.promises.data) {
             (Promise::Data, Data::Kept) => "no data loss",
-            (Promise::Data, Data::Recovered { .. }) => "the recovered data on every member",
-            (Promise::Data, _) => "the same data on every member",
+            (Promise::Data, Data::Reduced) => "no further data loss",
+            (Promise::Data, Data::Recovered { .. } | Data::Swapped) => "the recovered data on every member",
+            (Promise::Data, Data::Founded) => "the same data on every member",
             (Promise::Availability, _) if self.plan.steps.iter().all(PlannedStep::keeps_quorum) => NO_DOWNTIME,
             (Promise::Availability, _) => "an end of the downtime",
             (Promise::Quorum, _) => &self.model.strip(),
@@ -161,11 +162,12 @@ impl<'p> Expected<'p> {
     }
 
     fn cluster_id(&self) -> Option<Id> {
-        match self.promises.data {
+        let planned = match self.promises.data {
             Data::Kept | Data::Reduced => self.plan.baseline.cluster_id,
             Data::Recovered { cluster_id, .. } => cluster_id,
             Data::Founded | Data::Swapped => None,
-        }
+        };
+        planned.or_else(|| self.before.on_disk?.cluster_id)
     }
 
     /// The members that serve another cluster than the promised one.
@@ -220,20 +222,25 @@ impl<'p> Expected<'p> {
 
     fn revision(&self, observed: &Observed) -> Option<Issue> {
         let unverified = |found: &str| Some(Issue::unverified(Promise::Data, AT_ONCE, found.to_owned()));
+        let on_disk = self.before.on_disk.map(|data| data.revision);
         let floor = match self.promises.data {
-            Data::Kept => self.before.revision,
-            Data::Recovered { cluster_id: None, .. } => {
+            Data::Kept | Data::Swapped => self.before.revision.max(on_disk),
+            Data::Recovered { .. } if self.cluster_id().is_none() => {
                 return unverified("The plan does not determine the cluster ID.");
             }
-            Data::Recovered { revision, .. } => Some(revision.max(self.before.revision)?),
-            Data::Reduced | Data::Founded | Data::Swapped => return None,
+            Data::Recovered { revision, .. } => revision.max(self.before.revision).max(on_disk),
+            Data::Reduced if self.promises.cold_start.is_some() => on_disk,
+            Data::Reduced | Data::Founded => return None,
         };
+        // The data directories may have lost writes while the cluster was down.
+        let recorded =
+            observed.recorded_revision.filter(|_| self.promises.data == Data::Kept && self.before.revision.is_none());
         let Some((found, member)) =
             healthy_voters(observed).filter_map(|seen| Some((seen.revision?, place_of(seen)))).min()
         else {
             return unverified("No member reports its revision.");
         };
-        match (floor, observed.recorded_revision) {
+        match (floor, recorded) {
             (Some(floor), _) if found < floor => {
                 // A member that is only behind still catches up. A cluster that has lost data gets new writes.
                 let timeout = if observed.read_revision.is_some_and(|read| read < floor)
@@ -246,11 +253,11 @@ impl<'p> Expected<'p> {
                 let found = format!("{member} is at revision {found} instead of {floor} or later.");
                 Some(Issue::broken(Promise::Data, timeout, found).on(&member))
             }
-            (None, None) => unverified("No member reported its revision before the run."),
-            (None, Some(recorded)) if observed.highest_revision() < Some(recorded) => {
+            (_, Some(recorded)) if observed.highest_revision() < Some(recorded) => {
                 unverified(&format!("{member} is at revision {found}, but the cluster was last seen at {recorded}."))
             }
-            _ => None,
+            (None, _) => unverified("The revision before the run is unknown."),
+            (Some(_), _) => None,
         }
     }
 
