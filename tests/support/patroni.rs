@@ -74,13 +74,18 @@ impl<'a> Patroni<'a> {
         self.nodes[index(name)].process = Some(command.spawn().unwrap());
     }
 
-    /// Kills Patroni and PostgreSQL on a node.
-    pub fn kill(&mut self, name: &str) {
-        self.signal(name, Signal::KILL);
-        let _status = self.nodes[index(name)].process.take().as_mut().map(Child::wait);
-        let _removed = fs::remove_file(self.path(&format!("{name}.pid")));
-        let mut stop = self.command(&postgres_binaries().join("pg_ctl"));
-        let _stopped = stop.args(["stop", "-m", "immediate", "-D", name]).output();
+    /// Kills Patroni on these nodes, and only then PostgreSQL. Otherwise a primary could notice that its standby is
+    /// gone, and remove it from the `sync` key.
+    pub fn kill(&mut self, names: &[&str]) {
+        for name in names {
+            self.signal(name, Signal::KILL);
+        }
+        for name in names {
+            let _status = self.nodes[index(name)].process.take().as_mut().map(Child::wait);
+            let _removed = fs::remove_file(self.path(&format!("{name}.pid")));
+            let mut stop = self.command(&postgres_binaries().join("pg_ctl"));
+            let _stopped = stop.args(["stop", "-m", "immediate", "-D", name]).output();
+        }
     }
 
     pub fn await_role(&self, name: &str, role: &str) {
@@ -215,9 +220,9 @@ impl<'a> Patroni<'a> {
 
 impl Drop for Patroni<'_> {
     fn drop(&mut self) {
-        for name in NAMES {
-            self.kill(name);
-            if std::thread::panicking() {
+        self.kill(&NAMES);
+        if std::thread::panicking() {
+            for name in NAMES {
                 let log = self.log(name);
                 let last: Vec<&str> = log.lines().rev().take(30).collect();
                 println!("last lines of {name}, newest first: {last:#?}");

@@ -24,11 +24,10 @@ fn a_survivor_recovery_promotes_only_a_synchronous_node() {
     let mut patroni = Patroni::start(&urls(3), Some(lab.bastion()));
     patroni.sql("pg1", "create table orders as select generate_series(1, 10)").unwrap();
     wait_until("pg3 has the first rows", || patroni.sql("pg3", ROWS).as_deref() == Some("10"));
-    patroni.kill("pg3");
+    patroni.kill(&["pg3"]);
     patroni.sql("pg1", "insert into orders select generate_series(11, 100)").unwrap();
     let sync = || lab.etcdctl(&["--endpoints", &urls(3)[2], "get", "/db/demo/sync"]);
-    patroni.kill("pg2");
-    patroni.kill("pg1");
+    patroni.kill(&["pg1", "pg2"]);
     let before = sync();
     lab.kill("etcd-1");
     lab.kill("etcd-2");

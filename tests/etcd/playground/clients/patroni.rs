@@ -24,15 +24,14 @@ fn leave_pg1_behind(patroni: &mut Patroni<'_>) {
     wait_until("both replicas stream", || {
         patroni.sql("pg2", "select count(*) from pg_stat_replication where state = 'streaming'").as_deref() == Some("2")
     });
-    patroni.kill("pg1");
+    patroni.kill(&["pg1"]);
     patroni.await_role("pg3", "Sync Standby");
     patroni.sql("pg2", "create table orders as select generate_series(1, 100)").unwrap();
 }
 
 /// Only `pg1` is up afterwards.
 fn lose_the_synchronous_nodes(patroni: &mut Patroni<'_>) {
-    patroni.kill("pg3");
-    patroni.kill("pg2");
+    patroni.kill(&["pg2", "pg3"]);
     patroni.start_node("pg1");
     patroni.await_role("pg1", "Replica");
 }
