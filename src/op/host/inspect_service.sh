@@ -1,26 +1,38 @@
 # Reports raw facts about the service at once; etcdops interprets them. It runs often, so it starts as few programs as possible.
-# Reports the processes that have files in $1 open, except those that the function $2 accepts.
-holders() {
+# Sets $holders to the PIDs of the processes that have files in $1 open. Queries of etcdops do not count, because they
+# only read and can run at any time.
+find_holders() {
   need_find
   # Compared by device and inode, so that links, bind mounts and containers do not hide a process.
-  { find "$1" -maxdepth 4 -printf 'D %D:%i\n'
+  holders=$({ find "$1" -maxdepth 4 -printf 'D %D:%i\n'
     find -L /proc/[0-9]*/fd -maxdepth 1 \( -type f -o -type d \) -printf 'P %D:%i %h\n'
   } 2>/dev/null | awk '$1 == "D" { s[$2] = 1; next } s[$2] && $3 != "/proc" { split($3, a, "/"); print a[3] }' | sort -un |
-    while read -r holder; do
-      [ "$holder" != $$ ] && ! "${2:-false}" "$holder" || continue
-      put holder "$1
-$holder $(tr '\0' ' ' <"/proc/$holder/cmdline" | cut -c1-200)"
-      [ "${2:-}" != is_look ] || outside_unit "$holder" 2>/dev/null
-    done
+    while read -r holder; do [ "$holder" = $$ ] || is_look "$holder" || echo "$holder"; done)
 }
-# Whether the process has ended since, or only reads for etcdops: a digest of the database may be computed while the service is inspected.
-# Each look has its own process group, whose leader ends with the words below.
+# Whether the process has exited, or only reads for etcdops.
 is_look() {
   read -r status 2>/dev/null <"/proc/$1/stat" || return 0
+  # Unlike the link to its binary, the name of a process is still there while it exits.
+  case $status in "$1 (etcdops-reader.) "*) return 0 ;; esac
   set -- "$1" ${status##*) }
+  # Each look has its own process group, whose leader ends with these words.
   case $(tr '\0' ' ' 2>/dev/null <"/proc/$4/cmdline") in *timeout*' sh -c eval "unset s; $s" etcdops ') return 0 ;; esac
-  case $(readlink "/proc/$1/exe" 2>/dev/null) in */etcdops-reader.????????) return 0 ;; esac
   [ ! -d "/proc/$1" ]
+}
+report_holders() {
+  find_holders "$1"
+  for holder in $holders; do
+    put holder "$1
+$holder $(tr '\0' ' ' <"/proc/$holder/cmdline" | cut -c1-200)"
+    outside_unit "$holder" 2>/dev/null
+  done
+}
+# Fails if a process has files in $1 open. $2 says what was not done.
+refuse_if_open() {
+  find_holders "$1"
+  for holder in $holders; do
+    fail refused "process $holder ($(cat "/proc/$holder/comm" 2>/dev/null)) has $1 open: $2"
+  done
 }
 # What etcd's user may not write, as far as the unit alone decides that.
 closed() {
@@ -70,7 +82,7 @@ $(stat -f -c '%a %b %S %f %c %d' -- "$1" 2>/dev/null)"
 ${size#* }"
   done
   # While the member runs, it is known which process has them open.
-  [ "${pid:-0}" != 0 ] || holders "$1" is_look
+  [ "${pid:-0}" != 0 ] || report_holders "$1"
 }
 on_path() { IFS=:; for d in $PATH; do [ -f "$d/$1" ] && [ -x "$d/$1" ] && { at=$d/$1; break; }; done; unset IFS; }
 # The program may belong to etcd's account, so it does not run as root: it could be anything that this account has put there.

@@ -6,6 +6,7 @@ mod cold;
 mod folders;
 mod foreign_data;
 mod foreign_processes;
+mod holders;
 mod idle;
 mod keys;
 mod lease;

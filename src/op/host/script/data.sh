@@ -72,6 +72,6 @@ open_in_place() {
 stopped_for_good() {
   fenced || fail refused "etcd is not fenced here any more: nothing was $1"
   is_down || fail refused "etcd runs: nothing was $1"
-  held=$(holders "$data"; [ -z "$log" ] || holders "$log")
-  [ -z "$held" ] || fail refused "a process has the data directory open: nothing was $1"
+  refuse_if_open "$data" "nothing was $1"
+  [ -z "$log" ] || refuse_if_open "$log" "nothing was $1"
 }

@@ -108,40 +108,6 @@ async fn an_unknown_data_directory_is_not_taken_for_an_empty_one() {
     }
 }
 
-/// The holders that an inspection finds while a shell with the name `program` has the database open, in a look or in a change.
-async fn holders_while_read(program: &str, is_look: bool) -> Vec<String> {
-    let world = World::new();
-    fs::create_dir_all(world.path("data/member/snap")).unwrap();
-    write(world.path("data/member/snap/db"), "keys");
-    let flags = [format!("--data-dir={}", world.path("data"))];
-    let hold = "exec 4<data/member/snap/db; : >open; read -r line <done || :";
-    let read = format!("cd {}; mkfifo done; cp /bin/sh {program}; ./{program} -c '{hold}'", quote(&world.path("")));
-    let look = op::RunLook { command: Command::Script(read.clone()), become_root: true };
-    let (reader, tag) = if is_look { (look.into(), None) } else { (run(&read), Some(tag("read"))) };
-    let reading = world.hosts.perform("h", &reader, tag.as_ref(), BOUND, &Unwatched);
-    let inspecting = async {
-        while !fs::exists(world.path("open")).unwrap() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        let holders = seen(&world, &flags).await.holders;
-        write(world.path("done"), "");
-        holders
-    };
-    let (read, holders) = tokio::join!(reading, tokio::time::timeout(BOUND, inspecting));
-    read.unwrap();
-    holders.unwrap()
-}
-
-#[tokio::test]
-async fn a_look_that_reads_the_database_is_not_taken_for_a_running_etcd() {
-    // A change may start anything, also an etcd. Only our reader is known by its name.
-    for (program, is_look, count) in [("digest", true, 0), ("etcdops-reader.a1b2c3d4", false, 0), ("digest", false, 1)]
-    {
-        let holders = Box::pin(holders_while_read(program, is_look)).await;
-        assert_eq!(holders.len(), count, "{program}: {holders:?}");
-    }
-}
-
 #[tokio::test]
 async fn the_log_is_searched_only_for_a_start_or_an_upgrade() {
     let client: &[u8] = b"\x10\x02\x18\x11\x22\x28\x08\x81\x01\x12\x04QGET\x1a\x07/health\0";

@@ -62,7 +62,7 @@ async fn old_copies_are_found_and_only_named_ones_are_removed() {
 
     let open = fs::File::open(format!("{old}/member/snap/db")).unwrap();
     let refused = world.ask(remove(&[&old]).into()).await.unwrap_err();
-    assert!(refused.message.contains("a process has"), "{refused}");
+    assert!(refused.message.contains(&format!("has {old} open")), "{refused}");
     drop(open);
     world.ask(remove(&[&old, &data, &world.path("data.mine")]).into()).await.unwrap();
     assert!(!fs::exists(&old).unwrap() && fs::exists(&data).unwrap() && fs::exists(world.path("data.mine")).unwrap());

@@ -110,7 +110,7 @@ async fn old_data_is_complete_on_the_other_host_before_it_is_deleted() {
     old.is_there();
     fs::rename(old.world.path("away"), &goal).unwrap();
     let open = fs::File::open(old.world.path("data/member/snap/db")).unwrap();
-    refused(old.send("open").await, "has the data directory open");
+    refused(old.send("open").await, &format!("has {} open", old.data));
     drop(open);
     assert_eq!(fs::read_dir(&goal).unwrap().count(), 0, "nothing has a name before it is whole");
 
@@ -158,7 +158,7 @@ async fn a_wal_is_appended_to_only_if_it_is_unused_and_unchanged_and_keeps_its_s
     refused(append(&segment, true, "unfenced").await, "not fenced");
     old.fence();
     let open = fs::File::open(&segment).unwrap();
-    refused(append(&segment, true, "open").await, "has the data directory open");
+    refused(append(&segment, true, "open").await, &format!("has {} open", old.log));
     drop(open);
     refused(append(&segment, false, "longer").await, "has changed since it was read");
     symlink(&segment, &later).unwrap();
