@@ -281,3 +281,21 @@ fn a_revision_that_cannot_be_read_before_the_start_is_reported_as_not_verified()
     assert_finishes(&world, &plan, &kept);
     assert!(warnings(&kept)[0].starts_with("Not verified: no data loss"), "{:?}", warnings(&kept));
 }
+
+#[test]
+fn a_cluster_id_on_which_the_disks_disagree_is_reported_as_not_verified() {
+    let (foreign, _) = cluster("3.5.35", 5);
+    let (world, cluster) = cluster("3.5.35", 3);
+    for host in HOSTS {
+        world.stop_etcd(host);
+    }
+    let own = world.fork();
+    let plan = plan(&world, &cluster, "start", json!({ "hosts": HOSTS }));
+    world.restore_disk_image("etcd-3", &foreign);
+    let kept = killed_after(&world, &plan, "/cold_start");
+    world.restore_disk_image("etcd-3", &own);
+    world.start_etcd("etcd-3");
+    assert_finishes(&world, &plan, &kept);
+    let is_reported = |warning: &String| warning.starts_with("Not verified") && warning.contains("cluster ID");
+    assert!(warnings(&kept).iter().any(is_reported), "{:?}", warnings(&kept));
+}

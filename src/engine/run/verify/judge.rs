@@ -257,6 +257,7 @@ impl<'p> Expected<'p> {
                 unverified(&format!("{member} is at revision {found}, but the cluster was last seen at {recorded}."))
             }
             (None, _) => unverified("The revision before the run is unknown."),
+            (Some(_), _) if self.cluster_id().is_none() => unverified("The cluster ID before the run is unknown."),
             (Some(_), _) => None,
         }
     }
