@@ -3,7 +3,7 @@
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 ETCDOPS = $${CARGO_TARGET_DIR:-target}/debug/etcdops
 
-.PHONY: try quick test test-slow test-pods check lint-scripts soak bench lab dist
+.PHONY: try quick test test-slow test-pods check lint-scripts soak gameday bench lab dist
 
 # A local cluster of three members, and its health. The build leaves out what only a developer needs.
 try:
@@ -51,6 +51,11 @@ lint-scripts:
 # All tiers, with every variant instead of a sample. It takes hours, and also accepts FILTER and PART.
 soak:
 	PROPTEST_RNG_SEED=$$(date +%s) ETCDOPS_SOAK=1 NEXTEST_PROFILE=soak tests/run test ci slow soak
+
+# Draws a fault for each member on real hosts, and judges `recover --full` with etcdctl.
+SEEDS ?= 1-30
+gameday:
+	SEEDS="$(SEEDS)" FILTER=^lab::gameday:: NEXTEST_PROFILE=soak NEXTEST_RETRIES=0 NEXTEST_SUCCESS_OUTPUT=immediate tests/run slow
 
 # etcdops beside etcdctl and ssh, on the lab.
 bench:

@@ -5,6 +5,7 @@ description: |
 parameters:
   boot: {type: bool, default: false, help: Also verify the backup by starting a temporary etcd from it.}
   copies: {type: bool, default: inventory.has_copies, help: Also sync backups to off-site storage.}
+  prune: {type: bool, default: inventory.has_retention, help: Also apply the retention rules.}
   purpose: {type: text, default: "''", help: "The end of the backup's name, such as before-upgrade (default: snapshot)."}
 steps:
   - id: take
@@ -16,7 +17,7 @@ steps:
     timeout: 1h
   - id: prune
     phase: {title: Apply the retention rules, running: Applying the retention rules, done: Applied the retention rules}
-    when: inventory.has_retention
+    when: prune
     do: {backup.prune: {}}
   - id: copies
     phase: {title: Sync backups to off-site storage, running: Syncing backups to off-site storage, done: Synced backups to off-site storage}

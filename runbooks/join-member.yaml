@@ -24,7 +24,9 @@ let:
   hurried: ${{ facts.etcd.ready_within is not none and size / 4194304 > facts.etcd.ready_within }}
   learners: ${{ facts.members.all | map(attribute='max_learners') | min if facts.members.all else 1 }}
   outsiders: ${{ [] if recovering else cluster.voters | map(attribute='id') | select('in', facts.data.outsiders) | list }}
-  role: ${{ 'learner' if cluster.has_learners else 'voter' }}
+  # Somebody else may have listed the member as a voter.
+  needs_promotion: ${{ cluster.has_learners and not (host.is_member and not host.member.learner) }}
+  role: ${{ 'learner' if needs_promotion else 'voter' }}
 facts:
   data: {do: {members.compare: {}}}
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
@@ -124,7 +126,7 @@ steps:
           running: Promoting ${{ host.name }}
           done: Promoted ${{ host.name }}
         title: Promote ${{ host.name }} to voter
-        when: cluster.has_learners
+        when: needs_promotion
         do: {member.promote: {id: "${{ steps.add.id }}"}}
         expect: [{member: {is: "${{ steps.add.id }}", voter: true}}]
         within: 2m

@@ -1,12 +1,12 @@
 title: Build data directories from backup ${{ backup.name }}
 description: |
   The first part of `recover-from-backup`. Uploads the backup and restores it into a new data directory next to the old one on each host.
-  A host uses its own etcdutl or etcdctl, that of another host or of this machine, or with `build` no tool at all.
+  A host uses its own etcdutl or etcdctl, or with `build` no tool at all. `recover` does not use `helper` or `lent`.
   etcd is not stopped, and does not use the new directories.
 parameters:
   backup: {type: backup, help: The backup to restore.}
   members: {type: host, many: true, help: The hosts of the restored cluster.}
-  able: {type: host, many: true, help: The members that need no helper.}
+  able: {type: host, many: true, default: members, help: The members that need no helper.}
   helper: {type: host, default: none, help: The host that restores for the other members. It need not be a member.}
   lent: {type: bool, default: false, help: Upload etcdutl from this machine to the hosts.}
   build: {type: bool, default: false, help: "Let etcdops build the data directories, without etcdutl or etcdctl."}

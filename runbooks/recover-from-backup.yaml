@@ -2,8 +2,8 @@ title: Restore ${{ cluster.name }} from backup ${{ backup.name }}
 description: |
   Restores all members from one verified backup. Writes made after the backup are lost, and users and passwords revert to those in the backup.
   The new data directories are built next to the old ones before etcd is stopped. A new cluster token keeps old members from joining.
-  The old data directories are kept. If a disk cannot hold both, the old data can be moved to another host first. If no etcdutl or etcdctl
-  fits, etcdops builds the data directories itself.
+  The old data directories are kept. If a disk cannot hold both, the old data can be moved to another host first. If a member has no fitting
+  etcdutl or etcdctl, etcdops builds the data directories itself.
 parameters:
   backup: {type: backup, default: backups.newest_verified, help: The backup to restore.}
   members:
@@ -24,6 +24,7 @@ parameters:
     type: bool
     default: none
     help: "Bump the revision by 1000000000, or by twice the highest known revision if that is more (default: with keys under /registry/)."
+  followed: {type: bool, default: false, help: Later steps of the same plan take a backup and advise on missing members.}
   copy_of: {type: text, default: none, help: The host from whose data directory the backup was just made. `recover --from-copy` sets this.}
   leases:
     type: text
@@ -42,6 +43,7 @@ facts:
         old_data_on: ${{ old_data_on }}
         old_data_path: ${{ old_data_path }}
         copy_of: ${{ copy_of }}
+        followed: ${{ followed }}
         leases: ${{ leases }}
         known: ${{ cluster.known }}
 let:
@@ -53,16 +55,13 @@ requires:
   - backup: {is: "${{ backup }}", verified: true, restorable: true}
   - parts/replaceable: {backup: "${{ backup }}"}
   - v2_data: {on: "${{ inventory.alive }}", backup: "${{ backup }}"}
-  # The database and its first growth; a log file of 64 MB, and the next one; the upload. Data for another host takes
-  # space twice for a while: as a directory with a log file, and packed.
+  # The database and its first growth; a log file of 64 MB, and the next one; the upload.
   - disk:
       of: ${{ members }}
       found: ${{ facts.etcd.all }}
       free: ${{ backup.size * 2 }}
       log: 134217728
       own: ${{ backup.size }}
-      helper: ${{ facts.restore.helper }}
-      helping: ${{ backup.size * 2 + 67108864 }}
       leaving: ${{ leaving }}
       kept_on: ${{ old_data_on }}
       kept_in: ${{ old_data_path }}
@@ -76,8 +75,6 @@ requires:
       on: ${{ members }}
       version: ${{ backup.storage_version }}
       bump: ${{ facts.restore.bump }}
-      helper: ${{ facts.restore.helper }}
-      lent: ${{ facts.restore.lent }}
       build: ${{ facts.restore.build }}
   - members_listen: {found: "${{ facts.etcd.all | selectattr('host', 'in', named) | list }}"}
   - configurable: {of: "${{ facts.restore.newcomers }}", begins: "${{ new_cluster }}"}
@@ -92,12 +89,9 @@ steps:
       done: Built new data directories from the backup
     when: leaving | length == 0
     include: prepare-restore
-    with:
+    with: &prepare
       backup: ${{ backup }}
       members: ${{ members }}
-      able: ${{ facts.restore.able }}
-      helper: ${{ facts.restore.helper }}
-      lent: ${{ facts.restore.lent }}
       build: ${{ facts.restore.build }}
       bump: ${{ facts.restore.bump }}
       initial_cluster: ${{ new_cluster }}
@@ -161,15 +155,7 @@ steps:
               done: Built new data directories from the backup
             when: leaving | length > 0
             include: prepare-restore
-            with:
-              backup: ${{ backup }}
-              members: ${{ members }}
-              able: ${{ facts.restore.able }}
-              helper: ${{ facts.restore.helper }}
-              lent: ${{ facts.restore.lent }}
-              build: ${{ facts.restore.build }}
-              bump: ${{ facts.restore.bump }}
-              initial_cluster: ${{ new_cluster }}
+            with: *prepare
           - {id: aside, hosts: "${{ facts.restore.other_data }}", do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
           - {id: wal_aside, hosts: "${{ facts.restore.other_logs }}", do: {file.move_aside: {path: "${{ facts.etcd.wal_dir }}"}}}
           - id: new

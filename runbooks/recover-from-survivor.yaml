@@ -6,6 +6,13 @@ description: |
 parameters:
   survivor: {type: host, default: none, help: "The host to rebuild from (default: the one with the newest data)."}
   grow: {type: bool, default: true, help: Add the other reachable members back.}
+  onto: {type: host, many: true, default: "${{ [] }}", help: "The hosts of the rebuilt cluster (default: those of the survivor's members)."}
+  overrule:
+    type: host
+    many: true
+    default: ${{ [] }}
+    help: Hosts whose data does not count toward a quorum, unless it is newer. Hosts outside `onto` never count.
+  followed: {type: bool, default: false, help: Later steps of the same plan take a backup and advise on missing members.}
   raise: {type: bool, default: true, help: Raise the revision if the survivor has keys under /registry/ and may lack writes.}
   then: {type: text, default: "''", help: The command that finishes the recovery if this run is only its first part.}
   leases:
@@ -22,6 +29,9 @@ facts:
       recovery.from_survivor:
         survivor: ${{ survivor }}
         grow: ${{ grow }}
+        onto: ${{ onto }}
+        overrule: ${{ overrule }}
+        followed: ${{ followed }}
         raise: ${{ raise }}
         then: ${{ then }}
         leases: ${{ leases }}
@@ -41,13 +51,16 @@ let:
   # The members so far, and the step's host.
   with_host: ${{ (cluster.named_peers + [host.name ~ '=' ~ host.peer_url]) | sort | join(',') }}
   # The copy is fetched in the time that etcd makes the third member wait anyway. A large one would keep it waiting.
-  early: ${{ joiners | length > 1 and facts.rebuild.size < 134217728 }}
+  early: ${{ archived and joiners | length > 1 and facts.rebuild.size < 134217728 }}
+  late: ${{ archived and not early }}
+  archived: ${{ facts.rebuild.has_room }}
   others: ${{ joiners | reject('eq', joiner) | join(', etcdops add-member ') }}
   stopped: ${{ facts.rebuild.stopped | sort | join(', ') }}
-  saved: ${{ 'its data directory' if stopped == chosen else 'the data directory of ' ~ chosen }}
+  files: ${{ 'data directory' if archived else 'database' }}
+  saved: ${{ 'its ' ~ files if stopped == chosen else 'the ' ~ files ~ ' of ' ~ chosen }}
 requires:
   # The cold copy of the survivor, there and here, and on each host what is noted of this run: found out before anything stops.
-  - disk: {of: ["${{ chosen }}"], own: "${{ facts.rebuild.copy_size }}", library: "${{ facts.rebuild.copy_size }}"}
+  - disk: {of: ["${{ chosen }}"], own: "${{ facts.rebuild.copy_size if archived else 1048576 }}", library: "${{ facts.rebuild.copy_size }}"}
   - disk: {of: "${{ facts.rebuild.stopped }}", own: 1048576}
   - newest:
       is: ${{ chosen }}
@@ -56,12 +69,14 @@ requires:
       members: ${{ facts.dead.members }}
       seen: ${{ facts.rebuild.latest }}
       named: ${{ survivor is not none }}
+      discarded: ${{ facts.rebuild.discarded }}
   - service: {on: "${{ chosen }}", exists: true, may_override: force-new-cluster}
   - clock: {of: ["${{ chosen }}"], within: 60s}
   - certificates: {of: "${{ members }}"}
   - quota: {of: ["${{ chosen }}"], above: "${{ facts.rebuild.size }}"}
 steps:
   - {id: impact, do: {plan.impact: {data_loss: "${{ facts.rebuild.data_loss }}"}}}
+  - {id: second_outage, when: "then != ''", do: {plan.impact: {data_loss: writes between the backup and the restore}}}
   - {id: warnings, do: {plan.warn: {text: "${{ facts.rebuild.warnings }}"}}}
   - id: suspect
     hosts: ${{ chosen }}
@@ -85,7 +100,15 @@ steps:
           - id: alone
             hosts: ${{ chosen }}
             steps:
-              - {id: copy, do: {backup.copy: {}}, timeout: 1h}
+              - {id: copy, when: archived, do: {backup.copy: {}}, timeout: 1h}
+              - id: database
+                when: not archived
+                do:
+                  backup.fetch:
+                    path: ${{ facts.copies.data_dir }}/member/snap/db
+                    database_of: ${{ facts.copies.cluster_id }}
+                    purpose: before-force-new-cluster
+                timeout: 4h
               - id: raise
                 when: facts.rebuild.raise_to > 0 and not facts.rebuild.has_unapplied
                 do: {etcd.raise_revision: {data_dir: "${{ facts.copies.data_dir }}", to: "${{ facts.rebuild.raise_to }}"}}
@@ -108,6 +131,7 @@ steps:
                           empty: ${{ facts.rebuild.empty }}
                           seen: ${{ facts.rebuild.latest }}
                           named: ${{ survivor is not none }}
+                          discarded: ${{ facts.rebuild.discarded }}
                           forced: true
                     do: {etcd.revoke_leases: {revoke: "${{ facts.rebuild.revoke }}", alone: true}}
                   - id: start
@@ -120,6 +144,7 @@ steps:
                           empty: ${{ facts.rebuild.empty }}
                           seen: ${{ facts.rebuild.latest }}
                           named: ${{ survivor is not none }}
+                          discarded: ${{ facts.rebuild.discarded }}
                           forced: true
                     do:
                       etcd.force_new_cluster:
@@ -158,9 +183,9 @@ steps:
               - {id: prove, do: {etcd.prove: {}}, within: 1m}
       - id: grow
         phase:
-          title: Add ${{ joiners | join(', ') }} back to the cluster
-          running: Adding ${{ joiners | join(', ') }} back to the cluster
-          done: Added ${{ joiners | join(', ') }} back to the cluster
+          title: Add ${{ joiners | join(', ') }} to the cluster
+          running: Adding ${{ joiners | join(', ') }} to the cluster
+          done: Added ${{ joiners | join(', ') }} to the cluster
         for_each: joiners
         as: joiner
         steps:
@@ -187,18 +212,18 @@ steps:
             timeout: 4h
       - id: members
         phase:
-          title: Verify reads and writes${{ '' if early else ', and store the copy as a backup' }}
-          running: Verifying reads and writes${{ '' if early else ', and storing the copy' }}
-          done: Verified reads and writes${{ '' if early else ', and stored the copy as a backup' }}
+          title: Verify reads and writes${{ ', and store the copy as a backup' if late else '' }}
+          running: Verifying reads and writes${{ ', and storing the copy' if late else '' }}
+          done: Verified reads and writes${{ ', and stored the copy as a backup' if late else '' }}
         include: parts/prove-members
         with: {hosts: "${{ members }}"}
   - id: fetch_late
-    when: not early
+    when: late
     hosts: ${{ chosen }}
     do: {backup.fetch: {path: "${{ steps.copy.path }}", purpose: before-force-new-cluster}}
     timeout: 4h
   # The library has it, and it would fill etcd's disk.
-  - {id: clear, hosts: "${{ chosen }}", do: {file.discard: {path: "${{ steps.copy.path }}"}}}
+  - {id: clear, when: archived, hosts: "${{ chosen }}", do: {file.discard: {path: "${{ steps.copy.path }}"}}}
   - id: control_plane
     when: facts.plane.hosts | length > 0
     include: parts/await-control-plane

@@ -1,28 +1,41 @@
 title: Start the stopped members of ${{ cluster.name }}
 description: |
-  Restores quorum by starting etcd on every reachable host whose data is intact. A member with missing or corrupt data is skipped, because it
-  would vote without any data. A fence from an abandoned recovery is lifted if the member is still a voter and every host could be read.
-  Other fences stay.
+  Restores quorum by starting etcd on every reachable host whose data is intact. A hung process is restarted. A member with missing or corrupt
+  data is skipped, because it would vote without any data. A fence from an abandoned recovery is lifted if the member is still a voter and every
+  host could be read. Other fences stay.
 parameters:
   hosts:
     type: host
     many: true
     default: inventory.alive
     help: The hosts to check.
+  restart: {type: text, many: true, default: "${{ [] }}", help: Further hosts on which etcd is known to hang.}
 facts:
   dead: {do: {recovery.dead: {copies_on: "${{ hosts }}", known: "${{ cluster.known }}"}}}
   hosts: {do: {recovery.start: {among: "${{ hosts }}", known: "${{ cluster.known }}"}}}
   plane: {do: {control_plane.inspect: {among: "${{ [] if cluster.has_quorum else hosts }}"}}}
+let:
+  hung: ${{ (facts.hosts.hung + restart) | unique | list }}
 requires:
   - startable: {hosts: "${{ hosts }}", seen: "${{ facts.hosts.seen }}", of_cluster: "${{ cluster.known_id }}"}
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ hosts }}", quorum: "${{ facts.dead.quorum }}", members: "${{ facts.dead.members }}"}
 steps:
   - {id: impact, do: {plan.impact: {data_loss: "${{ facts.hosts.data_loss }}"}}}
-  - id: start
-    phase:
+  - id: hangs
+    for_each: hung
+    do: {plan.warn: {text: "etcd on ${{ item }} does not respond, and is restarted."}}
+  - id: hung
+    phase: &start
       title: Start etcd on ${{ facts.hosts.started | sort | join(', ') }}
       running: Starting etcd on ${{ facts.hosts.started | sort | join(', ') }}
       done: Started etcd on ${{ facts.hosts.started | sort | join(', ') }}
+    when: hung | length > 0
+    hosts: ${{ hung }}
+    allow: [quorum_loss]
+    do: {service.stop: {}}
+    within: 2m
+  - id: start
+    phase: *start
     hosts: ${{ facts.hosts.started }}
     at_once: 1
     unreachable: skip

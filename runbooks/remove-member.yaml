@@ -8,12 +8,18 @@ parameters:
   member: {type: member, gone: true, suggest: cluster.members | rejectattr('up') | first, help: The member to remove.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
   tell: {type: bool, default: true, help: List what to update in clients and load balancers.}
+  recovering: {type: bool, default: false, help: Earlier steps of the same plan restore the quorum.}
 facts:
   left:
     hosts: "${{ [member.host] if member.host is not none else [] }}"
     unreachable: skip
     # A host that could not be stopped afterwards is reported while it is still a member.
     do: {service.inspect: {by_unit: "${{ member.is_member }}"}}
+  plane:
+    do:
+      control_plane.inspect:
+        among: "${{ cluster.hosts | selectattr('up') | list if tell and member.is_member and not member.up else [] }}"
+        departed: "${{ [member.host] if member.host is not none else [] }}"
 let:
   # A newly installed host may not have etcd yet; or the unit was masked on purpose.
   bare: ${{ facts.left.all | rejectattr('exists') | list | length > 0 }}
@@ -26,7 +32,7 @@ let:
   called: ${{ member.name or member.host or member.id }}
   address: ${{ member.client_urls | join(', ') | replace('https://', '') | replace('http://', '') }}
 requires:
-  - cluster: {quorum: true}
+  - cluster: {quorum: "${{ not recovering }}"}
 steps:
   - id: gone
     when: not member.is_member
@@ -88,7 +94,10 @@ steps:
           ${{ member.peer_urls | join(', ') }}.
   - id: clients
     when: member.is_member and tell and not member.learner and address != ''
-    do: {plan.next_step: {text: "Remove ${{ address }} from the endpoints of clients and load balancers."}}
+    do: {plan.next_step: {text: "Remove ${{ address }} from clients, load balancers and configuration management."}}
+  - id: nodes
+    for_each: facts.plane.next_steps
+    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}
   - id: later
     when: unfenced
     do:

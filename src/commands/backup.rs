@@ -55,7 +55,13 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
     if args.act.only_shows() {
         return Ok(Exit::Done);
     }
-    warn_without_key(context, &settings, &transport);
+    let stored = backups::shelf_of(&settings.cluster).unwrap_or_default().backups;
+    warn_without_key(context, &stored, &transport);
+    if let [only] = stored.as_slice()
+        && only.manifest.client_data().kubernetes
+    {
+        context.ui.say("Backups lack the CA and keys of Kubernetes. Save /etc/kubernetes/pki separately.");
+    }
     // The losses of a recovery are computed from it.
     let evidence = observe_with_evidence(&settings.cluster, &transport, settings.look_timeout(), Depth::Brief).await;
     remember(context, &settings, &evidence.observed);
@@ -96,11 +102,10 @@ async fn choose_host(
 }
 
 /// Only after the first backup to these keys: a machine that takes backups need not have the private key.
-fn warn_without_key(context: &Context, settings: &Settings, transport: &RealTransport) {
+fn warn_without_key(context: &Context, stored: &[StoredBackup], transport: &RealTransport) {
     let Some(library) = transport.library() else { return };
-    let found = backups::shelf_of(&settings.cluster).unwrap_or_default();
     let to = |kept: &StoredBackup| kept.manifest.encrypted.as_ref().map(|encrypted| encrypted.to.clone());
-    let Some((newest, older)) = found.backups.split_first() else {
+    let Some((newest, older)) = stored.split_first() else {
         return;
     };
     if to(newest).is_none() || older.iter().any(|kept| to(kept) == to(newest)) {

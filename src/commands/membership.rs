@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::cluster::member::Member;
 use crate::cluster::member_lookup;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::connect::RealTransport;
@@ -11,7 +12,7 @@ use crate::op::{CallError, Fault, Look, Observation};
 use crate::session::act::{act_on, given};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, choose};
+use crate::session::{Context, Exit, Failure, choose, new_host, unfenced};
 use crate::ui::prompt::Prompt;
 
 const HOST_QUESTION: &str = "Host for the new member";
@@ -81,11 +82,17 @@ pub struct UpdateArgs {
 }
 
 pub async fn add(context: &Context, args: &AddMemberArgs) -> Result<Exit, Failure> {
-    let cluster = ConnectedCluster::of(context, &args.change).await?;
+    let mut cluster = ConnectedCluster::of(context, &args.change).await?;
     let host = match &args.host {
         Some(host) => host.clone(),
         None => cluster.choose_free_host().await?,
     };
+    if cluster.settings.cluster.host(&host).is_none() && new_host::can_offer(&cluster.settings, &args.change.act) {
+        let members: Vec<Member> = cluster.members().await.members.into_iter().filter_map(|seen| seen.member).collect();
+        if new_host::offer(context, &cluster.settings, &host, &members).await? {
+            cluster = ConnectedCluster::of(context, &args.change).await?;
+        }
+    }
     cluster.change("add-member", given([("host", json!(host))])).await
 }
 
@@ -201,7 +208,8 @@ impl<'a> ConnectedCluster<'a> {
             let there = |seen: &MemberSeen| seen.member.is_some() && seen.host.as_deref() == Some(name);
             observed.members.iter().any(there)
         };
-        let free = self.settings.cluster.hosts.iter().filter(|host| !carries(&host.name));
+        let dead = unfenced::hosts(&self.settings.cluster.name);
+        let free = self.settings.cluster.hosts.iter().filter(|host| !carries(&host.name) && !dead.contains(&host.name));
         free.map(|host| (host.name.clone(), "spare".to_owned())).collect()
     }
 

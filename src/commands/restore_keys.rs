@@ -12,7 +12,7 @@ use crate::engine::run::begin::begin;
 use crate::etcd_files::StoredBackup;
 use crate::op::CallError;
 use crate::procedures::backup::store::Library;
-use crate::session::act::{carry_out, given, make_plan, show};
+use crate::session::act::{Answer, carry_out, given, make_plan, show};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::closing::Inventory;
 use crate::session::inventory_change::Update;
@@ -96,7 +96,7 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
         return Ok(Exit::Done);
     }
     let inventory = Inventory { settings: &settings, update: Update::Suggest };
-    let ended = carry_out(context, args.act.yes, &plan, &transport, begin, inventory).await;
+    let ended = carry_out(context, Answer::of(args.act.yes), &plan, &transport, begin, inventory).await;
     run_retention::prune(context, &settings);
     let is_over = |failure: &Failure| matches!(failure.exit, Exit::Declined | Exit::Refused);
     if ended.as_ref().is_err_and(is_over) {

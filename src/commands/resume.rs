@@ -93,7 +93,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     }
     secrets::load_for_plan(context, &stored.plan, args.from.is_some()).await?;
     context.ensure_keys_for_plan(&settings, &transport, stored).await?;
-    let consent = act::obtain_consent(context, args.yes, &stored.plan, &state).await?;
+    let consent = act::obtain_consent(context, act::Answer::of(args.yes), &stored.plan, &state).await?;
     // Checked again: the operator may have taken minutes to answer.
     adopt::refuse_if_continued_elsewhere(&run, &transport).await?;
     let journal = run.open()?;

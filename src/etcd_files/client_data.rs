@@ -2,15 +2,20 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use memchr::memmem;
 use serde::{Deserialize, Serialize};
 
 use super::key_value::KeyValue;
 use super::kubernetes::Encryption;
 use super::manifest::Manifest;
 use super::summary::KUBERNETES;
+use crate::base::hash::sha256_hex;
 
 /// The largest number of encryption keys that are tracked. Real clusters have two or three.
 const MAX_ENCRYPTION_KEYS: usize = 32;
+
+/// The ConfigMap into which Kubernetes copies the file of its CA certificate.
+const ROOT_CA: &[u8] = b"/registry/configmaps/kube-system/kube-root-ca.crt";
 
 /// The summary that a manifest carries. It never contains a secret, because manifests are not encrypted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +24,9 @@ pub struct ClientData {
     /// There are keys under `/registry/`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub kubernetes: bool,
+    /// The SHA-256 of Kubernetes' CA certificate file, unless ConfigMaps are encrypted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kubernetes_ca: Option<String>,
     /// The keys that kube-apiserver needs to decrypt the current values.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub encryption_keys: Vec<Encryption>,
@@ -42,6 +50,7 @@ impl Manifest {
 #[derive(Default)]
 pub(super) struct ClientDataReader {
     kubernetes: bool,
+    kubernetes_ca: Option<String>,
     leased: bool,
     /// Each encryption key with the number under which `encrypted` refers to it.
     encryption_keys: BTreeMap<Encryption, usize>,
@@ -53,6 +62,9 @@ impl ClientDataReader {
     /// `hash` identifies the key. The entry of a deletion has no value.
     pub(super) fn add(&mut self, hash: u64, entry: &KeyValue<'_>) {
         self.kubernetes |= entry.key.starts_with(KUBERNETES);
+        if entry.key == ROOT_CA {
+            self.kubernetes_ca = certificates(entry.value).map(sha256_hex);
+        }
         self.leased |= entry.lease != 0 || entry.key.ends_with(b"/initialize");
         match Encryption::of(entry.value).and_then(|key| self.number_of(key)) {
             Some(number) => self.encrypted.insert(hash, number),
@@ -73,10 +85,17 @@ impl ClientDataReader {
         let used = self.encryption_keys.iter().filter(|(_, number)| is_used(number));
         ClientData {
             kubernetes: self.kubernetes,
+            kubernetes_ca: self.kubernetes_ca.clone(),
             leased: self.leased,
             encryption_keys: used.map(|(key, _)| key.clone()).collect(),
         }
     }
+}
+
+/// The PEM certificates inside an encoded object.
+fn certificates(object: &[u8]) -> Option<&[u8]> {
+    const END: &[u8] = b"-----END CERTIFICATE-----\n";
+    object.get(memmem::find(object, b"-----BEGIN CERTIFICATE-----")?..memmem::rfind(object, END)? + END.len())
 }
 
 #[cfg(test)]

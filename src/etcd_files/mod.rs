@@ -44,5 +44,6 @@ pub use lineage::Lineage;
 pub use manifest::{
     BackupContent, BackupSource, Compared, Encrypted, Extracted, Forced, Form, How, Manifest, Proof, Verified,
 };
+pub use rewound::Rewound;
 pub use shelf::{Shelf, StoredBackup};
 pub use suspect::Agreement;

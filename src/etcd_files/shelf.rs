@@ -17,11 +17,14 @@ pub struct StoredBackup {
     /// The reason why it cannot be decrypted here. Only set if this one backup was requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undecryptable: Option<String>,
+    /// The backup is only expected, for a plan that is shown before it exists. Its keys can be neither read nor counted.
+    #[serde(skip)]
+    pub is_forecast: bool,
 }
 
 impl StoredBackup {
     pub fn new(manifest: Manifest, path: String) -> Self {
-        Self { manifest, path, undecryptable: None }
+        Self { manifest, path, undecryptable: None, is_forecast: false }
     }
 }
 
@@ -65,11 +68,6 @@ impl Shelf {
     /// Like `newest_verified`, but includes data directories. Their database is extracted before it is restored.
     pub fn newest_of_any_form(&self, whose: impl Whose, now: Timestamp) -> Option<&StoredBackup> {
         self.newest(whose, now, |manifest| manifest.is_restorable() || manifest.is_cold())
-    }
-
-    /// Whether any backup can be restored.
-    pub fn has_restorable(&self, now: Timestamp) -> bool {
-        self.newest_of_any_form(None, now).or_else(|| self.newest_v2(None, now)).is_some()
     }
 
     /// The verified backup of this cluster with the highest revision that was taken before `time`. With the same settings a cluster that begins

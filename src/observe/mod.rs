@@ -214,7 +214,7 @@ pub(crate) async fn ask_hosts<Q: Query + Clone>(
 pub(crate) const READING_BOUND: Span = Span(Duration::from_mins(5));
 
 /// The time limit for looking at a file once the host answers: its digest is part of the answer, and a backup may have many gigabytes.
-const HASHING_BOUND: Span = Span(Duration::from_mins(30));
+pub(crate) const HASHING_BOUND: Span = Span(Duration::from_mins(30));
 
 /// Carries out one look; an error becomes `Observation::Blind`. Boxed, so that the future is not compiled again for each caller.
 pub fn see<'a>(
@@ -247,7 +247,9 @@ pub fn see<'a>(
         };
         let timeout = match look {
             Look::Host { op: HostOp::ReadCopy(_), .. } => READING_BOUND,
-            Look::Bastion { patient: true, .. } | Look::Host { op: HostOp::Stat(_), .. } => HASHING_BOUND,
+            Look::Bastion { patient: true, .. } | Look::Host { op: HostOp::Stat(_) | HostOp::ReadWholeCopy(_), .. } => {
+                HASHING_BOUND
+            }
             // The listener and the hosts that connect to it must run at the same time.
             Look::Host { op: HostOp::PeerListen(_) | HostOp::PeerReach(_), .. } => bound.max(HOST_LOOK_BOUND),
             _ => bound,

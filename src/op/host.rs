@@ -258,6 +258,7 @@ operations! {
         peer_reach::PeerReach,
         read_config::ReadConfig,
         read_copy::ReadCopy,
+        read_copy::ReadWholeCopy,
         read_journal::ReadJournal,
         read_marker::ReadMarker,
         read_part::ReadPart,

@@ -1,6 +1,6 @@
 //! What all commands that change something have in common: look, plan, show, ask, run. Each provides only a runbook's name and its parameters.
 
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use serde_json::Value;
 
 use super::act_options::{ActOptions, Parameters};
@@ -21,7 +21,7 @@ use crate::engine::event::{Event, Renderer, RunOutcome};
 use crate::engine::plan::request::Request;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::engine::run::begin::{RunContext, begin};
-use crate::engine::run::consent::{self, Consent, NoConsent};
+use crate::engine::run::consent::{self, Ask, Consent, NoConsent, OperatorAnswer, Question};
 use crate::engine::run::driver::Ending;
 use crate::engine::run::operator;
 use crate::engine::run::prepare::prepare;
@@ -68,12 +68,53 @@ pub(crate) async fn act_on(
     context.ui.status(None);
     show(context, options, &plan, transport).await?;
     if !options.only_shows() {
-        let inventory = Inventory { settings, update: Update::of(options.write_inventory, options.yes) };
-        let ended = carry_out(context, options.yes, &plan, transport, begin, inventory).await;
-        run_retention::prune(context, settings);
-        ended?;
+        run_plan(context, options, settings, transport, &plan).await?;
     }
     Ok(plan)
+}
+
+/// Runs a plan that has been shown.
+pub(crate) async fn run_plan(
+    context: &Context,
+    options: &ActOptions,
+    settings: &Settings,
+    transport: &dyn Transport,
+    plan: &Plan,
+) -> Result<(), Failure> {
+    let update = if options.is_followed { Update::Later } else { Update::of(options.write_inventory, options.yes) };
+    let answer = if options.is_confirmed && !options.yes { Answer::Earlier } else { Answer::of(options.yes) };
+    let ended = carry_out(context, answer, plan, transport, begin, Inventory { settings, update }).await;
+    run_retention::prune(context, settings);
+    ended
+}
+
+/// Asks the questions of a plan that is run later, in another form.
+pub(crate) async fn confirm(context: &Context, yes: bool, plan: &Plan) -> Result<(), Failure> {
+    obtain_consent(context, Answer::of(yes), plan, &State::default()).await.map(drop)
+}
+
+/// Where the answers to a plan's questions come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Answer {
+    Prompt,
+    /// `--yes`.
+    Flag,
+    /// See [`ActOptions::is_confirmed`].
+    Earlier,
+}
+
+impl Answer {
+    pub(crate) fn of(yes: bool) -> Self {
+        if yes { Self::Flag } else { Self::Prompt }
+    }
+}
+
+struct Agreed;
+
+impl Ask for Agreed {
+    fn ask<'a>(&'a self, _: &'a Question) -> BoxFuture<'a, OperatorAnswer> {
+        Box::pin(std::future::ready(OperatorAnswer::Yes))
+    }
 }
 
 pub(crate) async fn make_plan(
@@ -165,8 +206,8 @@ pub(crate) async fn show(
     } else if options.plan {
         let view = View::new(ui.screen.prose_width().min(WIDEST), ui.paint());
         ui.data(&ui.with_cluster_flags(&plan_view::short::render(plan, &view, false)));
-    } else if plan.changes_anything() && !options.only_shows() {
-        show_before_consent(context, plan, (&[], None), options.yes);
+    } else if plan.changes_anything() && !options.only_shows() && !options.is_previewed {
+        show_before_consent(context, plan, (&[], None), options.yes || options.is_confirmed);
     }
     Ok(())
 }
@@ -211,14 +252,14 @@ type Begin = for<'a> fn(&'a Consent<'a>, RunContext<'a>) -> LocalBoxFuture<'a, E
 /// Asks, then runs.
 pub(crate) async fn carry_out(
     context: &Context,
-    yes: bool,
+    answer: Answer,
     plan: &Plan,
     transport: &dyn Transport,
     begin: Begin,
     inventory: Inventory<'_>,
 ) -> Result<(), Failure> {
     secrets::load_for_plan(context, plan, false).await?;
-    let consent = obtain_consent(context, yes, plan, &State::default()).await?;
+    let consent = obtain_consent(context, answer, plan, &State::default()).await?;
     let store = context.runs();
     // A kept plan that was refused may be tried again, with a new record.
     let refused = store.load(&plan.run).ok().filter(|earlier| earlier.state.ended == Some(RunOutcome::Refused));
@@ -250,26 +291,27 @@ pub(crate) fn renderer(context: &Context, earlier: &[Event], run: &RunId) -> Box
 /// Asks for consent to the remaining steps.
 pub(crate) async fn obtain_consent<'p>(
     context: &Context,
-    yes: bool,
+    answer: Answer,
     plan: &'p Plan,
     state: &State,
 ) -> Result<Consent<'p>, Failure> {
     let mut asking = Prompt::new(&context.ui);
-    if !yes {
+    if answer == Answer::Prompt {
         let steps = plan.steps.iter().map(|step| &step.path);
         let done: Vec<String> = steps.filter(|path| state.is_done(path)).cloned().collect();
         // JSON output has no plan before the run, but the question refers to it.
         if context.ui.is_json() && !consent::questions(plan, state).is_empty() {
-            show_before_consent(context, plan, (&done, None), yes);
+            show_before_consent(context, plan, (&done, None), false);
         }
         asking = asking.with_plan(full_plan(context, plan, &done));
     }
-    let consent = consent::obtain(plan, state, &asking, yes).await.map_err(|error| match error {
+    let asking: &dyn Ask = if answer == Answer::Earlier { &Agreed } else { &asking };
+    let consent = consent::obtain(plan, state, asking, answer == Answer::Flag).await.map_err(|error| match error {
         NoConsent::Declined(_) => Failure::new(Exit::Declined, "declined; nothing was changed"),
         NoConsent::Unanswered(_) => Failure::new(Exit::Declined, "no answer within ten minutes; nothing was changed"),
         NoConsent::NoTerminal => no_terminal("nothing was changed"),
     })?;
-    if !yes && !consent::questions(plan, state).is_empty() {
+    if answer == Answer::Prompt && !consent::questions(plan, state).is_empty() {
         context.ui.talk("");
     }
     Ok(consent)

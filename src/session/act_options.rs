@@ -29,9 +29,23 @@ pub struct ActOptions {
     /// Set by the commands that have `--write-inventory`.
     #[arg(skip)]
     pub write_inventory: bool,
+    /// The operator has confirmed an earlier plan of the same command, which announced this one.
+    #[arg(skip)]
+    pub is_confirmed: bool,
+    /// A preview of this plan has been shown.
+    #[arg(skip)]
+    pub is_previewed: bool,
+    /// The command has another run after this one, so the member list is not final.
+    #[arg(skip)]
+    pub is_followed: bool,
 }
 
 impl ActOptions {
+    #[must_use]
+    pub fn confirmed(&self) -> Self {
+        Self { is_confirmed: true, ..self.clone() }
+    }
+
     /// The plan is shown or saved, not carried out.
     pub fn only_shows(&self) -> bool {
         self.plan || self.manual || self.plan_out.is_some()

@@ -61,6 +61,10 @@ pub(crate) async fn conclude(
     if let Some(failure) = super::restored_keys::skipped_keys(plan) {
         return Err(failure);
     }
+    if inventory.update == inventory_change::Update::Later {
+        // The last run of the command reports the result.
+        return Ok(());
+    }
     let events = context.runs().load(&plan.run).map(|stored| stored.events).unwrap_or_default();
     let at_risk = match &observed {
         Some(observed) if summary::is_healthy(observed) => hidden_risk(plan, transport).await,

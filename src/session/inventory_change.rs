@@ -5,7 +5,7 @@ use std::path::Path;
 use futures_util::future::join_all;
 
 use super::settings::Settings;
-use super::unfenced::removal;
+use super::unfenced::{self, removal};
 use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
@@ -15,6 +15,7 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::engine::plan::summary::NextStep;
 use crate::engine::plan::types::Plan;
+use crate::engine::run::left;
 use crate::observe::{Depth, observe, see};
 use crate::op::{Look, Observation};
 use crate::transport::Transport;
@@ -48,6 +49,8 @@ pub(crate) enum Update {
     Ask,
     /// Show the diff and leave the update as a next step.
     Suggest,
+    /// Another run of the same command follows, which reports the result and updates the inventory.
+    Later,
 }
 
 impl Update {
@@ -63,10 +66,13 @@ impl Update {
     }
 }
 
-/// Whether the plan is one of the membership commands, or a runbook that reports the new members at its end.
+/// Whether the plan is a membership command, a recovery without some hosts, or a runbook that reports the new members at its end.
 fn changes_members(plan: &Plan) -> bool {
     const COMMANDS: [&str; 5] = ["add-member", "remove-member", "replace-member", "promote-member", "update-member"];
-    COMMANDS.contains(&plan.runbook.as_str()) || plan.calls().any(|(_, call)| call.action.name == "members.tell")
+    let leaves_hosts_out = left::replaces_cluster(plan) && !plan.dead.is_empty();
+    COMMANDS.contains(&plan.runbook.as_str())
+        || leaves_hosts_out
+        || plan.calls().any(|(_, call)| call.action.name == "members.tell")
 }
 
 /// Brings the inventory in line with the member list after a successful run. Returns the next step if it stays outdated.
@@ -98,9 +104,11 @@ pub(crate) async fn after(
     };
     let after = seen.model();
     let written = edit::read_cluster(&text, &cluster.name).unwrap_or_default();
+    let mut unfenced = [removal::hosts(&cluster.name), unfenced::hosts(&cluster.name)].concat();
+    unfenced.retain(|host| after.on_host(host).is_none());
     let change = InventoryChange {
-        lost: lost_hosts(plan, &after, transport).await,
-        kept: kept_hosts(&written, cluster, &after, &removal::hosts(&cluster.name)),
+        lost: lost_hosts(plan, &after, &unfenced, transport).await,
+        kept: kept_hosts(&written, cluster, &after, &unfenced),
         ..change(cluster, &UrlPolicy::of(&settings.cluster), &written.endpoints, &plan.baseline.model, &after)
     };
     for member in &change.without_tls {
@@ -120,7 +128,9 @@ pub(crate) async fn after(
         ui.talk(&format!("\n{}", edit::diff(file, &text, &edited)));
     }
     let command = etcdops("resume").args([plan.run.as_str(), "--write-inventory"]).to_string();
-    if update == Update::Suggest || update == Update::Ask && !confirms(context, file).await {
+    if update == Update::Suggest
+        || update == Update::Ask && !confirms(context, &format!("Update {file} to match?")).await
+    {
         return Ok(Some(NextStep { text: "Update the inventory to match".to_owned(), command: Some(command) }));
     }
     // The operator may have taken minutes to answer.
@@ -138,13 +148,13 @@ pub(crate) async fn after(
     Ok(None)
 }
 
-/// Asks whether to update the file. The default is yes. An interrupt or a timeout means no.
-async fn confirms(context: &Context, file: &str) -> bool {
+/// Asks a question about the inventory. The default is yes. An interrupt or a timeout means no.
+pub(super) async fn confirms(context: &Context, question: &str) -> bool {
     const TRIES: usize = 3;
     let prompt = Prompt::new(&context.ui);
     context.ui.talk("");
     for _ in 0..TRIES {
-        let Ok(Some(answer)) = prompt.text(&format!("Update {file} to match? [Y/n] ")).await else { break };
+        let Ok(Some(answer)) = prompt.text(&format!("{question} [Y/n] ")).await else { break };
         match answer.trim().to_lowercase().as_str() {
             "" | "y" | "yes" => return true,
             "n" | "no" => break,
@@ -195,9 +205,9 @@ fn edited(text: &str, cluster: &str, change: &InventoryChange) -> Result<String,
     if change.kept.is_empty() { Ok(text) } else { edit::with_hosts(&text, cluster, &change.kept) }
 }
 
-/// Hosts that the operator declared dead, that carry no member, and that do not answer.
-async fn lost_hosts(plan: &Plan, after: &Model, transport: &dyn Transport) -> Vec<String> {
-    let idle = plan.dead.iter().filter(|host| after.on_host(host).is_none());
+/// Hosts that the operator declared dead, that carry no member, and that do not answer. Those that must still be fenced stay.
+async fn lost_hosts(plan: &Plan, after: &Model, unfenced: &[String], transport: &dyn Transport) -> Vec<String> {
+    let idle = plan.dead.iter().filter(|host| after.on_host(host).is_none() && !unfenced.contains(host));
     let asked = idle.map(async |host| {
         let seen = see(&Look::service(host), &plan.cluster, transport, BRIEF).await;
         matches!(seen, Observation::Blind(_)).then(|| host.clone())

@@ -18,6 +18,7 @@ pub(crate) mod inventory_change;
 pub(crate) mod manual;
 pub(crate) mod marked_runs;
 pub(crate) mod misplaced;
+pub(crate) mod new_host;
 mod private_key;
 pub mod refusal;
 pub(crate) mod remembered;

@@ -9,7 +9,7 @@ use crate::engine::registry::acceptable;
 use crate::engine::runbook::embedded::is_built_in;
 
 /// Refuses hosts and guards that do not exist.
-pub(super) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {
+pub(crate) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {
     let hosts: Vec<&str> = cluster.hosts.iter().map(|host| host.name.as_str()).collect();
     if let Some(unknown) = options.dead.iter().find(|name| !hosts.contains(&name.as_str())) {
         return Err(Failure::usage(format!("cannot use --dead {unknown}: host not found in the inventory"))

@@ -21,9 +21,6 @@ use crate::engine::run::store::Store;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::procedures::health::leftovers::LeftOnHost;
 
-/// Runbooks after which an old member that returns does harm: one that is replaced or removed is expelled by etcd itself.
-const RECOVERIES: [&str; 3] = ["recover-from-backup", "recover-from-v2-backup", "recover-from-survivor"];
-
 /// A host that is not fenced.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Unfenced {
@@ -81,7 +78,8 @@ fn write(cluster: &str, hosts: &BTreeMap<String, Unfenced>) {
 /// Adds the dead hosts of a recovery that is about to be carried out.
 pub(crate) fn add(plan: &Plan) {
     removal::add(plan);
-    if !RECOVERIES.contains(&plan.runbook.as_str()) || plan.dead.is_empty() {
+    // In any other run, etcd itself rejects a removed member that returns.
+    if !left::replaces_cluster(plan) || plan.dead.is_empty() {
         return;
     }
     let mut hosts = read(&plan.cluster.name);
@@ -134,7 +132,7 @@ pub(crate) fn problems(settings: &Settings, observed: &Observed, left: &[LeftOnH
     if settings.knows_hosts {
         open.retain(|host, _| settings.cluster.host(host).is_some());
     }
-    warnings(&open, observed)
+    warnings(&open, observed, left)
 }
 
 /// Whether the recovery was given up before it made another cluster: then the old one is the only one.
@@ -143,7 +141,7 @@ fn has_replaced_nothing(run: &str) -> bool {
     stored.is_some_and(|stored| stored.state.abandoned && !left::has_replaced_cluster(&stored.plan, &stored.state))
 }
 
-fn warnings(open: &BTreeMap<String, Unfenced>, observed: &Observed) -> Vec<Problem> {
+fn warnings(open: &BTreeMap<String, Unfenced>, observed: &Observed, left: &[LeftOnHost]) -> Vec<Problem> {
     let split = is_split(observed);
     let removed = open.iter().filter(|(_, unfenced)| unfenced.removed);
     let removed = removed.filter_map(|(host, unfenced)| removal::warning(host, unfenced, observed));
@@ -151,7 +149,8 @@ fn warnings(open: &BTreeMap<String, Unfenced>, observed: &Observed) -> Vec<Probl
         .iter()
         .filter(|(_, unfenced)| !unfenced.removed)
         .partition(|(host, unfenced)| split && unfenced.is_back(host, observed));
-    let away = away.iter().map(|(host, unfenced)| absent_warning(host, &unfenced.run));
+    let responds = |host: &String| left.iter().any(|(name, left)| name == host && left.is_ok());
+    let away = away.iter().map(|(host, unfenced)| unfenced_warning(host, &unfenced.run, responds(host)));
     let returned = back.first().map(|(_, first)| {
         let hosts: Vec<&str> = back.iter().map(|(host, _)| host.as_str()).collect();
         Problem {
@@ -167,17 +166,27 @@ fn warnings(open: &BTreeMap<String, Unfenced>, observed: &Observed) -> Vec<Probl
     returned.into_iter().chain(away).chain(removed).collect()
 }
 
-fn absent_warning(host: &str, run: &str) -> Problem {
+fn unfenced_warning(host: &str, run: &str, is_back: bool) -> Problem {
+    let remove = || etcdops("remove-member").arg(host);
+    let (state, hint) = if is_back {
+        (
+            "is back, but not fenced. With",
+            Hint::when("Fence it", remove()).line(Hint::when("To use it again", etcdops("add-member").arg(host))),
+        )
+    } else {
+        let hint = Hint::when("Keep it off the network. If it comes back", remove());
+        (
+            "is not fenced. If it comes back with",
+            hint.line(Hint::when("If it is gone for good", remove().args(["--dead", host]))),
+        )
+    };
     Problem {
         severity: Severity::Warning,
         code: Code::DeadHostUnfenced,
         text: format!(
-            "{host} was declared dead in run {run} and is not fenced. If it comes back with other old members, they form a second cluster with stale data."
+            "{host} was declared dead in run {run} and {state} other old members, it can form a second cluster with stale data."
         ),
-        hint: Hint::text("Keep it off the network. If it comes back: ")
-            + etcdops("stop").arg(host)
-            + ", then "
-            + etcdops("add-member").arg(host),
+        hint,
     }
 }
 
@@ -188,9 +197,11 @@ mod tests {
 
     #[test]
     fn the_warning_names_the_host_and_the_commands() {
-        let problem = absent_warning("etcd 2", "2026-11-20-1304-k3f9");
+        let problem = unfenced_warning("etcd 2", "2026-11-20-1304-k3f9", false);
         assert!(problem.text.contains("2026-11-20-1304-k3f9") && problem.text.contains("not fenced"));
-        assert!(problem.hint.to_string().contains("add-member 'etcd 2'"), "{}", problem.hint);
+        assert!(problem.hint.to_string().contains("good: etcdops remove-member 'etcd 2' --dead"), "{}", problem.hint);
+        let back = unfenced_warning("etcd-2", "2026-11-20-1304-k3f9", true);
+        assert!(back.text.contains("is back") && !back.hint.to_string().contains("--dead"), "{back:?}");
     }
 
     fn row(host: &str, id: Option<u64>, standing: Standing) -> MemberSeen {
@@ -215,7 +226,7 @@ mod tests {
             [row("etcd-1", Some(1), Unreachable), row("etcd-2", Some(2), Healthy), row("etcd-3", Some(3), Healthy)];
         let beside = seen([&old[..], &[row("etcd-1", None, Unhealthy)]].concat());
         assert!(is_split(&beside) && !is_whole(&beside));
-        let told = warnings(&open, &beside);
+        let told = warnings(&open, &beside, &[]);
         assert_eq!(told.len(), 1);
         assert_eq!(told[0].severity, Severity::Critical);
         assert!(told[0].hint.to_string().contains("etcdops stop etcd-2 --accept quorum"), "{}", told[0].hint);

@@ -1,5 +1,7 @@
 //! Which members an API server in a static pod uses, according to its `--etcd-servers`.
 
+use crate::base::counted::and_list;
+use crate::base::quote::join;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::service::ServiceSeen;
@@ -54,6 +56,16 @@ impl ApiServer {
         let is_member = |host: &String| members.contains(host);
         self.backends.iter().flatten().any(is_member) || self.backends.iter().all(Option::is_none)
     }
+}
+
+/// The next steps that replace control plane nodes whose members are gone, each as a text and a command.
+pub fn replace_nodes(departed: &[String]) -> Vec<(String, String)> {
+    let delete = (!departed.is_empty()).then(|| {
+        (format!("Delete {} from Kubernetes", and_list(departed)), format!("kubectl delete node {}", join(departed)))
+    });
+    let add =
+        ("Add each new control plane node, on that node".to_owned(), "kubeadm join --control-plane ...".to_owned());
+    delete.into_iter().chain([add]).collect()
 }
 
 /// The addresses at which clients reach etcd on this host.

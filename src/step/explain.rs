@@ -8,6 +8,7 @@ mod schemes;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
+use crate::cluster::observed::{MemberSeen, Symptom};
 use crate::findings::Check;
 use crate::host::service::signs::{
     self, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs, start, then_start,
@@ -134,9 +135,9 @@ fn ending(service: &ServiceSeen) -> String {
     }
 }
 
-/// etcd has ended because of damaged pages in its database.
-pub fn has_damaged_database(service: &ServiceSeen) -> bool {
-    known_sign(service).is_some_and(|(sign, _)| sign.reason == Reason::DatabaseCorrupt)
+/// Whether etcd has finished its start, and now only the kernel accepts its connections.
+pub fn hangs(seen: &MemberSeen, service: &ServiceSeen) -> bool {
+    seen.symptom() == Some(Symptom::Silent) && service.active == "active" && service.main_pid.is_some()
 }
 
 /// The cause that the files on the host or the log of the last start show.

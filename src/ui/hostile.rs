@@ -154,7 +154,8 @@ fn backups_and_recovery() {
         anyway: refused.map(str::to_owned),
         ..Choice::new(Way::Start, format!("start {NAME}"), format!("etcdops start {NAME}"))
     };
-    let choices = Choices { all: vec![choice(None), choice(Some(NAME))], recommended: Some(0), better: None };
+    let choices =
+        Choices { full: None, all: vec![choice(None), choice(Some(NAME))], recommended: Some(0), better: None };
     let mut kept = kept(NAME, jiff::Timestamp::UNIX_EPOCH);
     kept.manifest.cluster = NAME.to_owned();
     for columns in [50, 300] {

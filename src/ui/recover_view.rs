@@ -68,6 +68,7 @@ pub fn json(
         "copies": found.copies.iter().map(copy_document).collect::<Vec<_>>(),
         "choices": choices.all,
         "recommended": choices.recommended.map(|at| choices.all[at].way),
+        "full": choices.full,
         "better": choices.better,
     }));
 }

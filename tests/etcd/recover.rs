@@ -136,9 +136,15 @@ fn what_is_stopped_is_started_when_the_operator_says_so_and_nothing_else_is_done
         "Checking all hosts and backups",
         "not a terminal",
         "nothing was changed",
-        "etcdops recover --start",
+        "etcdops recover --full",
     ]);
-    let options = ["Start etcd-1, etcd-2 and etcd-3 (recommended)", "etcdops recover --from-backup", "(none known)"];
+    let options = [
+        "1. Recover fully",
+        "(recommended)",
+        "etcdops recover --start",
+        "etcdops recover --from-backup",
+        "(none known)",
+    ];
     let _ = asked.shows(&options);
     let _ = play.run(&["recover", "--plan"]).code(0).shows(&options);
     play.answering("recover --plan", &[], 0);
@@ -251,11 +257,20 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
     let stopped = play.0.work().join("stopped.db").to_string_lossy().into_owned();
     fs::copy(play.folder("etcd-1").join("data/member/snap/db"), &stopped).unwrap();
 
+    let stored = play.backups();
+    for flags in [&[][..], &["--logical"], &["--revision", "2"]] {
+        let _ = play
+            .run(&[&["recover", "--from-backup", &cold, "--plan"], flags].concat())
+            .code(0)
+            .says(&["Without --plan"]);
+    }
+    assert_eq!(play.backups(), stored, "a plan stores no backup");
+
     // Its database is taken out of it first.
     let _ = play
         .run(&["recover", "--from-backup", &cold, "--yes"])
         .code(0)
-        .says(&["is a data directory", &format!("Extracted its database as {cold}-db")]);
+        .says(&[&format!("Saved the database of backup {cold} as {cold}-db")]);
     keys(&["first"]);
 
     // The database of a member that had stopped, by its path: it comes into the library, and back from there. It is from before the restore.
@@ -274,6 +289,6 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
     play.crash();
     let folder = play.folder("etcd-1").join("data").to_string_lossy().into_owned();
     let from_folder = play.run(&["recover", "--from-backup", &folder, "--yes"]).code(0);
-    let _ = from_folder.says(&["Extracted its database as data-db"]);
+    let _ = from_folder.says(&["Saved the database of backup data as data-db"]);
     keys(&["first", "second"]);
 }

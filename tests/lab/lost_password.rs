@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::support::lab::{Finished, Lab};
 use crate::support::runs::answering;
-use crate::support::terminal::{PROCEED, TYPE_NAME};
+use crate::support::terminal::TYPE_NAME;
 use crate::support::wait_until;
 
 const COMMAND: &str = "etcdops recover --from-copy --disable-auth";
@@ -104,7 +104,7 @@ fn access_is_regained_without_losing_an_acknowledged_write() {
     let before = acknowledged(&lab).len();
     wait_until("the client still writes", || acknowledged(&lab).len() > before + 2);
 
-    let answers = [(TYPE_NAME, "lab"), (PROCEED, "y")];
+    let answers = [(TYPE_NAME, "lab")];
     answering(lab.bastion(), "recover --from-copy --disable-auth --password-file /nonexistent", &answers, 0);
 
     let is_reported = || lab.problem_codes().iter().any(|code| code == "authentication-disabled");

@@ -14,6 +14,8 @@ mod daily;
 mod diagnose;
 mod examples;
 mod freeze;
+mod full_recovery;
+mod gameday;
 mod guards;
 mod guided;
 mod health;

@@ -132,7 +132,7 @@ fn a_cluster_comes_back_from_its_backup_whatever_happened_to_it() {
     lab.etcdops(&["backups", "verify", &name_of(&file)]).good();
 
     nothing_is_touched(&lab);
-    tools::come_back_through_another_host(&lab);
+    tools::come_back_with_one_tool(&lab);
     tools::come_back_without_any_tool(&lab);
 
     // The restored cluster has a new ID, and the backup is still its own.

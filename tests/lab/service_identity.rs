@@ -56,7 +56,9 @@ fn a_leftover_unit_is_never_used_and_a_deliberate_move_is_possible() {
         lab.exec(host, "systemctl stop etcd@main");
     }
     let explicit = inventory(&lab, "explicit.yaml", "    service: {unit: etcd}\n");
-    for command in [&["recover", "--from-backup", "--yes"][..], &["recover"]] {
+    for command in
+        [&["recover", "--from-backup", "--yes"][..], &["recover"], &["recover", "--from-copy"], &["recover", "--full"]]
+    {
         assert_ends(&lab.etcdops(&[&["--config", &explicit], command].concat()), 3, &["last ran in", LINE]);
     }
     assert_eq!(HOSTS.map(|host| lab.exec(host, PACKAGE)), before);

@@ -5,6 +5,7 @@ use etcdops::cluster::host::ClusterConfig;
 use etcdops::etcd_files::Shelf;
 use etcdops::procedures::health::summary::predicate;
 use etcdops::procedures::health::verdict::{Circumstances, ClusterVerdict, verdict};
+use etcdops::procedures::recovery::full::Goal;
 use etcdops::procedures::recovery::menu::{self, BackupFound};
 use etcdops::ui::recover_view::{self, Listing};
 use etcdops::ui::screen::Screen;
@@ -16,9 +17,9 @@ use crate::world::World;
 const COLUMNS: usize = 80;
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
-/// Three members, a backup, and three writes after it.
+/// Three members, two spare hosts, a backup, and three writes after it.
 fn backed_up() -> (World, ClusterConfig) {
-    let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
+    let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).spare(2).build();
     world.take_backup("2026-11-20-0200-k3f9-snapshot");
     for _ in 0..3 {
         assert!(world.write());
@@ -42,7 +43,8 @@ fn screen(world: &World, cluster: &ClusterConfig, listing: Listing) -> String {
     world.change_backups(|all| store.backups = all.clone());
     store.backups[0].manifest.taken = taken;
     let backups = BackupFound::of(&store, cluster, &found.known(None), now);
-    let choices = found.choices(cluster, &backups, None);
+    let mut choices = found.choices(cluster, &backups, None);
+    found.offer_full(&mut choices, cluster, (&backups, None), &Goal::default());
     let (ui, _) = Ui::captured(OutputOptions::default(), Screen::plain(COLUMNS));
     lines.push(format!("{} {}.\n", cluster.name, predicate(state)));
     lines.push(recover_view::render(&ui, &found, &choices, listing));
@@ -53,7 +55,8 @@ fn screen(world: &World, cluster: &ClusterConfig, listing: Listing) -> String {
         lines.extend(rows.iter().map(|(label, loss)| format!("  {label:widest$}  {loss}")));
     }
     let screen = lines.join("\n");
-    assert!(screen.lines().count() <= 24, "{screen}");
+    // A list of commands may scroll, but a menu must fit.
+    assert!(screen.lines().count() <= if listing == Listing::Menu { 24 } else { 30 }, "{screen}");
     assert!(screen.lines().all(|line| line.len() <= COLUMNS || line.contains("etcdops ")), "{screen}");
     screen
 }

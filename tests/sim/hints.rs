@@ -5,6 +5,7 @@
 
 mod bastion;
 mod faults;
+mod mixed;
 mod operator;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -101,27 +102,37 @@ fn cases(members: usize, filter: Option<&str>) -> Vec<Case> {
     all
 }
 
-fn run_cases(members: usize, home: &Path) {
-    let filter = std::env::var("ETCDOPS_HINTS").ok();
-    let cases = cases(members, filter.as_deref());
-    let mut failed = Vec::new();
-    for case in &cases {
-        match catch_unwind(AssertUnwindSafe(|| case.run(home))).unwrap_or_else(|_| Err("panicked".to_owned())) {
-            Ok(transcript) if filter.is_some() => println!("=== passed {}\n{transcript}", case.name()),
+/// Runs named cases, and fails if one of them does.
+fn run_all<C>(cases: &[(String, C)], run: impl Fn(&C) -> Result<String, String>) {
+    let mut failed = 0;
+    for (name, case) in cases {
+        match catch_unwind(AssertUnwindSafe(|| run(case))).unwrap_or_else(|_| Err("panicked".to_owned())) {
+            Ok(transcript) if filter().is_some() => println!("=== passed {name}\n{transcript}"),
             Ok(_) => {}
             Err(transcript) => {
-                println!("=== FAILED {}\n{transcript}", case.name());
-                failed.push(case.name());
+                println!("=== FAILED {name}\n{transcript}");
+                failed += 1;
             }
         }
     }
-    assert!(failed.is_empty(), "{} of {} cases failed", failed.len(), cases.len());
+    assert!(failed == 0, "{failed} of {} cases failed", cases.len());
+}
+
+fn filter() -> Option<String> {
+    std::env::var("ETCDOPS_HINTS").ok()
+}
+
+fn check(test: &str, members: usize) {
+    in_child(test, |home| {
+        let named: Vec<_> = cases(members, filter().as_deref()).into_iter().map(|case| (case.name(), case)).collect();
+        run_all(&named, |case| case.run(home));
+    });
 }
 
 /// Runs the test again in a child process, because the environment determines the directories of the local state.
-fn check(test: &str, members: usize) {
+fn in_child(test: &str, run: impl FnOnce(&Path)) {
     if let Some(home) = std::env::var_os(HOME) {
-        return run_cases(members, Path::new(&home));
+        return run(Path::new(&home));
     }
     // Journals are synced after every record, which takes no time in memory.
     let home = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
@@ -163,4 +174,16 @@ fn four_members() {
 #[test]
 fn five_members() {
     check("five_members", 5);
+}
+
+#[test]
+fn a_different_fault_on_each_member() {
+    in_child("a_different_fault_on_each_member", |home| {
+        let mut seeds: Vec<(String, u64)> = (1..=400).map(|seed| (format!("mixed/{seed}/"), seed)).collect();
+        match filter() {
+            Some(filter) => seeds.retain(|(name, _)| filter.split(',').any(|text| name.contains(text))),
+            None => seeds.truncate(30),
+        }
+        run_all(&seeds, |seed| mixed::run(*seed, home));
+    });
 }

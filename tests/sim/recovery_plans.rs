@@ -137,7 +137,7 @@ fn the_dead_are_left_out_of_themselves_and_a_refusal_says_that_they_can_be() {
     assert!(saw(&plan, "dead").contains(RISING), "{}", saw(&plan, "dead"));
     let told = loss(&plan);
     assert!(told.contains(RISING) && told.starts_with("writes since the backup"), "{told}");
-    assert!(afterwards(&plan).contains("Grow back to 3 members etcdops add-member"), "{}", afterwards(&plan));
+    assert!(afterwards(&plan).contains("Grow back to 3 members etcdops converge --members 3"), "{}", afterwards(&plan));
 
     // The backup, or an earlier look, is the only source of the membership.
     world.stop_etcd("etcd-1");

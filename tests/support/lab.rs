@@ -8,6 +8,7 @@
 mod bastion;
 mod hints;
 mod kubeadm;
+mod voters;
 
 use std::path::{Path, PathBuf};
 use std::process::Output;

@@ -178,7 +178,7 @@ impl State {
                 let size = target.files.get(path).map_or(0, |entry| entry.content.len());
                 HostAnswer::Part(FilePart { bytes: Vec::new(), size: size as u64 })
             }
-            HostOp::ReadCopy(_) => match self.inspect(host).why_data_unknown() {
+            HostOp::ReadCopy(_) | HostOp::ReadWholeCopy(_) => match self.inspect(host).why_data_unknown() {
                 Some(hidden) => return Err(hidden),
                 None => HostAnswer::Copy(Box::new(self.read_copy(host))),
             },

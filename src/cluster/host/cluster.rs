@@ -224,7 +224,8 @@ impl ClusterConfig {
         })
     }
 
-    /// The host that runs this member: by client or peer URL, by name, by the name in a URL.
+    /// The host that runs this member: by client or peer URL, by name, by the name in a URL. An unstarted member has only a peer
+    /// URL, whose address is also compared with that of the hosts' client URLs.
     pub fn host_of_member(&self, member: &Member) -> Option<&Host> {
         let urls = || member.client_urls.iter().chain(&member.peer_urls);
         urls()
@@ -233,7 +234,9 @@ impl ClusterConfig {
             .or_else(|| {
                 let machines: Vec<String> = urls().filter_map(|url| Some(parse_url(url)?.host)).collect();
                 let named = |host: &&Host| {
+                    let client = host.client_url.as_deref().and_then(parse_url);
                     machines.contains(&host.name)
+                        || client.is_some_and(|client| !member.started() && machines.contains(&client.host))
                         || matches!(&host.shell, Shell::Ssh { destination, .. } if machines.contains(destination))
                 };
                 // Several members on one machine (a playground) cannot be distinguished by the machine's name.

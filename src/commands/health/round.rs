@@ -196,7 +196,7 @@ async fn add_backups(
     begin(health, Check::Backups);
     health.add(library.problems(context, settings, &evidence.observed, remaining.0).await);
     if let Some(found) = &library.found {
-        health.with_library(evidence, found, context.now());
+        health.with_library(evidence, found);
     }
     health.rehearsed = Rehearsal::read(&folders::rehearsals(), &settings.cluster.name);
     if let Some(rehearsed) = &health.rehearsed {
@@ -231,6 +231,12 @@ async fn add_runs(
     let marked = marked_runs::find(context, left, transport).await;
     health.add(leftovers::problems(left, &|run| marked_runs::commands(&marked, run)));
     health.add(unfenced::problems(settings, &evidence.observed, left));
+    // The warning about a dead host covers its endpoint.
+    let dead = unfenced::hosts(name);
+    health.report.results.retain(|result| {
+        let is_stray = matches!(&result.outcome, Outcome::Failed(problem) if problem.code == Code::StrayEndpoint);
+        !(is_stray && result.hosts.iter().all(|host| dead.contains(host)))
+    });
     failed_starts::replace_advice(context, name, health);
     marked_runs::put_first(health, evidence, &marked);
     if asked {

@@ -1,42 +1,34 @@
 //! Backups that are only away from this machine: a recovery finds them, and brings the chosen one into the library first.
 
-use std::path::Path;
-
-use super::super::backups::TransferProgress;
-use super::{ADDING, shelf_of};
+use super::from_backup::Chosen;
+use super::{ADDING, Restorer};
+use crate::commands::backups::{TransferProgress, shelf_of};
 use crate::etcd_files::off_site::newest_first;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::{LibraryAnswer, LibraryOp};
-use crate::session::act_options::ActOptions;
+use crate::procedures::recovery::source::is_url;
 use crate::session::calls::{library, watched_library};
 use crate::session::remembered::lineage;
-use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure};
-use crate::transport::Transport;
+use crate::session::{Exit, Failure};
 
-/// The backup of a recovery if it is only away from this machine, or named by its URL: its name once it is in the library (`Ok`), or what the
-/// library would have (`Err`) if the plan is only shown. `wanted`: its name or URL; empty: the newest.
-pub(super) async fn fetch(
-    context: &Context,
-    (settings, transport): (&Settings, &dyn Transport),
-    wanted: &str,
-    options: &ActOptions,
-) -> Result<Option<Result<String, StoredBackup>>, Failure> {
-    let (ui, cluster) = (&context.ui, &settings.cluster);
-    if cluster.backups.copies.is_empty() && !is_url(wanted) || Path::new(wanted).is_file() {
+/// Fetches the backup with this name or URL, or else the newest. `None`: no off-site copy is involved.
+pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Result<Option<Chosen>, Failure> {
+    let Restorer { context, options, settings, transport } = *restorer;
+    let (ui, cluster, is_by_url) = (&context.ui, &settings.cluster, wanted.is_some_and(is_url));
+    if cluster.backups.copies.is_empty() && !is_by_url {
         return Ok(None);
     }
-    let all = with_copies(context, settings, transport, shelf_of(cluster)?).await;
+    let all = with_copies(restorer, shelf_of(cluster)?).await;
     let kept = match wanted {
-        "" => all.newest_of_any_form(&lineage(&all, cluster), context.now()),
-        url if is_url(url) => Some(by_url(&all, url)?),
-        name => all.find(name),
+        None => all.newest_of_any_form(&lineage(&all, cluster), context.now()),
+        Some(url) if is_by_url => Some(by_url(&all, url)?),
+        Some(name) => all.find(name),
     };
     let Some(kept) = kept else { return Ok(None) };
     let name = kept.manifest.name.clone();
     if !is_url(&kept.path) {
         // The library has it, but under its name and not under a URL.
-        return Ok(is_url(wanted).then_some(Ok(name)));
+        return Ok(is_by_url.then_some(Chosen::Named(name)));
     }
     if options.manual || options.plan_out.is_some() {
         return Err(Failure::refused(format!("backup {name} is only in {}, and must be fetched first", kept.path))
@@ -45,7 +37,7 @@ pub(super) async fn fetch(
     }
     if options.plan {
         ui.say(&format!("Backup {name} is only in {}. Without --plan it is fetched first.", kept.path));
-        return Ok(Some(Err(kept.clone())));
+        return Ok(Some(Chosen::Previewed(Box::new(kept.clone()))));
     }
     let op = LibraryOp::Bring { name: name.clone() };
     let brought = watched_library(transport, op, ADDING, &TransferProgress::new(ui)).await;
@@ -56,16 +48,12 @@ pub(super) async fn fetch(
             .hint("choose another backup: etcdops backups list")
     })?;
     ui.say(&format!("Fetched backup {name} from {}.", kept.path));
-    Ok(Some(Ok(name)))
+    Ok(Some(Chosen::Named(name)))
 }
 
 /// The library, and the copies of what it lacks or has damaged. A place that does not answer is reported and left out.
-pub(super) async fn with_copies(
-    context: &Context,
-    settings: &Settings,
-    transport: &dyn Transport,
-    mut all: Shelf,
-) -> Shelf {
+pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: Shelf) -> Shelf {
+    let Restorer { context, settings, transport, .. } = *restorer;
     if settings.cluster.backups.copies.is_empty() {
         return all;
     }
@@ -90,10 +78,6 @@ pub(super) async fn with_copies(
     }
     newest_first(&mut all.backups);
     all
-}
-
-fn is_url(text: &str) -> bool {
-    text.starts_with("s3://")
 }
 
 /// The URL of a backup's folder, or of a file in it.

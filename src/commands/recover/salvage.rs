@@ -4,21 +4,19 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::super::logs::select_hosts;
-use super::from_copy::members;
-use super::survivor_then_restore::{Restore, announce_restore, restore_hosts, take_backup};
-use super::{RecoverArgs, assess, shelf_of};
+use super::chain::{Agreement, Restore};
+use super::{RecoverArgs, Restorer, survey};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
+use crate::commands::logs::select_hosts;
 use crate::procedures::recovery::assess::text::MENU_HINT;
-use crate::procedures::recovery::menu;
 use crate::session::act::given;
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
 
-/// Two runs, each with a plan of its own.
-pub(super) async fn run(context: &Context, args: &RecoverArgs, from: &[String]) -> Result<Exit, Failure> {
-    let settings = context.settings().await?;
+/// The loss is known only after the first run, so the operator is asked again unless there is none.
+pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, from: &[String]) -> Result<Exit, Failure> {
+    let Restorer { context, settings, .. } = *restorer;
     // A file or folder here may have the name of a host.
     let is_path =
         |name: &&String| settings.cluster.host(name).is_none() && (name.contains('/') || Path::new(name).exists());
@@ -26,30 +24,35 @@ pub(super) async fn run(context: &Context, args: &RecoverArgs, from: &[String]) 
         return Err(Failure::usage(format!("--salvage takes hosts, but {path} is a local path"))
             .hint(format!("etcdops backups salvage {}, then restore the new backup", quote(path))));
     }
-    let named = if from.is_empty() { Vec::new() } else { select_hosts(&settings, from)? };
-    let chosen = begin(context, args, &named).await?;
-    let from = given([("hosts", json!(chosen.hosts)), ("notice", json!(announce_restore(args)))]);
-    let Some(name) = take_backup(context, args, ("salvage", &from), &chosen.members).await? else {
-        return Ok(Exit::Done);
-    };
-    if let Some(kept) = shelf_of(&settings.cluster)?.find(&name) {
-        context.ui.say(&backups_view::proved(kept));
+    let named = if from.is_empty() { Vec::new() } else { select_hosts(settings, from)? };
+    let chosen = choose(restorer, &named).await?;
+    let restore = Restore::new(restorer, args, &chosen.members)?;
+    let question = if args.act.yes { "" } else { " If data is missing, you confirm it separately." };
+    let notice = format!("This run only takes a backup. The restore of all members follows.{question}");
+    let from = given([("hosts", json!(chosen.hosts)), ("notice", json!(notice))]);
+    let plan = restore.begin(("salvage", &from), None).await?;
+    if args.act.only_shows() {
+        return Ok(restore.name_rest(&restore.command(None)));
     }
-    let done = format!("backup {name} has the salvaged data");
-    restore_hosts(context, args, Restore { backup: &name, hosts: &chosen.members, copy_of: None }, &done).await
+    let backup = restore.backup_of(&plan).await?;
+    context.ui.say(&backups_view::proved(&backup));
+    let name = &backup.manifest.name;
+    let is_complete = backup.manifest.salvaged.as_ref().is_some_and(|salvaged| salvaged.is_complete());
+    restore
+        .finish(name, Agreement::ToAnnouncement.unless(!is_complete), &format!("backup {name} has the salvaged data"))
+        .await
 }
 
 struct ChosenHosts {
     hosts: Vec<String>,
-    /// The hosts that come back.
+    /// The hosts of the voters.
     members: Vec<String>,
 }
 
-/// Refused if there is a whole copy, unless the operator names the hosts.
-async fn begin(context: &Context, args: &RecoverArgs, from: &[Host]) -> Result<ChosenHosts, Failure> {
-    let (settings, transport) = context.connected().await?;
-    let found = menu::find(&settings.cluster, &transport, settings.look_timeout()).await;
-    let assessment = assess(context, &settings.cluster, &found);
+/// Refused if there is an intact copy, unless the operator names the hosts.
+async fn choose(restorer: &Restorer<'_>, from: &[Host]) -> Result<ChosenHosts, Failure> {
+    let found = survey::copies(restorer).await?;
+    let assessment = survey::assess(restorer, &found);
     let copies = assessment.copies();
     if let Some(host) = assessment.host_with_intact_data().filter(|_| from.is_empty()) {
         return Err(Failure::refused(format!("the data on {host} is intact, so there is nothing to salvage"))
@@ -68,6 +71,6 @@ async fn begin(context: &Context, args: &RecoverArgs, from: &[Host]) -> Result<C
     let ours = there.iter().filter(|(_, copy)| copy.cluster.is_none() || copy.cluster == first.cluster);
     Ok(ChosenHosts {
         hosts: ours.map(|(host, _)| (*host).to_owned()).collect(),
-        members: members(&copies, first, &settings.cluster, &args.act.dead),
+        members: copies.voter_hosts(first, &restorer.settings.cluster),
     })
 }

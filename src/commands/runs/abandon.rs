@@ -253,8 +253,8 @@ fn report_fenced_hosts(context: &Context, stored: &Stored, left: &[leftovers::Le
     if !fenced.is_empty() {
         let hosts = fenced.join(", ");
         ui.warn(&format!("etcd is stopped and fenced on {hosts}, and will not start by itself"));
-        let is_restored =
-            stored.plan.runbook == "recover-from-backup" && left::has_replaced_cluster(&stored.plan, &stored.state);
+        let restores = stored.plan.calls().any(|(_, call)| call.action.name.starts_with("etcd.restore"));
+        let is_restored = restores && left::has_replaced_cluster(&stored.plan, &stored.state);
         ui.hint(if is_restored {
             "to see all options, including the data from before the run: etcdops recover\nto start with the restored data: etcdops recover --start"
         } else {

@@ -143,6 +143,11 @@ impl<'a> Builder<'a> {
         self.known.outcome(&Look::service(host))
     }
 
+    /// A host that is declared dead is not contacted, because that would only wait for a timeout.
+    fn is_unreachable(&self, host: &str) -> bool {
+        self.request.is_dead(host) || matches!(self.service(host), Some(Err(_)))
+    }
+
     fn new(request: &'a Request<'a>, known: &'a Observations, observed: &'a Observed) -> Self {
         Self {
             request,

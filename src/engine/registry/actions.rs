@@ -86,6 +86,7 @@ pub static ACTIONS: &[ActionKind] = &[
     steps::etcd_raise_revision::KIND,
     etcd_survey::KIND,
     steps::etcd_revoke_leases::KIND,
+    steps::members_expect::KIND,
     steps::recovery_dead::KIND,
     steps::recovery_start::KIND,
     steps::recovery_put_back::KIND,

@@ -121,6 +121,11 @@ fn replacing(plan: &Plan) -> impl Iterator<Item = StepCall<'_>> {
     plan.calls().filter(move |(_, call)| replaces(call))
 }
 
+/// Whether the plan puts another cluster in the place of the old one.
+pub fn replaces_cluster(plan: &Plan) -> bool {
+    replacing(plan).next().is_some()
+}
+
 /// Whether a recovery has begun to put another cluster in the place of the old one.
 pub fn has_replaced_cluster(plan: &Plan, state: &State) -> bool {
     replacing(plan).any(|(step, call)| state.is_call_started(&step.path, call))
@@ -138,7 +143,7 @@ pub fn may_have_changed_cluster_id(plan: &Plan, state: &State) -> bool {
 
 /// Whether a recovery has yet to put another cluster in the place of the old one.
 pub fn will_replace_cluster(plan: &Plan, state: &State) -> bool {
-    replacing(plan).next().is_some() && !has_replaced_cluster(plan, state)
+    replaces_cluster(plan) && !has_replaced_cluster(plan, state)
 }
 
 /// Whether the next thing that a recovery does to the old cluster is to replace it, and no member may serve any more: there was no quorum when

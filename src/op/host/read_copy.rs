@@ -17,3 +17,17 @@ impl Op for ReadCopy {
 impl Query for ReadCopy {
     type Answer = CopySeen;
 }
+
+/// Like [`ReadCopy`], but verifies every page. If the reader cannot run on the host, the database is downloaded.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReadWholeCopy;
+
+impl Op for ReadWholeCopy {
+    fn what(&self) -> String {
+        "verify the database".to_owned()
+    }
+}
+
+impl Query for ReadWholeCopy {
+    type Answer = CopySeen;
+}

@@ -25,7 +25,7 @@ pub(crate) mod space;
 mod versions;
 mod whole;
 
-use super::verdict::{Circumstances, ClusterVerdict, Quorum, voters};
+use super::verdict::{Circumstances, ClusterVerdict, Quorum};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Role};
@@ -33,8 +33,6 @@ use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::observe::Evidence;
 use crate::op::comparison::place_of;
-
-use crate::step::explain::has_damaged_database;
 
 use self::advertised::advertised;
 use self::groups::{TroubledMembers, groups};
@@ -58,15 +56,6 @@ fn from_backup(name: Option<&str>) -> Hint {
 fn is_ssh_down(evidence: &Evidence, seen: &MemberSeen) -> bool {
     let service = seen.host.as_ref().and_then(|host| evidence.services.get(host));
     matches!(service, Some(Err(error)) if error.is_unreachable())
-}
-
-/// Whether etcd has ended on all voters because of their damaged databases.
-fn all_are_damaged(evidence: &Evidence) -> bool {
-    let is_damaged = |seen| {
-        let service = evidence.service_of(seen);
-        service.is_some_and(|service| !service.is_active() && has_damaged_database(service))
-    };
-    voters(evidence).next().is_some() && voters(evidence).all(is_damaged)
 }
 
 /// The number of raft entries that the member is behind the leader, if it is large.
@@ -127,9 +116,10 @@ pub(super) fn all(
     }
     last.extend(versions(evidence));
     last.extend(stale_store(evidence));
+    let has_quorum = verdict != ClusterVerdict::NoQuorum;
     // An estimated number of voters is not a reason to change it.
-    last.extend(even(quorum).filter(|_| evidence.observed.member_list_known && evidence.lost.is_none()));
-    last.extend(learners(members));
+    last.extend(even(quorum).filter(|_| has_quorum && evidence.observed.member_list_known && evidence.lost.is_none()));
+    last.extend(learners(members).into_iter().filter(|_| has_quorum));
     last.extend(old_data(evidence));
     last.extend(views(evidence));
     last.extend(proxy::ignored(evidence));

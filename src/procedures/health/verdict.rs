@@ -18,6 +18,7 @@ use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
 use crate::procedures::recovery::rehearsal::Rehearsal;
+use crate::step::explain::explain;
 
 /// The state of the cluster as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -116,8 +117,8 @@ impl Health {
     }
 
     /// Completes hints with the names of backups in the library.
-    pub fn with_library(&mut self, evidence: &Evidence, backups: &Shelf, now: Timestamp) {
-        problems::library::complete(self, evidence, backups, now);
+    pub fn with_library(&mut self, evidence: &Evidence, backups: &Shelf) {
+        problems::library::complete(self, evidence, backups);
     }
 }
 
@@ -205,8 +206,8 @@ fn decide(evidence: &Evidence, quorum: Quorum) -> ClusterVerdict {
     if observed.quorum_proved || enough_claim && reads_were_denied(evidence) {
         return if impaired(evidence, quorum) { ClusterVerdict::Degraded } else { ClusterVerdict::Healthy };
     }
-    let stopped = proved_stopped(evidence);
-    // So many units are proved stopped that the others are not a majority, even if they still report a leader.
+    let stopped = voters(evidence).filter(|seen| cannot_vote(evidence, seen)).count();
+    // So many members are proved down that the others are not a majority, even if they still report a leader.
     let too_few_run = stopped > 0 && quorum.voters.saturating_sub(stopped) < quorum.needed;
     if !too_few_run && voters(evidence).any(|seen| seen.leader.is_some()) {
         // A member follows a leader, although no read from here succeeded: that is never a reason to recover.
@@ -239,6 +240,14 @@ fn is_starting(evidence: &Evidence, seen: &MemberSeen) -> bool {
         service.active == "activating" && service.main_pid.is_some() && !service.is_restarting()
     };
     evidence.service_of(seen).is_some_and(|service| is_silent && starts(service) || service.start_timed_out())
+}
+
+/// Whether the host proves that etcd is stopped, or crashes at every start because its data is lost.
+fn cannot_vote(evidence: &Evidence, seen: &MemberSeen) -> bool {
+    evidence.service_of(seen).is_some_and(|service| {
+        let crashes = seen.standing == Standing::Unreachable && (service.is_restarting() || service.has_just_crashed());
+        service.proved_stopped() || crashes && explain(service, false).is_some_and(|why| why.reason.is_lost())
+    })
 }
 
 /// Voters whose unit is proved stopped by their host.

@@ -1,12 +1,12 @@
 //! Recovery from quorum loss or data loss. `assess` judges the cluster, and `menu`, the plan and the guards all use
-//! that judgment.
+//! that judgment. `full` plans the whole way back to full strength. `method` and `source` are what the operator asks for.
 //!
 //! - Commands: `recover`, `rehearse`
 //! - Runbooks: `recover-start`, `recover-put-back`, `recover-from-backup`, `recover-from-v2-backup`,
-//!   `recover-from-survivor`, `prepare-restore`, `fence-members`
+//!   `recover-from-survivor`, `recover-full`, `prepare-restore`, `fence-members`
 //! - Actions: `cluster.report`, `etcd.delete_data`, `etcd.force_new_cluster`, `etcd.prove`, `etcd.raise_revision`,
 //!   `etcd.restore`, `etcd.restore_for`, `etcd.revoke_leases`,
-//!   `etcd.send_data`, `etcd.survey`, `recovery.dead`, `recovery.from_backup`,
+//!   `etcd.send_data`, `etcd.survey`, `members.expect`, `recovery.dead`, `recovery.from_backup`,
 //!   `recovery.from_survivor`, `recovery.from_v2_backup`, `recovery.put_back`, `recovery.refresh_patroni`,
 //!   `recovery.start`
 //! - Actions for Kubernetes: `control_plane.inspect`, `control_plane.start`, `control_plane.stop`
@@ -15,6 +15,9 @@
 
 pub mod assess;
 pub mod checks;
+pub mod full;
 pub mod menu;
+pub mod method;
 pub mod rehearsal;
+pub mod source;
 pub mod steps;

@@ -64,8 +64,10 @@ pub(in crate::session) fn hosts(cluster: &str) -> Vec<String> {
 pub(in crate::session) async fn settle(plan: &Plan, transport: &dyn Transport) {
     let before = read(&plan.cluster.name);
     let mut open = before.clone();
-    open.retain(|host, unfenced| !unfenced.removed || !fences(plan, host) && !is_dead(plan, host));
     let named = plan.parameters.get("member").and_then(Value::as_str);
+    // A recovery's dead host stays until the operator names it again.
+    let is_settled = |host: &str| fences(plan, host) || is_dead(plan, host);
+    open.retain(|host, unfenced| !(is_settled(host) && (unfenced.removed || named == Some(host))));
     let concerns = |host: &str| named == Some(host) || removed(plan).any(|(name, _)| name == host);
     let hosts = plan.cluster.hosts.iter().filter(|host| concerns(&host.name));
     let hosts: Vec<_> = hosts.filter(|host| open.get(&host.name).is_some_and(|unfenced| unfenced.removed)).collect();

@@ -183,7 +183,7 @@ fn cannot_begin(host: &str, service: &ServiceSeen) -> Option<Verdict> {
 }
 
 /// What kubeadm does on a host that joins a control plane, without the API server. The manifest is only written: etcdops starts etcd.
-const KUBEADM: &str = "while the API server works, `kubeadm join … --control-plane` adds the host, its etcd included; otherwise copy ca.crt \
+const KUBEADM: &str = "while the API server works, `kubeadm join … --control-plane` adds the host, its etcd included (remove a dead member first); otherwise copy ca.crt \
     and ca.key from /etc/kubernetes/pki/etcd of a member to the same folder there, and type on HOST: kubeadm init phase certs etcd-server && \
     kubeadm init phase certs etcd-peer && kubeadm init phase certs etcd-healthcheck-client && \
     KUBEADM_INIT_DRYRUN_DIR=FOLDER.etcdops kubeadm init phase etcd local --dry-run";

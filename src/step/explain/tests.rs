@@ -69,6 +69,7 @@ const LINES: &[(&str, &str)] = &[
     ("panic: unexpected page type 8c", "etcdops replace-member e2"),
     ("panic: invalid freelist page: 12, page type is leaf", "etcdops replace-member e2"),
     ("panic: page 12 already freed", "etcdops replace-member e2"),
+    ("panic: freepages: failed to get all reachable pages", "etcdops replace-member e2"),
     ("unexpected fault address 0x7f2b4c000000", "etcdops replace-member e2"),
     (r#"{"level":"panic","msg":"failed to open database","error":"invalid database"}"#, "etcdops replace-member e2"),
     (r#"{"level":"panic","msg":"failed to open database","error":"checksum error"}"#, "etcdops replace-member e2"),

@@ -149,15 +149,21 @@ impl Hosts {
                 Ok(HostAnswer::Part(FilePart { bytes, size }))
             }
             HostOp::UpgradeBackups(op) => request.upgrade_backups(&op.prefix).await.map(Into::into),
-            HostOp::ReadCopy(_) => {
+            HostOp::ReadCopy(_) | HostOp::ReadWholeCopy(_) => {
                 // A host that does not answer must not delay the others for as long as reading may take.
                 let first = HostCall {
                     deadline: Instant::now() + bound.min(FIRST_CONTACT),
                     what: request.what.clone(),
                     ..request
                 };
-                let service = first.inspect().await?;
-                request.copy(service).await.map(|copy| HostAnswer::Copy(Box::new(copy)))
+                let read = async {
+                    let service = first.inspect().await?;
+                    if matches!(op, HostOp::ReadWholeCopy(_)) {
+                        request.verify_database(&service).await?;
+                    }
+                    request.copy(service).await
+                };
+                Box::pin(read).await.map(|copy| HostAnswer::Copy(Box::new(copy)))
             }
             HostOp::Carry(op::Carry { from, file, path, sha256 }) => {
                 let owner = self.state_of(from, &request.what)?;

@@ -144,6 +144,7 @@ mod tests {
         "keys.restore",
         "leader.move",
         "member.remove",
+        "members.expect",
         "members.tell",
         "confirm",
         "control_plane.start",

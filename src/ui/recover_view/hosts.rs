@@ -44,6 +44,7 @@ fn natural_order(host: &str) -> (&str, usize, &str) {
 fn cells(copy: &CopySeen, verbose: bool) -> Vec<Cell> {
     let (state, tone) = match (copy.there, copy.intact()) {
         (false, _) => ("empty", Tone::Bad),
+        (true, true) if copy.unread.is_some() => ("unverified", Tone::Warning),
         (true, true) => ("intact", Tone::Good),
         (true, false) => ("corrupt", Tone::Bad),
     };

@@ -35,17 +35,17 @@ pub fn question(choices: &Choices) -> &'static str {
 /// The label and the loss of each possible option.
 pub fn menu_rows(choices: &Choices) -> Vec<(String, String)> {
     let row = |choice: &Choice| (choice.label.clone(), choice.loss.headline() + mark(choices, choice));
-    choices.possible().map(row).collect()
+    choices.offered().map(row).collect()
 }
 
 /// The hosts, the advice and the options.
 pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) -> String {
     let width = ui.screen.prose_width();
     let wrap = |line: &str| text::wrap("", &text::one_line(line), width);
-    let has_option = choices.possible().next().is_some();
+    let has_option = choices.offered().next().is_some();
     let mut lines: Vec<String> = Vec::new();
     let is_advised = choices.better.is_some() && has_option && listing == Listing::Menu;
-    for choice in &choices.all {
+    for choice in choices.full.iter().chain(&choices.all) {
         match &choice.refused {
             // The advice below says which hosts are missing.
             Some(Obstacle::Start(StartObstacle::TooFew { .. })) if is_advised => {}
@@ -58,7 +58,7 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
         }
     }
     lines.extend(choices.better.as_deref().map(wrap));
-    if choices.all.is_empty() {
+    if choices.all.is_empty() && choices.full.is_none() {
         lines.push(wrap("No reachable host and no backup has the old data."));
     }
     let mut parts = hosts::render(ui, found);
@@ -67,10 +67,11 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
         return parts.join("\n\n");
     }
     if has_option {
-        let options = choices.possible().zip(1..).map(|(choice, number)| option(number, choice, choices, width));
+        let options = choices.offered().zip(1..).map(|(choice, number)| option(number, choice, choices, width));
         parts.push(format!("Options:\n{}", options.collect::<Vec<_>>().join("\n")));
     }
-    if choices.without_loss().is_none() {
+    let needs_no_data = choices.all.is_empty() && choices.full.as_ref().is_some_and(|full| full.loss.is_nothing());
+    if choices.without_loss().is_none() && !needs_no_data {
         parts.push(wrap(
             &ui.with_cluster_flags("To restore a snapshot file instead: etcdops recover --from-backup FILE"),
         ));
@@ -79,7 +80,7 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
 }
 
 fn mark(choices: &Choices, choice: &Choice) -> &'static str {
-    if choices.recommended.and_then(|at| choices.all.get(at)) == Some(choice) { " (recommended)" } else { "" }
+    if choices.preferred() == Some(choice) { " (recommended)" } else { "" }
 }
 
 /// One short line, or with `in_full` the whole reason. The command that overrides the refusal follows it.

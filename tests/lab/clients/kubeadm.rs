@@ -21,9 +21,13 @@ const STOPPED: &str = "new/swap";
 fn one_node_is_restored_from_a_backup() {
     let lab = Lab::up(&["--kubeadm", "--members", "1"]);
     let backup = Backup::take(&lab, "one", || lab.etcdops(&["backup", "--yes"]));
-    ends(&lab, &["recover", "--from-backup", "--yes"], 0);
+    assert!(!ends(&lab, &["recover", "--from-backup", "--yes"], 0).contains("pki/ca.crt"));
     backup.assert_restored(&lab, &[NODE]);
     healthy_with(&lab, &[NODE]);
+
+    lab.exec(NODE, "cp /etc/kubernetes/pki/front-proxy-ca.crt /etc/kubernetes/pki/ca.crt");
+    let plan = ends(&lab, &["recover", "--from-backup", "--plan"], 0);
+    assert!(plan.contains("/etc/kubernetes/pki/ca.crt on etcd-1 is not the CA"), "{plan}");
 }
 
 #[test]
@@ -73,6 +77,32 @@ fn three_nodes_recover_from_a_replacement_a_restore_a_reset_and_the_loss_of_quor
     lab.wait_for_api_server("etcd-3");
     assert_eq!(config_maps(&lab, "etcd-3", "three"), AT_BACKUP);
     assert_eq!(names(&lab), ["etcd-1", "etcd-3"]);
+}
+
+#[test]
+fn three_nodes_grow_back_from_a_survivor_and_are_restored() {
+    let lab = Lab::up(&["--kubeadm", "--members", "3", "--spare", "2"]);
+    lab.kubectl(NODE, &["create", "namespace", "before-loss"]);
+    lab.etcdops(&["health", "--timeout", "30s"]);
+    lab.kill("etcd-2");
+    lab.kill("etcd-3");
+    let recover = ["recover", "--full", "--dead", "etcd-2", "--dead", "etcd-3"];
+    wait_until("quorum is lost", || lab.etcdops(&["health", "--timeout", "20s"]).code == Some(11));
+    let output = timed("full recovery", || ends(&lab, &[&recover[..], &["--yes", "--write-inventory"]].concat(), 0));
+    assert!(output.contains("kubectl delete node etcd-2 etcd-3") && output.contains("kubeadm join"), "{output}");
+    lab.kubectl(NODE, &["delete", "node", "etcd-2", "etcd-3"]);
+    for node in ["etcd-4", "etcd-5"] {
+        lab.join(node);
+        lab.wait_for_api_server(node);
+    }
+    let nodes = [NODE, "etcd-4", "etcd-5"];
+    assert_eq!(names(&lab), nodes);
+
+    let backup = Backup::take(&lab, "grown", || lab.etcdops(&["backup", "--yes"]));
+    let restore = ["recover", "--from-backup", "--dead", "etcd-2", "--dead", "etcd-3", "--yes"];
+    timed("restore of the new nodes", || ends(&lab, &restore, 0));
+    backup.assert_restored(&lab, &nodes);
+    lab.kubectl("etcd-5", &["get", "namespace", "before-loss"]);
 }
 
 /// The ConfigMaps of a namespace when its backup is taken.

@@ -24,15 +24,10 @@ fn give_back(lab: &Lab, taken: &[(&str, String)]) {
     }
 }
 
-/// All data is gone, and etcd-1 and etcd-3 lack what restores: etcd-2 does it for them. Nothing of that is left behind.
-pub fn come_back_through_another_host(lab: &Lab) {
+/// All data is gone, and only etcd-2 has a tool, so etcdops builds the data directories.
+pub fn come_back_with_one_tool(lab: &Lab) {
     let taken = take(lab, &["etcd-1", "etcd-3"]);
     destroyed(lab, &HOSTS);
-    let planned = lab.etcdops(&["recover", "--from-backup", "--plan", "-v"]).good();
-    let flat = planned.split_whitespace().collect::<Vec<_>>().join(" ");
-    for words in ["etcd-1: etcd-2 restores for it", "for etcd-3, which lacks the tool"] {
-        assert!(flat.contains(words), "{words}\n{planned}");
-    }
     recovered(lab);
     is_clean(lab);
     give_back(lab, &taken);
@@ -64,5 +59,23 @@ fn is_clean(lab: &Lab) {
         assert_eq!(lab.exec(host, &left), "", "{host}");
         let foreign = format!("find {DATA} ! -user etcd; find {DATA} -type d -perm /077");
         assert_eq!(lab.exec(host, &foreign), "", "{host}: all of it belongs to etcd, and to nobody else");
+    }
+}
+
+/// `recover` no longer plans these builders, but saved plans and users' runbooks may name them.
+#[test]
+fn a_runbook_can_still_borrow_the_tool_of_another_machine() {
+    let lab = Lab::up(&["--members", "2", "--etcd", "3.6"]);
+    lab.etcdctl(&["put", "borrowed-key", "value"]);
+    lab.etcdops(&["backup", "--yes"]).good();
+    take(&lab, &["etcd-1"]);
+    let backup = format!("backup={}", lab.newest_backup());
+    let common =
+        [&backup, "members=etcd-1,etcd-2", "initial_cluster=etcd-1=http://etcd-1:2380,etcd-2=http://etcd-2:2380"];
+    for builder in [&["able=etcd-2", "helper=etcd-2"][..], &["lent=true"]] {
+        let settings = common.iter().chain(builder).flat_map(|setting| ["--set", setting]);
+        lab.etcdops(&["run", "prepare-restore", "--yes"].into_iter().chain(settings).collect::<Vec<_>>()).good();
+        let built = format!("{DATA}*{}.new", run_id(lab.bastion()));
+        lab.exec("etcd-1", &format!("grep -q borrowed-key {built}/member/snap/db"));
     }
 }

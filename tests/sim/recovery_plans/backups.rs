@@ -72,10 +72,10 @@ fn a_survivor_that_is_to_be_restored_from_tells_in_its_plan_what_comes_then() {
         asked.planned(&world, &cluster)
     };
     let first = plan(json!({"grow": false, "then": then}));
-    assert!(loss(&first).contains("This is the first part"), "{}", loss(&first));
+    assert!(loss(&first).contains("a second outage"), "{}", loss(&first));
     assert_eq!(first.summary.next_steps.last().unwrap().command.as_deref(), Some(then));
     let whole = plan(json!({}));
-    assert!(!loss(&whole).contains("first part") && afterwards(&whole).contains("Take a backup etcdops backup"));
+    assert!(!loss(&whole).contains("second outage") && afterwards(&whole).contains("Take a backup etcdops backup"));
 }
 
 /// `recover --from-copy` offers this as an option that loses nothing.

@@ -90,6 +90,7 @@ impl Case<'_> {
                 Way::FromBackup => ("recover-from-backup", json!({ "backup": from }), "strangers"),
                 // These take a backup first, and then continue as `FromBackup`.
                 Way::FromCopy | Way::Salvage => continue,
+                Way::Full => unreachable!("the full recovery is not among the single methods"),
             };
             let plan = self.plan(&choice, runbook, parameters);
             let refusals = plan.as_ref().err().map(Vec::as_slice).unwrap_or_default();

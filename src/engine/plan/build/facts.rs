@@ -124,7 +124,7 @@ impl Builder<'_> {
         let mut all = Vec::new();
         let mut skipped = 0;
         for host in &hosts {
-            if fact.unreachable == Unreachable::Skip && matches!(self.service(host), Some(Err(_))) {
+            if fact.unreachable == Unreachable::Skip && self.is_unreachable(host) {
                 skipped += 1;
             } else if let Some(Value::Object(mut output)) = self.fact_on(fact, scope, Some(host))? {
                 output.insert("host".to_owned(), Value::from(host.as_str()));

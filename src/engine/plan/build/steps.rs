@@ -139,7 +139,7 @@ impl<'a> Builder<'a> {
     /// The hosts that answer. A note for each of the others says that its part is still to do.
     fn answering(&mut self, hosts: Vec<String>, step: &Step) -> Vec<String> {
         let (mute, answering): (Vec<String>, Vec<String>) =
-            hosts.into_iter().partition(|host| matches!(self.service(host), Some(Err(_))));
+            hosts.into_iter().partition(|host| self.is_unreachable(host));
         for host in mute.iter().filter(|_| !step.is_declaration()) {
             self.note_unreachable(host, step);
         }

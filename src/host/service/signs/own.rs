@@ -111,6 +111,7 @@ pub const SIGNS: &[Sign] = &[
     damaged(&["unexpected page type"]),
     damaged(&["invalid freelist page"]),
     damaged(&["already freed"]),
+    damaged(&["failed to get all reachable pages"]),
     damaged(&["unexpected fault address"]),
     damaged(&["invalid database"]),
     damaged(&["checksum error"]),

@@ -35,7 +35,8 @@ impl Library {
         let mut manifest = self.new_manifest(&name, How::Cold, None, (SNAPSHOT, found));
         (manifest.source.cluster_id, manifest.source.member_id) = (copy.cluster, copy.member);
         (manifest.source.host, manifest.source.version) = (Some(host.to_owned()), copy.version);
-        StoredBackup::new(manifest, self.folder.join(name).join(SNAPSHOT).display().to_string())
+        let path = self.folder.join(name).join(SNAPSHOT).display().to_string();
+        StoredBackup { is_forecast: true, ..StoredBackup::new(manifest, path) }
     }
 }
 

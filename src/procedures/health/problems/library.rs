@@ -1,21 +1,13 @@
 //! Hints that depend on the backup library, which is read while the members are asked.
 
-use jiff::Timestamp;
-
-use super::{all_are_damaged, from_backup, sides};
+use super::{from_backup, sides};
 use crate::base::hint::{Hint, etcdops};
 use crate::etcd_files::Shelf;
 use crate::observe::Evidence;
-use crate::procedures::health::verdict::{ClusterVerdict, Health};
+use crate::procedures::health::verdict::Health;
 
-/// Proposes to salvage data if there is neither a backup nor an intact copy. After a loss of data, names the backup from before it.
-pub(crate) fn complete(health: &mut Health, evidence: &Evidence, shelf: &Shelf, now: Timestamp) {
-    if health.verdict == ClusterVerdict::NoQuorum && all_are_damaged(evidence) && !shelf.has_restorable(now) {
-        let recover = Hint::from(etcdops("recover"));
-        for problem in health.problems_mut().filter(|problem| problem.hint == recover) {
-            problem.hint = etcdops("recover").arg("--salvage").into();
-        }
-    }
+/// After a loss of data, names the backup from before it.
+pub(crate) fn complete(health: &mut Health, evidence: &Evidence, shelf: &Shelf) {
     if let Some((unsaved, hint)) = sides::hint(evidence, &Shelf::default()).zip(sides::hint(evidence, shelf)) {
         for problem in health.problems_mut().filter(|problem| problem.hint == unsaved) {
             problem.hint = hint.clone();

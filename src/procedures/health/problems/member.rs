@@ -108,15 +108,9 @@ pub(super) fn member(
     let severity = if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning };
     let reason = why.as_ref().map(|why| why.reason);
     let code = code(seen, reason);
-    Some(Trouble {
-        severity,
-        code,
-        reason,
-        state: state(code, seen),
-        text,
-        detail,
-        hint: remedy(evidence, seen, why, (verdict, quorum)),
-    })
+    let hint = remedy(evidence, seen, why, (verdict, quorum));
+    let hint = if verdict == ClusterVerdict::NoQuorum { no_quorum::without_quorum(&hint) } else { hint };
+    Some(Trouble { severity, code, reason, state: state(code, seen), text, detail, hint })
 }
 
 /// The state of a member with this problem, in a word or two.
@@ -195,14 +189,8 @@ fn remedy(
         return hint;
     }
     if let Some(why) = why {
-        // Nothing is replaced without a quorum.
         return match verdict {
-            ClusterVerdict::NoQuorum if why.reason.is_lost() && no_quorum::comes_back(evidence, quorum) => {
-                Hint::when("Once the other members have quorum", why.hint)
-            }
             ClusterVerdict::NoQuorum if why.reason.is_lost() => etcdops("recover").into(),
-            // A crash loop does not prove that quorum is lost, but the only voter has no peer to get its data from.
-            ClusterVerdict::Unknown if why.reason.is_lost() && quorum.voters == 1 => etcdops("recover").into(),
             _ => lost_host::without_refused_replacement(evidence, seen, why.hint),
         };
     }
@@ -259,10 +247,7 @@ fn remedy(
             Hint::text("Check the endpoint {endpoint}. The default client port is 2379.").line(where_configured())
         }
         Some(CauseKind::Etcd) if seen.raft_term.is_some() => look_into_log(seen),
-        _ if verdict == ClusterVerdict::NoQuorum => match (cause, &seen.host) {
-            (Some(CauseKind::Connect), Some(_)) => start.into(),
-            _ => etcdops("recover").into(),
-        },
+        _ if verdict == ClusterVerdict::NoQuorum => etcdops("recover").into(),
         Some(CauseKind::Connect | CauseKind::Timeout | CauseKind::Shell) => match &seen.host {
             Some(_) if quorum.voters == 1 && verdict == ClusterVerdict::Unknown => {
                 Hint::from(start).line(if_host_is_lost(etcdops("recover")))

@@ -199,7 +199,6 @@ fn silent_members_whose_units_never_became_ready_have_no_quorum() {
 #[test]
 fn an_unreachable_majority_leads_to_recover_only_as_the_last_resort() {
     let mut off = evidence(false, vec![leaderless(1), silent(2), silent(3)]);
-    assert_contains(&hints(&judge(&off)), "etcdops start h2 h3");
     for host in ["h2", "h3"] {
         off.services.insert(host.to_owned(), Err(CallError::new(Fault::Timeout, "inspect", host, "timed out")));
     }
@@ -218,44 +217,15 @@ fn an_unreachable_majority_leads_to_recover_only_as_the_last_resort() {
 }
 
 #[test]
-fn what_is_stopped_is_started_before_anything_else() {
-    let mut evidence = evidence(false, vec![leaderless(1), refused(2), refused(3)]);
-    assert_eq!(judge(&evidence).problems()[0].hint.to_string(), "etcdops recover");
-    for host in ["h2", "h3"] {
-        evidence.services.insert(host.to_owned(), Ok(service("inactive", &[])));
-    }
-    assert_eq!(judge(&evidence).problems()[0].hint.to_string(), "etcdops start h2 h3");
-    // One that has its data would stay alone.
+fn a_host_that_is_off_is_named_if_it_is_enough_for_a_quorum() {
+    let mut evidence = evidence(false, vec![leaderless(1), silent(2), refused(3)]);
+    evidence.services.insert("h2".to_owned(), Err(CallError::new(Fault::Timeout, "inspect", "h2", "timed out")));
+    evidence.services.insert("h3".to_owned(), Ok(service("inactive", &[])));
+    assert_contains(&judge(&evidence).problems()[0].hint.to_string(), "If e2 is powered off, start it.");
     evidence.observed.members[0] = refused(1);
-    for host in ["h1", "h2"] {
-        let empty = ServiceSeen {
-            data_dir: Some("/var/lib/etcd".to_owned()),
-            data_dir_exists: true,
-            data_dir_empty: true,
-            ..service("inactive", &[])
-        };
-        evidence.services.insert(host.to_owned(), Ok(empty));
-    }
+    evidence.services.insert("h1".to_owned(), Ok(service("inactive", &[])));
     let health = judge(&evidence);
-    assert_eq!(health.problems()[0].hint.to_string(), "etcdops recover", "{}", hints(&health));
-}
-
-#[test]
-fn a_member_without_its_data_is_not_started_even_if_it_is_set_to_join() {
-    let mut evidence = evidence(false, vec![leaderless(1), refused(2), refused(3)]);
-    let joined = Setting { value: "existing".to_owned(), from: SettingFrom::EnvFile("/etc/default/etcd".to_owned()) };
-    for (host, empty) in [("h2", false), ("h3", true)] {
-        let stopped = ServiceSeen {
-            data_dir: Some("/var/lib/etcd".to_owned()),
-            data_dir_exists: true,
-            data_dir_empty: empty,
-            settings: [("initial-cluster-state".to_owned(), joined.clone())].into(),
-            ..service("inactive", &[])
-        };
-        evidence.services.insert(host.to_owned(), Ok(stopped));
-    }
-    let health = judge(&evidence);
-    assert_eq!(health.problems()[0].hint.to_string(), "etcdops start h2", "{}", hints(&health));
+    assert_eq!(health.problems()[0].hint.first_step().unwrap().words(), ["recover"], "{}", hints(&health));
 }
 
 #[test]

@@ -32,7 +32,7 @@ pub struct Peers {
     /// Also verify the hosts' peer certificates, names and CAs. With auto-TLS, only the ports are tested.
     #[serde(default)]
     pub tls: bool,
-    /// The members may be stopped. A refused connection counts as reachable.
+    /// The members may be stopped or hung. A refused or silent connection counts as reachable.
     #[serde(default)]
     pub silent: bool,
     /// Members already connect to the new host's URL, because an earlier member used it. The test listener then stays
@@ -284,7 +284,9 @@ impl PeerPath<'_> {
         // If nothing listens there, a refused connection proves that packets arrive.
         let has_no_listener = matches!(listening.proof, PeerProof::None | PeerProof::Intermittent);
         let nothing_listens = if self.to_new { has_no_listener } else { silent };
-        if nothing_listens && seen.is_refused() {
+        // The kernel accepts connections for a hung etcd, which the plan stops first.
+        let may_hang = silent && (!self.to_new || listening.proof == PeerProof::There);
+        if nothing_listens && seen.is_refused() || may_hang && seen.fault == Some(LinkFault::Silent) {
             return None;
         }
         Some(format!("{} does not reach {} on {}:{}: {why}", self.from, self.to, self.address, self.port))

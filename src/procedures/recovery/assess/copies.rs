@@ -1,5 +1,7 @@
 //! Compares the copies of a cluster's data: which is the newest, which could still form a quorum, and which are missing.
 
+use std::collections::BTreeSet;
+
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::model;
@@ -102,6 +104,18 @@ impl<'a> Copies<'a> {
     /// The hosts of the wanted copies.
     pub fn hosts(&self, wanted: impl Fn(&str, &CopySeen) -> bool) -> Vec<&'a str> {
         self.read.iter().filter(|(host, copy)| wanted(host, copy)).map(|(host, _)| *host).collect()
+    }
+
+    /// The hosts of the voters in `chosen`: by their own copies, or else by the inventory.
+    pub fn voter_hosts(&self, chosen: &CopySeen, cluster: &ClusterConfig) -> Vec<String> {
+        let votes = |copy: &CopySeen| {
+            copy.cluster == chosen.cluster && copy.member.is_some_and(|id| chosen.voters.contains(&id))
+        };
+        let is_read = |id: Id| self.read.iter().any(|(_, copy)| votes(copy) && copy.member == Some(id));
+        let missing = chosen.members.iter().filter(|member| member.started() && !is_read(member.id));
+        let homes = missing.filter_map(|member| cluster.host_of_member(member)).map(|host| host.name.as_str());
+        let all: BTreeSet<&str> = self.hosts(|_, copy| votes(copy)).into_iter().chain(homes).collect();
+        all.into_iter().map(str::to_owned).collect()
     }
 
     /// The hosts whose copies were not read, with the reason.

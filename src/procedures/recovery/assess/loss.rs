@@ -33,6 +33,8 @@ pub enum OtherLoss {
     OnUnreachableHosts(Vec<String>),
     /// Revisions written since the cluster was bootstrapped again without the data that returns.
     SinceBootstrap { revisions: u64 },
+    /// Writes that these hosts have accepted since they began to serve older data.
+    SinceRollback(Vec<String>),
     /// The cluster was seen past this revision of the database. The unapplied requests in the WAL may not all be writes.
     UnlessInWal { stored: u64 },
     /// Writes that only this other cluster has, which may be newer.

@@ -45,7 +45,7 @@ impl Loss {
             _ if self.other.contains(&OtherLoss::V2Data) => "loses all data of the v2 API",
             None if self.entries == 0 => "loses nothing",
             Some(OtherLoss::SinceBackup { .. } | OtherLoss::AfterRevision(_)) => "loses any later writes",
-            Some(OtherLoss::SinceBootstrap { .. }) => "loses the current data",
+            Some(OtherLoss::SinceBootstrap { .. } | OtherLoss::SinceRollback(_)) => "loses the current data",
             Some(OtherLoss::UnreadablePages) => "loses unreadable keys",
             _ => "may lose recent writes",
         };
@@ -80,6 +80,7 @@ impl Loss {
             OtherLoss::SinceBootstrap { revisions } => {
                 format!("{} written since the cluster restarted empty", counted(*revisions, "revision", "revisions"))
             }
+            OtherLoss::SinceRollback(hosts) => format!("any writes to {} since they lost data", list(hosts)),
             OtherLoss::UnlessInWal { stored } => format!("any writes after revision {stored} that the old WAL lacks"),
             OtherLoss::OnlyInCluster(id) => format!("writes that only cluster {id} has, which may be newer"),
             OtherLoss::NotLastCluster { found, last } => {

@@ -28,7 +28,7 @@ pub use self::survivor::{SurvivorObstacle, SurvivorRequest};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::op::copy::CopySeen;
-use crate::op::{self, Answered, CallError, Observations};
+use crate::op::{self, Answered, CallError, Look, Observations};
 
 /// What is left of a cluster, and what each recovery would make of it.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ impl<'a> Assessment<'a> {
 
     /// Reads the data directories of these hosts from the observations.
     pub fn ask(cluster: &'a ClusterConfig, seen: &'a Observations, hosts: &'a [String], history: History) -> Self {
-        Self::of(cluster, seen.ask_each(hosts, &op::ReadCopy), history)
+        Self::of(cluster, hosts.iter().map(|host| (host.as_str(), read_copy(seen, host))), history)
     }
 
     /// All copies, as they count for a recovery.
@@ -95,6 +95,17 @@ impl<'a> Assessment<'a> {
         let history = &self.history;
         let last_look = if self.is_superseded(history.last_cluster) { 0 } else { history.last_revision };
         last_look.max(history.current_revision())
+    }
+
+    /// The revision that the cluster with this ID is known to have reached.
+    pub fn expected_revision(&self, cluster: Option<Id>) -> u64 {
+        let is_last = cluster.is_some() && cluster == self.history.last_cluster;
+        self.highest_revision_with_id(cluster).max(if is_last { self.remembered_revision() } else { 0 })
+    }
+
+    /// Whether the hosts have data of several clusters, and nothing shows which one counts.
+    pub fn has_rival_clusters(&self) -> bool {
+        self.copies().clusters().len() > 1 && !self.last_look_chooses_cluster()
     }
 
     /// The highest revision that any source knows of the present cluster.
@@ -140,6 +151,11 @@ impl<'a> Assessment<'a> {
             *copy = std::mem::take(copy).discounted();
         }
     }
+}
+
+/// The data directory of a host. A complete read counts if one was made.
+pub fn read_copy<'a>(seen: &'a Observations, host: &str) -> Answered<'a, CopySeen> {
+    seen.peek(&Look::on_host(host, op::ReadWholeCopy)).map_or_else(|| seen.ask(host, op::ReadCopy), Ok)
 }
 
 fn owned(hosts: &[&str]) -> Vec<String> {

@@ -77,6 +77,15 @@ impl Assessment<'_> {
         survivor.filter(|(_, copy)| !has_less(copy)).or(database)
     }
 
+    /// The host of the survivor or of the newest database, if not all of its pages were read.
+    pub fn unverified_source(&self) -> Option<String> {
+        let copies = self.candidates();
+        let databases = copies.read.iter().filter(|(_, copy)| copy.sound_database || copy.unread.is_some());
+        let newest = databases.rev().max_by_key(|(_, copy)| copy.consistent_index).copied();
+        let mut sources = self.survivor().into_iter().chain(newest);
+        sources.find(|(_, copy)| copy.unread.is_some()).map(|(host, _)| host.to_owned())
+    }
+
     /// The database that has every acknowledged write, after etcd was shut down on these hosts. `None`: only a WAL can have them all.
     ///
     /// A member acknowledges a write after it has applied it, and flushes its database when it stops. Later WAL entries were therefore never

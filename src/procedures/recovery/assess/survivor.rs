@@ -16,6 +16,8 @@ pub struct SurvivorRequest<'a> {
     pub dead: &'a [String],
     /// Hosts that had no data when the plan was made. Any data there is new, and does not count for a quorum.
     pub empty: &'a [String],
+    /// Hosts whose data does not count at all.
+    pub discarded: &'a [String],
 }
 
 /// Why a new cluster must not be forced from a copy.
@@ -84,14 +86,16 @@ impl Assessment<'_> {
         if let Some(urls) = copies.unreachable_peer_urls(chosen) {
             return Some(SurvivorObstacle::PeerUrlsGone(owned(&urls)));
         }
-        let was_empty = |host: &&str| request.empty.iter().any(|empty| empty == host);
+        let is_discarded = |host: &str| request.discarded.iter().any(|discarded| discarded == host);
+        let was_empty = |host: &&str| request.empty.iter().any(|empty| empty == host) || is_discarded(host);
         if let Some(hosts) = copies.quorum_without(chosen, was_empty) {
             return Some(SurvivorObstacle::QuorumIntact { hosts: owned(&hosts), voters: chosen.voters.len() });
         }
         if let Some(hosts) = copies.without_unit(chosen, self.cluster, was_empty) {
             return Some(SurvivorObstacle::UnitMissing(owned(&hosts)));
         }
-        let newest = copies.most_advanced(|_, copy| copy.eligible() && copy.cluster == chosen.cluster);
+        let newest =
+            copies.most_advanced(|host, copy| copy.eligible() && copy.cluster == chosen.cluster && !is_discarded(host));
         if let Some((host, _)) = newest.filter(|(_, copy)| copy.rank() > chosen.rank()) {
             return Some(SurvivorObstacle::NewerCopy(host.to_owned()));
         }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::member::Member;
 use crate::cluster::model;
+use crate::cluster::observed::{MemberSeen, Observed};
 use crate::op::Observations;
 use crate::op::copy::CopySeen;
 use crate::procedures::recovery::assess::text::{self, Explanation, MENU_HINT};
@@ -41,6 +42,11 @@ pub struct Newest {
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub empty: Vec<String>,
+    /// The hosts whose data was found to be corrupt, or no newer than the survivor's. It does not count toward quorum,
+    /// even if it is being served.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub discarded: Vec<String>,
     /// The highest known revision. If it is set, a data directory without keys counts as empty.
     #[serde(default)]
     pub seen: u64,
@@ -65,9 +71,23 @@ impl Newest {
         Dead { hosts: self.dead.clone(), asked_from: self.living(), quorum: false, members: self.members.clone() }
     }
 
+    /// Whether only discarded members serve, and the survivor has later writes than they do.
+    fn overrules(&self, observed: &Observed, assessment: &Assessment<'_>) -> bool {
+        let is_discarded = |row: &MemberSeen| row.host.as_ref().is_some_and(|host| self.discarded.contains(host));
+        let mut serving = observed.members.iter().filter(|row| row.leader.is_some());
+        let revisions = assessment.copies().on(&self.is).map(CopySeen::reaches).zip(observed.read_revision);
+        serving.all(is_discarded) && revisions.is_some_and(|(own, served)| own > served)
+    }
+
     /// Compares the survivor's copy with all others.
     fn compare(&self, site: &Site<'_>, assessment: &Assessment<'_>) -> Verdict {
-        let request = SurvivorRequest { host: &self.is, named: self.named, dead: &self.dead, empty: &self.empty };
+        let request = SurvivorRequest {
+            host: &self.is,
+            named: self.named,
+            dead: &self.dead,
+            empty: &self.empty,
+            discarded: &self.discarded,
+        };
         let copies = assessment.copies();
         let Some(obstacle) = assessment.survivor_obstacle(request) else {
             return Ok(self.summary(site, assessment));
@@ -192,7 +212,7 @@ impl Condition for Newest {
         if self.forced && assessment.copies().on(&self.is).is_some_and(CopySeen::votes_alone) {
             return Ok(format!("{} was forced already: no other member votes", self.is));
         }
-        if let Ok(observed) = observed {
+        if let Some(observed) = observed.ok().filter(|observed| !self.overrules(observed, &assessment)) {
             let knows = observed.members.iter().find(|row| row.leader.is_some());
             if let Some(row) = knows.filter(|_| observed.leader.is_some() || observed.quorum_proved) {
                 let word = row.host.as_deref().unwrap_or(&row.endpoint);

@@ -22,6 +22,8 @@ pub enum Way {
     PutBack,
     /// Restore what can still be read of damaged data.
     Salvage,
+    /// Regain quorum, repair or replace the other members, and take a backup.
+    Full,
 }
 
 /// One way to recover.
@@ -105,6 +107,8 @@ impl Choice {
 pub struct Choices {
     pub all: Vec<Choice>,
     pub recommended: Option<usize>,
+    /// The full recovery, which is offered before all others. It may use spare hosts, so `--yes` never chooses it.
+    pub full: Option<Choice>,
     /// An action of the operator that is better than all of them.
     pub better: Option<String>,
 }
@@ -139,6 +143,16 @@ impl Choices {
     /// The options that can be chosen.
     pub fn possible(&self) -> impl Iterator<Item = &Choice> {
         self.all.iter().filter(|choice| choice.refused.is_none())
+    }
+
+    /// The rows of the menu.
+    pub fn offered(&self) -> impl Iterator<Item = &Choice> {
+        self.full.iter().chain(self.possible())
+    }
+
+    /// The row that is marked as recommended.
+    pub fn preferred(&self) -> Option<&Choice> {
+        self.full.as_ref().filter(|full| full.sound).or_else(|| self.all.get(self.recommended?))
     }
 
     /// The recommended way, if it loses nothing: only that is taken without a question.

@@ -28,8 +28,9 @@ impl Findings {
         }
         let record = record.filter(|record| record.cluster_id == observed.cluster_id);
         let recorded = record.and_then(|record| record.revision).unwrap_or_default();
-        let further =
-            self.not_serving().filter(|(_, copy)| copy.cluster == observed.cluster_id && copy.committed() > index);
+        // After a rollback the cluster writes a log of its own, which may be longer than that of a stopped member.
+        let is_ahead = |copy: &CopySeen| copy.committed() > index || !copy.running && copy.revision > now;
+        let further = self.not_serving().filter(|(_, copy)| copy.cluster == observed.cluster_id && is_ahead(copy));
         let in_copies = further.map(|(_, copy)| copy.reaches()).max().unwrap_or_default();
         let highest = recorded.max(in_copies);
         (highest > now).then_some(RevisionDrop { now, highest })
@@ -64,6 +65,7 @@ impl Findings {
         let mute = assessment.copies().unread_hosts();
         Choices {
             all,
+            full: None,
             // The cluster's newer writes would be lost, so the operator must decide.
             recommended: None,
             // etcd starts with its host, and would then replace its data with that of the others.

@@ -4,12 +4,16 @@ mod backups;
 mod choice;
 mod copies;
 mod fallen;
+mod full;
+mod links;
 mod lost_address;
 mod obstacle;
 #[cfg(test)]
 mod tests;
 mod upgrade_backups;
 mod ways;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::{join, join_all};
 
@@ -22,11 +26,13 @@ use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::observed::Remembered;
 use crate::host::misplaced::{Homes, Misplaced, Wrong};
+use crate::host::service::ServiceSeen;
 use crate::observe::record::LastKnown;
-use crate::observe::{Depth, Evidence, READING_BOUND, observe_with_evidence};
+use crate::observe::{Depth, Evidence, HASHING_BOUND, READING_BOUND, observe_with_evidence};
 use crate::op::copy::CopySeen;
 use crate::op::{self, CallError};
 use crate::procedures::recovery::assess::{Assessment, History};
+use crate::step::explain::hangs;
 use crate::transport::{Transport, ask_host};
 
 /// A host, and the copy on it.
@@ -38,6 +44,10 @@ pub struct Findings {
     pub evidence: Evidence,
     /// By host, in the inventory's order.
     pub copies: Vec<CopyOnHost>,
+    /// The services of the hosts that responded.
+    pub services: BTreeMap<String, ServiceSeen>,
+    /// The source and destination of each peer connection that the network blocks. Tested only if a running member is unhealthy.
+    pub cuts: BTreeSet<(String, String)>,
     /// The hosts on which etcd runs in a static pod.
     pub pod_hosts: Vec<String>,
     /// Some host has a container without a unit, which etcdops cannot start with other settings.
@@ -49,7 +59,17 @@ pub struct Findings {
 
 /// Looks at all copies and members in parallel.
 pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Findings {
-    let read = cluster.hosts.iter().map(async |host| {
+    find_without(cluster, &[], transport, bound).await
+}
+
+/// The same without the hosts that are declared dead, which would only delay the result.
+pub async fn find_without(
+    cluster: &ClusterConfig,
+    dead: &[String],
+    transport: &dyn Transport,
+    bound: Span,
+) -> Findings {
+    let read = cluster.hosts.iter().filter(|host| !dead.contains(&host.name)).map(async |host| {
         let copy = ask_host(&host.name, op::ReadCopy, transport, READING_BOUND);
         // Both queries share one inspection of the host.
         let (copy, service) = join(copy, ask_host(&host.name, op::InspectService, transport, bound)).await;
@@ -65,17 +85,46 @@ pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Spa
     let units = |name: &str| services().find(|(host, _)| host == name).map(|(_, service)| service);
     let misplaced = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units));
     let wrong_services = misplaced.filter(|found| found.wrong != Wrong::Ssh && found.stop_outside.is_none()).collect();
-    Findings {
+    let mut found = Findings {
         wrong_services,
+        services: services().cloned().collect(),
+        cuts: links::cuts(cluster, &evidence.observed, transport, bound).await,
         evidence,
         copies,
         pod_hosts: pods.map(|(host, _)| host.clone()).collect(),
         has_fixed_settings: services().any(|(_, service)| service.kind == ServiceKind::StandaloneContainer),
         lost_addresses: services().filter_map(LostAddress::of).collect(),
+    };
+    if !found.evidence.observed.quorum_proved {
+        found.verify_sources(cluster, transport).await;
     }
+    found
 }
 
 impl Findings {
+    /// Reads the unverified databases that a recovery would start from, the newest first, until one is intact.
+    async fn verify_sources(&mut self, cluster: &ClusterConfig, transport: &dyn Transport) {
+        let mut tried: Vec<String> = Vec::new();
+        while let Some(host) =
+            self.assess(cluster, History::default()).unverified_source().filter(|host| !tried.contains(host))
+        {
+            let whole = ask_host(&host, op::ReadWholeCopy, transport, HASHING_BOUND).await;
+            if let Some((_, Ok(copy))) = self.copies.iter_mut().find(|(name, _)| *name == host) {
+                match whole {
+                    Ok(whole) => *copy = whole,
+                    Err(error) => copy.notes.push(error.message),
+                }
+            }
+            tried.push(host);
+        }
+    }
+
+    /// Whether etcd runs on the host, but does not respond.
+    fn hangs(&self, host: &str) -> bool {
+        let seen = self.evidence.observed.on_host(host).zip(self.services.get(host));
+        seen.is_some_and(|(seen, service)| hangs(seen, service))
+    }
+
     /// What is known about the cluster: from the members that answer, or else from the record of earlier looks.
     pub fn known(&self, record: Option<&LastKnown>) -> Remembered {
         self.evidence.observed.or_remembered(&record.map(LastKnown::remembered).unwrap_or_default())
@@ -86,13 +135,17 @@ impl Findings {
         Assessment::of(cluster, self.copies.iter().map(|(host, copy)| (host.as_str(), copy.as_ref())), history)
     }
 
-    /// The possible ways, and the loss of each.
-    pub fn choices(&self, cluster: &ClusterConfig, backups: &[BackupFound], record: Option<&LastKnown>) -> Choices {
+    fn history(&self, backups: &[BackupFound], record: Option<&LastKnown>) -> History {
         let known = self.known(record);
         // The members that answer may have been bootstrapped again since the record was written.
         let cluster_id = record.and_then(|record| record.cluster_id).or(known.cluster_id);
-        let history = History::of(&Remembered { cluster_id, ..known.clone() });
-        let assessment = self.assess(cluster, history.with_backups(backups.iter().map(|backup| backup.revision)));
+        History::of(&Remembered { cluster_id, ..known }).with_backups(backups.iter().map(|backup| backup.revision))
+    }
+
+    /// The possible ways, and the loss of each.
+    pub fn choices(&self, cluster: &ClusterConfig, backups: &[BackupFound], record: Option<&LastKnown>) -> Choices {
+        let known = self.known(record);
+        let assessment = self.assess(cluster, self.history(backups, record));
 
         let mut others: Vec<Choice> = ways::from_survivor(&assessment).into_iter().collect();
         others.extend(copies::from_copy(&assessment));
@@ -102,7 +155,8 @@ impl Findings {
         others.extend(copies::put_back(&assessment));
         others.extend(self.backup_choices(&assessment, cluster, backups, &known));
         others.sort_by_key(Choice::order);
-        let mut all: Vec<Choice> = std::iter::once(ways::start(&assessment)).chain(others).collect();
+        let mut all: Vec<Choice> =
+            std::iter::once(ways::start(&assessment, |host| self.hangs(host))).chain(others).collect();
         // A quorum that is only fenced, or that runs without electing a leader (its certificates may have expired), still has all data: no
         // other way is recommended.
         let (fenced, runs) = (assessment.copies().quorum_stays_fenced(), assessment.quorum_runs());
@@ -116,7 +170,7 @@ impl Findings {
         let left = all.iter().any(|choice| choice.way != Way::Start) || fenced || runs;
         all.extend(copies::salvage(&assessment).filter(|_| !left));
         let better = ways::switch_on(&assessment, cluster, &known.members);
-        let mut choices = Choices { better, all, recommended: None };
+        let mut choices = Choices { all, better, ..Choices::default() };
         self.advise_on_lost_address(&mut choices);
         choices.recommend();
         choices

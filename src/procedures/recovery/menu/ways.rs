@@ -9,8 +9,10 @@ use crate::procedures::recovery::assess::text::{dead_flags, list};
 use crate::procedures::recovery::assess::{Assessment, Copies, SurvivorRequest, Unread};
 
 /// Starting what is stopped: always offered first, because it loses nothing.
-pub(super) fn start(assessment: &Assessment<'_>) -> Choice {
-    let start = assessment.start();
+pub(super) fn start(assessment: &Assessment<'_>, hangs: impl Fn(&str) -> bool) -> Choice {
+    let mut start = assessment.start();
+    // A start restarts a hung process.
+    start.stopped.extend(start.running.iter().filter(|host| hangs(host)).cloned());
     let label = match (&start.outcome, start.stopped.as_slice()) {
         (Err(_), _) | (_, []) => "Start the stopped members".to_owned(),
         (Ok(_), hosts) => format!("Start {}", list(hosts)),
@@ -40,7 +42,12 @@ pub(super) fn from_survivor(assessment: &Assessment<'_>) -> Option<Choice> {
     let dead: Vec<String> = assessment.absent_voters(chosen).into_iter().filter_map(|voter| voter.host).collect();
     // A host that answers cannot be declared dead.
     let silent = silent(&assessment.copies());
-    let request = SurvivorRequest { host, named: assessment.last_look_chooses_cluster(), dead: &silent, empty: &[] };
+    let request = SurvivorRequest {
+        host,
+        named: assessment.last_look_chooses_cluster(),
+        dead: &silent,
+        ..SurvivorRequest::default()
+    };
     let obstacle = assessment.survivor_obstacle(request);
     let command = format!("etcdops recover --from-survivor {}{}", quote(host), dead_flags(&dead));
     Some(Choice {

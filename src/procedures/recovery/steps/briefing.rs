@@ -8,6 +8,7 @@ use crate::base::quote::quote;
 use crate::etcd_files::{ClientData, StoredBackup};
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
+use crate::step::api_server::replace_nodes;
 use crate::step::{Output, Site};
 
 pub(super) const DATA_LOSS: Output =
@@ -147,18 +148,22 @@ impl<'a> Briefing<'a> {
         if members.len() >= before && fenced.is_empty() {
             return;
         }
-        let spare = self.remains.names(|host| host.is_empty() && !members.contains(&host.name));
-        let host = fenced.iter().chain(&spare).next().map_or("HOST".to_owned(), |host| quote(host));
+        if self.remains.has_control_plane && fenced.is_empty() {
+            return self.next_steps.extend(replace_nodes(self.site.dead));
+        }
         let mut sentences = Vec::new();
         if !fenced.is_empty() {
             sentences.push(format!("etcd stays fenced on {}", list(fenced)));
         }
-        sentences.push(if members.len() < before {
-            format!("Grow back to {}", counted(before as u64, "member", "members"))
-        } else {
-            "To lift a fence, add the host".to_owned()
-        });
-        self.next(sentences.join(". "), format!("etcdops add-member {host}"));
+        let (advice, command) = match fenced.first().filter(|_| members.len() >= before) {
+            Some(host) => ("To lift a fence, add the host".to_owned(), format!("etcdops add-member {}", quote(host))),
+            None => {
+                let grow = format!("Grow back to {}", counted(before as u64, "member", "members"));
+                (grow, format!("etcdops converge --members {before}"))
+            }
+        };
+        sentences.push(advice);
+        self.next(sentences.join(". "), command);
     }
 
     /// Names the old data directories if any of these hosts has one.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::op::Observations;
-use crate::step::api_server::ApiServer;
+use crate::step::api_server::{ApiServer, replace_nodes};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
 
 /// Finds the hosts with a Kubernetes API server that is a static pod and uses this cluster. Read-only.
@@ -18,10 +18,20 @@ pub struct ControlPlaneInspect {
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub members: Vec<String>,
+    /// The hosts that lose their member, for `next_steps`.
+    #[serde(default)]
+    pub departed: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<ControlPlaneInspect>("control_plane.inspect")
-    .gives(&[Output::list("hosts", "The hosts with such an API server.")]);
+pub const KIND: ActionKind = ActionKind::of::<ControlPlaneInspect>("control_plane.inspect").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::list("hosts", "The hosts with such an API server."),
+    Output::list(
+        "next_steps",
+        "How to replace the `departed` nodes, for `plan.next_step`. Empty without an API server.",
+    ),
+];
 
 impl Action for ControlPlaneInspect {
     fn risk(&self) -> Risk {
@@ -36,6 +46,10 @@ impl Action for ControlPlaneInspect {
         let reachable = self.among.iter().filter(|host| !site.dead.contains(host) && seen.service(host).is_ok());
         let found = reachable.filter_map(|host| ApiServer::on(site.cluster, host, seen));
         let served = found.filter(|api| self.members.is_empty() || api.is_served_by(&self.members));
-        Ok(json!({ "hosts": served.map(|api| api.host).collect::<Vec<_>>() }))
+        let hosts: Vec<String> = served.map(|api| api.host).collect();
+        let steps =
+            replace_nodes(&self.departed).into_iter().filter(|_| !hosts.is_empty() && !self.departed.is_empty());
+        let steps: Vec<Value> = steps.map(|(text, command)| json!({ "text": text, "command": command })).collect();
+        Ok(json!({ "hosts": hosts, "next_steps": steps }))
     }
 }

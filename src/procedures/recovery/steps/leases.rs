@@ -38,7 +38,8 @@ pub(super) fn of_backup(
 ) -> Result<Leased, Undone> {
     let is_needed = revoke == Revoke::All || last.has_patroni();
     let known = backup.manifest.content.clients.as_ref();
-    if backup.manifest.content.keys == 0 || known.is_some_and(|clients| !clients.leased) && !is_needed {
+    let is_unreadable = backup.is_forecast || backup.manifest.content.keys == 0;
+    if is_unreadable || known.is_some_and(|clients| !clients.leased) && !is_needed {
         return Ok(Leased::default());
     }
     // The condition `backup` refuses a backup that is missing, corrupt or cannot be decrypted.

@@ -17,6 +17,7 @@ pub mod etcd_revoke_leases;
 pub mod etcd_send_data;
 pub mod etcd_survey;
 pub mod leases;
+pub mod members_expect;
 mod patroni;
 pub mod recovery_dead;
 pub mod recovery_from_backup;

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
-use super::builders::{Builders, Inspected};
+use super::builders::has_tool;
 use super::leases::{self, LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
 use super::remains::{HostRemains, Remains};
@@ -46,6 +46,9 @@ pub struct RecoveryFromBackup {
     /// The host from whose data directory the backup was just made.
     #[serde(default)]
     pub copy_of: Option<String>,
+    /// Leave out the next steps that grow the cluster and take a backup.
+    #[serde(default)]
+    pub followed: bool,
     /// The leases to revoke if writes may be lost: `locks` (the default), `all` or `none`.
     #[serde(default)]
     #[schemars(with = "String")]
@@ -57,15 +60,17 @@ pub struct RecoveryFromBackup {
 
 pub const KIND: ActionKind = ActionKind::of::<RecoveryFromBackup>("recovery.from_backup").gives(OUTPUT);
 
+const KUBEADM_CA: &str = "/etc/kubernetes/pki/ca.crt";
+
 const OUTPUT: &[Output] = &[
     Output::list("stopped", "The new members, and other hosts that could serve old data."),
     Output::list("other_data", "The non-member hosts that have a data directory."),
     Output::list("other_logs", "The non-member hosts that have a separate WAL."),
     Output::list("leaving", "The members whose old data moves to another host."),
-    Output::list("able", "The members that need no helper."),
-    Output::text("helper", "The host that builds data directories for the other members."),
-    Output::bool("lent", "No host has a restore tool, so it is uploaded from this machine."),
-    Output::bool("build", "No restore tool fits, so etcdops builds the data directories."),
+    Output::list("able", "All members."),
+    Output::text("helper", "Always none."),
+    Output::bool("lent", "Always false."),
+    Output::bool("build", "A member has no fitting restore tool, so etcdops builds the data directories."),
     Output::list("newcomers", "The members that must be configured."),
     Output::bool("in_turn", "The members must start one after another."),
     Output::text("initial_cluster", "The `initial-cluster` of the new cluster."),
@@ -121,7 +126,7 @@ impl Restoration<'_> {
         let assessment = self.remains.assess(self.site, &self.wanted.known);
         let last = LastState::of(&assessment, self.may_take_writes(), None);
         // The preview of `--from-copy` has no backup to read yet.
-        let previewed = self.wanted.copy_of.as_deref().filter(|_| self.backup.manifest.content.keys == 0);
+        let previewed = self.wanted.copy_of.as_deref().filter(|_| self.backup.is_forecast);
         let leased = match previewed.and_then(|host| assessment.copies().on(host)) {
             Some(copy) => copy.leased.clone(),
             None => leases::of_backup(seen, self.backup, self.wanted.leases, &last)?,
@@ -130,11 +135,6 @@ impl Restoration<'_> {
     }
 
     fn output(&self, seen: &Observations) -> Probe {
-        let builders = self.builders(seen);
-        let (able, helper) = match &builders {
-            Builders::Hosts { able, helper } => (able.clone(), *helper),
-            Builders::Lent | Builders::Etcdops => (self.members().collect(), None),
-        };
         let others_with = |path: fn(&ServiceSeen) -> bool| {
             self.remains.names(|host| self.is_other(host) && host.service.is_some_and(path))
         };
@@ -148,6 +148,7 @@ impl Restoration<'_> {
             briefing.warn(warning);
         }
         self.warnings(&mut briefing);
+        self.compare_kubernetes_ca(seen, &mut briefing);
         let lease_plan = self.lease_plan(seen, &loss)?;
         lease_plan.brief(&mut briefing);
         self.next_steps(&mut briefing);
@@ -156,10 +157,10 @@ impl Restoration<'_> {
             "other_data": others_with(|service| service.data_dir_doubt().is_none()),
             "other_logs": others_with(|service| service.wal_dir.is_some() && service.data_dir_doubt().is_none()),
             "leaving": self.leaving(),
-            "able": able,
-            "helper": helper,
-            "lent": builders == Builders::Lent,
-            "build": builders == Builders::Etcdops,
+            "able": self.wanted.members,
+            "helper": null,
+            "lent": false,
+            "build": !self.units().all(|(service, _)| has_tool(service, self.revisions.bump)),
             "newcomers": self.newcomers(),
             "in_turn": self.start_in_turn(),
             "initial_cluster": entries.collect::<Vec<_>>().join(","),
@@ -190,14 +191,6 @@ impl Restoration<'_> {
     fn units(&self) -> impl Iterator<Item = (&ServiceSeen, Site<'_>)> {
         let members = self.remains.hosts.iter().filter(|host| self.is_member(host));
         members.filter_map(|host| Some((host.service?, Site { host: self.site.cluster.host(host.name), ..*self.site })))
-    }
-
-    fn builders(&self, seen: &Observations) -> Builders<'_> {
-        let hosts: Vec<Inspected<'_>> = self.remains.hosts.iter().map(|host| (host.name, host.service)).collect();
-        let service = |name: &str| hosts.iter().find(|host| host.0 == name).and_then(|host| host.1);
-        let members: Vec<Inspected<'_>> = self.members().map(|name| (name, service(name))).collect();
-        let local = || seen.tool("etcdutl").ok().flatten().map(|tool| tool.version);
-        Builders::choose(&members, &hosts, self.revisions.bump, local)
     }
 
     /// The members that the backup does not know, and those whose unit has no peer URL.
@@ -279,6 +272,23 @@ impl Restoration<'_> {
         }
     }
 
+    /// A node that `kubeadm init` has set up again has a new CA, but the restored cluster publishes the old one.
+    fn compare_kubernetes_ca(&self, seen: &Observations, briefing: &mut Briefing<'_>) {
+        let Some(restored) = self.clients.kubernetes_ca.as_ref().filter(|_| self.remains.has_static_pods()) else {
+            return;
+        };
+        let digest = |host: &str| seen.stat(host, KUBEADM_CA).ok()?.sha256.as_ref();
+        let differing: Vec<&str> =
+            self.members().filter(|host| digest(host).is_some_and(|own| own != restored)).collect();
+        if !differing.is_empty() {
+            briefing.warn(format!(
+                "{KUBEADM_CA} on {} is not the CA in the backup. Workers, joins and old tokens fail until you put the old \
+                 /etc/kubernetes/pki back.",
+                list(&differing)
+            ));
+        }
+    }
+
     fn watching_clients(&self) -> Option<String> {
         if self.revisions.bump > 0 {
             let bump = grouped(self.revisions.bump);
@@ -303,8 +313,10 @@ impl Restoration<'_> {
             briefing.check_controllers();
         }
         let former = if known.members.is_empty() { &self.backup.manifest.content.members } else { &known.members };
-        briefing.grow_back(&members, former.iter().filter(|member| !member.learner).count(), &others);
-        briefing.next("Take a backup, because the cluster ID has changed", "etcdops backup");
+        if !self.wanted.followed {
+            briefing.grow_back(&members, former.iter().filter(|member| !member.learner).count(), &others);
+            briefing.next("Take a backup, because the cluster ID has changed", "etcdops backup");
+        }
         if !leaving.is_empty() {
             let [keeper, folder] = self.old_data_place();
             briefing.next(

@@ -8,10 +8,11 @@ use super::leases::{LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
 use super::remains::{HostRemains, Remains};
 use super::{recovery_dead, revisions};
+use crate::cluster::host::Host;
 use crate::cluster::observed::Remembered;
 use crate::host::service::cold_copy;
-use crate::op::{CopySeen, Observations};
-use crate::procedures::recovery::assess::{Assessment, Loss};
+use crate::op::{self, CopySeen, Observations};
+use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 
 /// The room for what a run notes on a host, in bytes.
@@ -27,6 +28,17 @@ pub struct RecoveryFromSurvivor {
     /// Add the other members again afterwards.
     #[serde(default = "crate::step::yes")]
     pub grow: bool,
+    /// The hosts of the rebuilt cluster. Default: those of the survivor's members.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub onto: Vec<String>,
+    /// Hosts whose data does not count toward a quorum, unless it is newer. Hosts outside `onto` never count.
+    #[serde(default)]
+    #[schemars(extend("x-host" = true))]
+    pub overrule: Vec<String>,
+    /// Leave out the next steps that grow the cluster and take a backup.
+    #[serde(default)]
+    pub followed: bool,
     /// Raise the revision if the survivor has keys under `/registry/` and may lack writes.
     #[serde(default)]
     pub raise: bool,
@@ -50,6 +62,8 @@ const OUTPUT: &[Output] = &[
     Output::list("joiners", "The hosts that join the survivor, in order."),
     Output::object("next", "For each joining host, a list with the host that joins next."),
     Output::list("empty", "The hosts without data."),
+    Output::list("discarded", "The hosts whose data does not count, for the condition `newest`."),
+    Output::bool("has_room", "The survivor's host has the disk space for an archive of its data directory."),
     Output::number("latest", "The highest known revision under any cluster ID."),
     Output::number("missing", "The number of revisions that clients saw but the survivor lacks."),
     Output::number("size", "The size of the survivor's database in bytes."),
@@ -77,7 +91,7 @@ impl Action for RecoveryFromSurvivor {
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let remains = Remains::ask(site, seen)?;
         let assessment = remains.assess(site, &self.known);
-        let newest = assessment.survivor().map(|(host, _)| host);
+        let newest = self.default_survivor(&assessment);
         // Without a usable copy any host will do: the condition `newest` gives the reason.
         let any = || remains.hosts.last().map(|host| host.name);
         let Some(name) = self.survivor.as_deref().or(newest).or_else(any) else {
@@ -86,9 +100,44 @@ impl Action for RecoveryFromSurvivor {
         let Some(survivor) = remains.hosts.iter().find(|host| host.name == name) else {
             return conflict(recovery_dead::cannot_take_part(name));
         };
+        if !self.onto.is_empty() && !self.onto.iter().any(|host| host == name) {
+            return conflict(format!("the survivor {name} must be one of the members ({})", self.onto.join(", ")));
+        }
+        if let Some(dead) = self.onto.iter().find(|host| site.dead.contains(host)) {
+            return conflict(recovery_dead::cannot_take_part(dead));
+        }
+        // If this read fails, the plan announces the unverified pages as a possible loss.
+        if survivor.copy.is_ok_and(|copy| copy.eligible() && copy.unread.is_some()) {
+            let _replaces_the_partial_read = seen.ask(name, op::ReadWholeCopy);
+        }
+        let state_root = site.cluster.host(name).map(Host::state_root).unwrap_or_default();
+        let free = seen.ask(name, op::Disk { path: state_root }).map(|disk| disk.free);
         let unread = CopySeen::default();
         let last = LastState::of(&assessment, false, survivor.copy.ok());
-        Ok(Rebuild::new(self, site, &remains, &assessment, survivor, survivor.copy.unwrap_or(&unread)).output(&last))
+        let rebuild = Rebuild::new(self, site, &remains, &assessment, survivor, survivor.copy.unwrap_or(&unread));
+        let has_room = free.ok().is_none_or(|free| free >= rebuild.copy_size());
+        Ok(rebuild.output(&last, has_room))
+    }
+}
+
+impl RecoveryFromSurvivor {
+    /// The newest intact voter, preferably among `onto`.
+    fn default_survivor<'a>(&self, assessment: &'a Assessment<'_>) -> Option<&'a str> {
+        let (newest, copy) = assessment.survivor()?;
+        let is_listed = |host: &str, other: &CopySeen| {
+            other.eligible() && other.cluster == copy.cluster && self.onto.iter().any(|listed| listed == host)
+        };
+        Some(assessment.copies().most_advanced(is_listed).map_or(newest, |(host, _)| host))
+    }
+
+    /// Whether the data on this host is given up in favor of the survivor's.
+    fn discards(&self, host: &HostRemains<'_>, survivor: &CopySeen) -> bool {
+        let is_in = |hosts: &[String]| hosts.iter().any(|listed| listed == host.name);
+        let is_overruled = is_in(&self.overrule) || !self.onto.is_empty() && !is_in(&self.onto);
+        host.copy.is_ok_and(|copy| {
+            let has_no_more = copy.committed() <= survivor.committed() || copy.reaches() < survivor.revision;
+            !copy.damage.is_empty() || is_overruled && has_no_more
+        })
     }
 }
 
@@ -99,8 +148,9 @@ struct Rebuild<'a> {
     survivor: &'a HostRemains<'a>,
     copy: &'a CopySeen,
     stopped: Vec<&'a str>,
-    /// The stopped hosts, besides the survivor, that carry a member according to its copy.
+    /// The hosts of the rebuilt cluster, besides the survivor.
     members: Vec<&'a str>,
+    discarded: Vec<&'a str>,
     /// The highest known revision.
     highest: u64,
     loss: Loss,
@@ -122,10 +172,21 @@ impl<'a> Rebuild<'a> {
             let carries = homes.contains(&host.name) || remains.model.on_host(host.name).is_some();
             !carries && host.copy.is_ok_and(|copy| copy.is_empty() && !copy.running)
         };
-        let stopped = remains.names(|host| !host.lacks_unit() && !is_idle(host));
-        let members = stopped.iter().copied().filter(|host| homes.contains(host) && *host != survivor.name).collect();
-        let (highest, loss) = (assessment.highest_revision_for(copy.cluster), assessment.survivor_loss(copy));
-        Self { wanted, site, remains, survivor, copy, stopped, members, highest, loss }
+        let is_listed = |name: &str| wanted.onto.iter().any(|host| host == name);
+        let stopped = remains.names(|host| is_listed(host.name) || !host.lacks_unit() && !is_idle(host));
+        let is_member = |name: &str| if wanted.onto.is_empty() { homes.contains(&name) } else { is_listed(name) };
+        let members = stopped.iter().copied().filter(|host| is_member(host) && *host != survivor.name).collect();
+        let discarded = remains.names(|host| host.name != survivor.name && wanted.discards(host, copy));
+        let (highest, mut loss) = (assessment.highest_revision_for(copy.cluster), assessment.survivor_loss(copy));
+        let serves =
+            |host: &&&str| remains.model.has_quorum() && remains.model.on_host(host).is_some_and(|member| member.up);
+        let serving: Vec<String> = discarded.iter().filter(serves).map(|host| (*host).to_owned()).collect();
+        loss.other.extend((!serving.is_empty()).then_some(OtherLoss::SinceRollback(serving)));
+        Self { wanted, site, remains, survivor, copy, stopped, members, discarded, highest, loss }
+    }
+
+    fn copy_size(&self) -> u64 {
+        self.survivor.service.map_or(0, cold_copy::needed_space) + NOTES
     }
 
     fn joiners(&self) -> &[&'a str] {
@@ -144,14 +205,22 @@ impl<'a> Rebuild<'a> {
         (self.wanted.raise && self.has_stale_caches()).then(raised)
     }
 
-    fn output(&self, last: &LastState<'_>) -> Value {
+    fn output(&self, last: &LastState<'_>, has_room: bool) -> Value {
         let joiners = self.joiners();
         let next = joiners
             .iter()
             .zip(1..)
             .map(|(host, after)| ((*host).to_owned(), json!(joiners.get(after..=after).unwrap_or_default())));
         let leases = LeasePlan::new(&self.copy.leased, self.wanted.leases, !self.loss.is_nothing(), last);
-        self.briefing(&leases).add_to(json!({
+        let mut briefing = self.briefing(&leases);
+        if !has_room {
+            let name = self.survivor.name;
+            briefing
+                .warn(format!("{name} lacks the disk space for an archive. Its database is saved, but not its WAL."));
+        }
+        briefing.add_to(json!({
+            "discarded": self.discarded,
+            "has_room": has_room,
             "revoke": leases.revoke(),
             "survivor": self.survivor.name,
             "stopped": self.stopped,
@@ -161,7 +230,7 @@ impl<'a> Rebuild<'a> {
             "latest": self.highest.max(self.wanted.known.revision),
             "missing": self.loss.revisions,
             "size": self.copy.db_size,
-            "copy_size": self.survivor.service.map_or(0, cold_copy::needed_space) + NOTES,
+            "copy_size": self.copy_size(),
             // A member that runs may still be killed.
             "log_may_be_short": self.copy.log_short() || self.copy.running,
             "raise_to": self.raise_to().unwrap_or_default(),
@@ -182,7 +251,7 @@ impl<'a> Rebuild<'a> {
         briefing.unfenced_hosts(recovery_dead::have_quorum(self.site, &self.wanted.known, None, self.remains.copies()));
         leases.brief(&mut briefing);
         if !then.is_empty() {
-            briefing.warn("This is the first part. A backup and a restore of all members follow, and the restore is confirmed separately.");
+            briefing.warn("A backup and a restore of all members follow, which causes a second outage.");
             briefing.next("Finish the recovery, unless it continues below", then);
             return briefing;
         }
@@ -196,8 +265,10 @@ impl<'a> Rebuild<'a> {
         }
         let members = [&[name], self.joiners()].concat();
         let fenced: Vec<&str> = self.stopped.iter().copied().filter(|host| !members.contains(host)).collect();
-        briefing.grow_back(&members, self.copy.voters.len(), &fenced);
-        briefing.next("Take a backup", "etcdops backup");
+        if !self.wanted.followed {
+            briefing.grow_back(&members, self.copy.voters.len(), &fenced);
+            briefing.next("Take a backup", "etcdops backup");
+        }
         briefing.old_data(self.joiners());
         briefing
     }

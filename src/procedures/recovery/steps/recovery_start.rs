@@ -8,6 +8,7 @@ use super::remains::history;
 use crate::cluster::observed::Remembered;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::Assessment;
+use crate::step::explain::hangs;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
 
 /// Finds the hosts on which etcd can start without data loss. Read-only.
@@ -27,6 +28,7 @@ pub const KIND: ActionKind = ActionKind::of::<RecoveryStart>("recovery.start").g
 
 const OUTPUT: &[Output] = &[
     Output::list("started", "The hosts with intact data."),
+    Output::list("hung", "Those of them on which etcd runs, but does not respond."),
     Output::list("unfenced", "The hosts whose fence will be lifted."),
     Output::number("seen", "The highest revision from the last check or the newest backup."),
     DATA_LOSS,
@@ -45,7 +47,13 @@ impl Action for RecoveryStart {
         let history = history(site, &self.known, seen.library().ok());
         let assessment = Assessment::ask(site.cluster, seen, &self.among, history);
         let start = assessment.start();
+        let observed = seen.cluster()?;
+        let is_hung = |host: &&String| {
+            let row = observed.on_host(host).filter(|_| !observed.quorum_proved);
+            row.is_some_and(|row| seen.service(host).is_ok_and(|service| hangs(row, service)))
+        };
         Ok(json!({
+            "hung": start.running.iter().filter(is_hung).collect::<Vec<_>>(),
             "started": start.running,
             "unfenced": start.unfenced,
             "seen": assessment.remembered_revision(),

@@ -5,8 +5,10 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::host::service::ServiceSeen;
-use crate::op::{self, Answered, CopySeen, Observations};
-use crate::procedures::recovery::assess::{Assessment, BackupCandidate, BackupRevision, History, Loss, RestoredBackup};
+use crate::op::{Answered, CopySeen, Observations};
+use crate::procedures::recovery::assess::{
+    Assessment, BackupCandidate, BackupRevision, History, Loss, RestoredBackup, read_copy,
+};
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
 use crate::step::api_server::ApiServer;
 use crate::step::{Site, Undone};
@@ -61,7 +63,7 @@ impl<'a> Remains<'a> {
         let hosts = alive.map(|Host { name, .. }| HostRemains {
             name,
             service: seen.service(name).ok(),
-            copy: seen.ask(name, op::ReadCopy),
+            copy: read_copy(seen, name),
         });
         let hosts: Vec<_> = hosts.collect();
         let has_control_plane = hosts.iter().any(|host| ApiServer::on(site.cluster, host.name, seen).is_some());
@@ -92,7 +94,7 @@ impl<'a> Remains<'a> {
         let voters =
             UnmanagedVoters::of(site.cluster, site.dead, &assessment.copies(), known, &manifest.content.members);
         let has_v2_data = self.copies().any(|copy| copy.v2_data) || self.v2_backup(site, known).is_some();
-        let fewer_keys = self.library.and_then(|library| library.key_loss_warning(kept));
+        let fewer_keys = self.library.filter(|_| !kept.is_forecast).and_then(|library| library.key_loss_warning(kept));
         assessment.backup_loss(RestoredBackup {
             revision: self.revision_of(site, known, kept),
             age: manifest.age(site.run.reference_time()),

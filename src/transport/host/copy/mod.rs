@@ -2,6 +2,7 @@
 //! there.
 
 mod address;
+mod download;
 mod listing;
 mod on_host;
 mod put_aside;
@@ -101,7 +102,7 @@ impl HostCall<'_> {
             names.sort_unstable();
             names.drain(..names.len().saturating_sub(1));
         }
-        let judged = match self.on_host(&folder, &names).await? {
+        let mut judged = match self.on_host(&folder, &names).await? {
             Some(judged) => judged,
             None => {
                 let (judged, note) = self.through_ssh(&folder, &names).await?;
@@ -109,6 +110,7 @@ impl HostCall<'_> {
                 judged
             }
         };
+        self.apply_download(&folder, &mut judged);
         verdict::fill(copy, &folder, &judged);
         Ok(folder)
     }

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use super::{HostCall, MemberFolder};
 use crate::base::quote::join;
 use crate::etcd_files::judge::{Judged, Task};
+use crate::etcd_files::summary::Summary;
 use crate::etcd_files::wal::SegmentName;
 use crate::op::CallError;
 use crate::op::host::read_copy;
@@ -22,6 +23,8 @@ pub(in super::super) struct Judgements {
     unable: bool,
     /// By the folder and its log: the state of their files, and the result.
     known: HashMap<(String, String), (String, Judged)>,
+    /// By the folder: the state of its database file, and the result of a download.
+    pub(super) downloaded: HashMap<String, (String, Result<Summary, String>)>,
 }
 
 impl HostCall<'_> {

@@ -62,7 +62,7 @@ fn database(copy: &mut CopySeen, folder: &MemberFolder<'_>, log: &ReplayedLog, s
     copy.leased.add_unapplied(&log.leased);
     copy.sound_database = summary.whole;
     if !summary.whole {
-        let why = "not every page of the database was read: whether it is sound shows only at a start";
+        let why = "only part of the database was read, because the reader could not run on the host or ran out of time";
         copy.unread = Some(why.to_owned());
     }
     let mut members: Vec<Member> = Vec::new();
@@ -117,6 +117,8 @@ fn parts(
     };
     // etcd writes a commit index to its log only with the next entry: entries that the database has are committed, too.
     let commit = log.state.commit.max(applied.index);
+    // A log that ends before the database lacks the later changes of the membership.
+    let is_outdated = copy.last_index < applied.index;
     if let Some(known) = Voters::after(log, &base, from, commit, applied) {
         copy.voters = known.voters.iter().copied().map(Id).collect();
         copy.part = match log.identity {
@@ -128,10 +130,15 @@ fn parts(
     }
     // Up to 3.4 a restore leaves former members in the database: the voters that raft knows decide.
     let part: BTreeSet<Id> = copy.voters.iter().copied().collect();
-    let takes_part = |id: Id| copy.voters.is_empty() || part.contains(&id) || Some(id) == copy.member;
-    let taking_part = members.iter().filter(|member| member.learner || takes_part(member.id));
-    copy.members = taking_part.cloned().collect();
-    if copy.voters.is_empty() {
+    let is_superseded = |former: &Member| {
+        members.iter().any(|member| part.contains(&member.id) && member.peer_urls == former.peer_urls)
+    };
+    let takes_part = |member: &&Member| {
+        let is_known = part.is_empty() || part.contains(&member.id) || Some(member.id) == copy.member;
+        member.learner || is_known || is_outdated && !is_superseded(member)
+    };
+    copy.members = members.iter().filter(takes_part).cloned().collect();
+    if copy.voters.is_empty() || is_outdated && !copy.members.is_empty() {
         let voters = copy.members.iter().filter(|member| !member.learner);
         copy.voters = voters.map(|member| member.id).collect();
         let own = copy.members.iter().find(|member| Some(member.id) == copy.member);

@@ -329,6 +329,61 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 ..PLAIN
             },
         ],
+        "recover-full" => vec![
+            Way {
+                label: "from a survivor onto spare hosts, two being gone for good",
+                sizes: &[3],
+                spares: 2,
+                recovers: true,
+                prepare: |world, size| lose(world, 2..=size),
+                parameters: |_| {
+                    json!({
+                        "quorum": "survivor", "source": "etcd-1", "voters": "etcd-1,etcd-4,etcd-5", "spares": "etcd-4,etcd-5",
+                        "departed": "etcd-2,etcd-3", "warnings": ["The spare hosts etcd-4 and etcd-5 get new members."],
+                    })
+                },
+                dead: |size| (2..=size).map(host).collect(),
+                ..PLAIN
+            },
+            Way {
+                label: "with quorum, one member stopped and one wiped",
+                sizes: &[5],
+                agent: false,
+                prepare: |world, _| {
+                    world.stop_etcd("etcd-4");
+                    wipe(world, 5..=5);
+                },
+                parameters: |size| json!({ "voters": all_of(size), "start": "etcd-4", "remove": "etcd-5", "join": "etcd-5" }),
+                ..PLAIN
+            },
+            Way {
+                label: "by a start, one member stopped and one wiped",
+                sizes: &[3],
+                agent: false,
+                prepare: |world, _| {
+                    wipe(world, 3..=3);
+                    world.stop_etcd("etcd-2");
+                },
+                parameters: |size| {
+                    json!({
+                        "quorum": "start", "source": "etcd-1", "voters": all_of(size), "overrule": "etcd-3",
+                        "start": "etcd-1,etcd-2", "remove": "etcd-3", "join": "etcd-3",
+                    })
+                },
+                ..PLAIN
+            },
+            Way {
+                label: "from a backup, all members wiped",
+                sizes: &[3],
+                agent: false,
+                prepare: |world, size| {
+                    world.take_backup(BACKUP);
+                    wipe(world, 1..=size);
+                },
+                parameters: |size| json!({ "quorum": "backup", "backup": BACKUP, "voters": all_of(size) }),
+                ..PLAIN
+            },
+        ],
         "recover-from-survivor" => vec![
             Way {
                 label: "of three, two gone for good",

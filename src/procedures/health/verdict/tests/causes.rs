@@ -181,14 +181,14 @@ fn one_cause_that_hits_all_members_is_one_line_with_one_hint() {
         (
             "write /var/lib/etcd/member/wal/0.tmp: no space left on device",
             "e1, e2 and e3 are down: the disk is full",
-            "Free disk space on h1, h2, h3, then run: etcdops start h1 h2 h3",
+            "Free disk space on h1, h2, h3, then run: etcdops recover",
         ),
         (
             "flag provided but not defined: -enable-v2",
             "e1, e2 and e3 are down: the unit has a flag",
-            "Fix the flags on h1, h2, h3, then run: etcdops start h1 h2 h3",
+            "Fix the flags on h1, h2, h3, then run: etcdops recover",
         ),
-        ("bye", "e1, e2 and e3 are down: etcd is stopped", "etcdops start h1 h2 h3"),
+        ("bye", "e1, e2 and e3 are down: etcd is stopped", "etcdops recover"),
         (
             "panic: assertion failed: Page expected to be: 45",
             "e1, e2 and e3 are down: the database is corrupt",
@@ -224,32 +224,28 @@ fn one_cause_of_two_members_has_the_commands_for_both() {
 }
 
 #[test]
-fn a_damaged_member_waits_until_the_stopped_ones_are_a_quorum_again() {
-    let mut one = ended("panic: assertion failed: Page expected to be: 45");
+fn without_quorum_no_hint_needs_quorum_or_presumes_intact_data() {
+    let mut mixed = ended("panic: assertion failed: Page expected to be: 45");
     for host in ["h1", "h2"] {
-        one.services.insert(host.to_owned(), Ok(service("inactive", &[])));
+        mixed.services.insert(host.to_owned(), Ok(service("inactive", &[])));
     }
-    let health = judge(&one);
-    assert_eq!(health.problems()[0].hint.to_string(), "etcdops start h1 h2", "{}", hints(&health));
-    assert_contains(&hints(&health), "Once the other members have quorum: etcdops replace-member e3");
+    let health = judge(&mixed);
+    assert_contains(&health.problems()[0].hint.to_string(), "etcdops recover --full");
+    for problem in health.problems() {
+        assert!(problem.hint.commands().all(|command| command.name() == "recover"), "{}", hints(&health));
+    }
 }
 
 #[test]
-fn data_is_salvaged_only_if_no_copy_and_no_backup_is_whole() {
-    let damaged = ended("panic: assertion failed: Page expected to be: 45");
-    let now = "2026-11-20T12:00:00Z".parse().unwrap();
-    let hint_with = |evidence: &Evidence, shelf: &Shelf| {
-        let mut health = judge(evidence);
-        health.with_library(evidence, shelf, now);
-        health.problems()[0].hint.to_string()
-    };
-    let hint = |evidence: &Evidence| hint_with(evidence, &Shelf::default());
-    let kept = Shelf { backups: vec![sample("kept", now)], broken: Vec::new() };
-    assert_eq!(hint_with(&damaged, &kept), "etcdops recover");
-    assert_eq!(hint(&damaged), "etcdops recover --salvage");
-    let mut other = damaged.clone();
-    other.services.insert("h2".to_owned(), Ok(service("failed", &["bye"])));
-    assert!(!hint(&other).contains("salvage"), "{}", hint(&other));
+fn a_crash_loop_on_a_corrupt_page_is_a_lost_quorum() {
+    let panic = "panic: freepages: failed to get all reachable pages (page 90: multiple references)";
+    let mut crashing = ended(panic);
+    for found in crashing.services.values_mut() {
+        *found = Ok(ServiceSeen { sub: "auto-restart".to_owned(), ..service("activating", &[panic]) });
+    }
+    let health = judge(&crashing);
+    assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "{}", hints(&health));
+    assert_contains(&health.problems()[0].text, "the database is corrupt");
 }
 
 #[test]
@@ -317,7 +313,7 @@ fn of_lost_data_the_backup_from_before_is_named() {
     let hint = |backups: Vec<StoredBackup>| {
         let mut health = judge(&emptied);
         let shelf = Shelf { backups, broken: Vec::new() };
-        health.with_library(&emptied, &shelf, at("2026-11-20T12:00:00Z"));
+        health.with_library(&emptied, &shelf);
         health.problems()[0].hint.to_string()
     };
     let after = sample("after", at("2026-11-20T11:30:00Z"));

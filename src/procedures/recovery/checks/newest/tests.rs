@@ -91,6 +91,7 @@ fn names(numbers: &[u64]) -> Vec<String> {
 
 fn newest(is: &str, dead: &[u64]) -> Newest {
     Newest {
+        discarded: Vec::new(),
         is: is.to_owned(),
         among: names(&[1, 2, 3, 4, 5]),
         dead: names(dead),

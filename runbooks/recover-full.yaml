@@ -1,0 +1,142 @@
+title: Recover ${{ cluster.name }} to ${{ voters | length }} ${{ 'member' if voters | length == 1 else 'members' }}
+description: |
+  Regains quorum, repairs or replaces the other members, grows the cluster back and takes a backup. `recover --full` derives the parameters from
+  the state of each member. The steps and their checks are those of the recoveries, `start`, `remove-member`, `promote-member` and `join-member`.
+parameters:
+  quorum: {type: choice, values: [kept, start, survivor, backup], default: kept, help: How the cluster gets its quorum.}
+  source: {type: host, default: none, help: "The host with the newest data, for `start` and `survivor`."}
+  backup: {type: backup, default: none, help: The backup to restore.}
+  copy_of: {type: text, default: none, help: The host from whose data directory that backup was just made.}
+  voters: {type: text, many: true, help: The hosts of the voters that serve in the end.}
+  overrule: {type: host, many: true, default: "${{ [] }}", help: The hosts whose data must not count toward a quorum.}
+  restart: {type: host, many: true, default: "${{ [] }}", help: The hosts on which etcd hangs.}
+  start: {type: host, many: true, default: "${{ [] }}", help: The hosts on which etcd starts with its own data.}
+  remove: {type: text, many: true, default: "${{ [] }}", help: The members to remove.}
+  promote: {type: text, many: true, default: "${{ [] }}", help: The learners to promote.}
+  join: {type: host, many: true, default: "${{ [] }}", help: The hosts that get a new member.}
+  replace: {type: host, many: true, default: "${{ [] }}", help: The hosts whose member still serves and is replaced last.}
+  departed: {type: host, many: true, default: "${{ [] }}", help: The hosts that lose their member.}
+  spares: {type: host, many: true, default: "${{ [] }}", help: The hosts that had no member before.}
+  warnings: {type: text, many: true, default: "${{ [] }}", help: Warnings for the plan.}
+  advice: {type: text, default: "''", help: What the cluster still lacks for full strength.}
+  advice_command: {type: text, default: "''", help: The command for that advice.}
+  bump: {type: number, default: 0, help: "In a restore, bump the revision by this amount."}
+  raise: {type: bool, default: none, help: "Raise the revision if writes may be lost (default: with keys under /registry/)."}
+  leases: {type: text, default: "'locks'", help: "The leases to revoke if writes may be lost: locks, all or none."}
+facts:
+  newest: {hosts: "${{ [source] if quorum == 'start' else [] }}", do: {etcd.survey: {}}}
+  dead: {do: {recovery.dead: {copies_on: "${{ [source] if source else [] }}", known: "${{ cluster.known }}"}}}
+  plane: {do: {control_plane.inspect: {among: "${{ inventory.alive if departed else [] }}", departed: "${{ departed }}"}}}
+let:
+  was_down: ${{ quorum == 'start' }}
+  overruled: ${{ overrule | map(attribute='name') | join(', ') }}
+  served: ${{ cluster.known_members | map(attribute='client_urls') | map('join', ' ') | join(' ') | split | list }}
+requires:
+  - dead: {hosts: "${{ run.dead }}", asked_from: "${{ inventory.alive }}", members: "${{ facts.dead.members }}"}
+steps:
+  - {id: warnings, do: {plan.warn: {text: "${{ warnings }}"}}}
+  - id: revive
+    when: quorum == 'kept' and start | length > 0
+    phase:
+      title: Start etcd on ${{ start | map(attribute='name') | join(', ') }}
+      running: Starting etcd on ${{ start | map(attribute='name') | join(', ') }}
+      done: Started etcd on ${{ start | map(attribute='name') | join(', ') }}
+    steps:
+      - {id: hung, when: restart | length > 0, hosts: "${{ restart }}", do: {service.stop: {}}, within: 2m}
+      - {id: start, include: start, with: {hosts: "${{ start }}"}}
+  - id: regain
+    when: was_down
+    steps:
+      - id: lost
+        when: overrule | length > 0
+        phase:
+          title: Stop and fence etcd on ${{ overruled }}
+          running: Stopping etcd on ${{ overruled }}
+          done: Stopped and fenced etcd on ${{ overruled }}
+        include: parts/stop-and-fence
+        with: {hosts: "${{ overrule }}"}
+      - id: listed
+        do:
+          members.expect:
+            members: ${{ facts.newest.members }}
+            cluster: ${{ facts.newest.cluster_id }}
+            version: ${{ facts.newest.version }}
+      - {id: intact, include: recover-start, with: {hosts: "${{ start }}", restart: "${{ restart | map(attribute='name') | list }}"}}
+  - id: rebuild
+    when: quorum == 'survivor'
+    include: recover-from-survivor
+    with:
+      survivor: ${{ source }}
+      onto: ${{ voters }}
+      overrule: ${{ overrule }}
+      raise: ${{ raise != false }}
+      leases: ${{ leases }}
+      followed: true
+  - id: restore
+    when: quorum == 'backup'
+    include: recover-from-backup
+    with:
+      backup: ${{ backup }}
+      members: ${{ voters }}
+      copy_of: ${{ copy_of }}
+      bump: ${{ bump }}
+      raise: ${{ raise }}
+      leases: ${{ leases }}
+      followed: true
+  - id: clear
+    when: remove | length > 0
+    phase:
+      title: Back up the cluster and remove ${{ remove | join(', ') }}
+      running: Removing ${{ remove | join(', ') }}
+      done: Backed up the cluster and removed ${{ remove | join(', ') }}
+    steps:
+      - {id: backup, include: backup, with: {copies: false, prune: false, purpose: before-recovery}}
+      - id: each
+        for_each: remove
+        steps:
+          - {id: out, include: remove-member, with: {member: "${{ item }}", take_backup: false, tell: false, recovering: "${{ was_down }}"}}
+  - id: promote
+    for_each: promote
+    steps:
+      - {id: vote, include: promote-member, with: {member: "${{ item }}", take_backup: false, tell: false}}
+  - id: grow
+    phase:
+      title: Add ${{ join | map(attribute='name') | join(', ') }} to the cluster
+      running: Adding ${{ join | map(attribute='name') | join(', ') }} to the cluster
+      done: Added ${{ join | map(attribute='name') | join(', ') }} to the cluster
+    for_each: join
+    steps:
+      - id: join
+        include: join-member
+        with:
+          host: ${{ item }}
+          recovering: ${{ was_down }}
+          like: ${{ source }}
+          size: ${{ facts.newest.size if was_down else cluster.db_size }}
+          dialled: true
+          several: true
+  - id: replace
+    phase:
+      title: Replace ${{ item.name }}, which could not start again
+      running: Replacing ${{ item.name }}
+      done: Replaced ${{ item.name }}
+    for_each: replace
+    steps:
+      - {id: save, include: backup, with: {copies: false, prune: false, purpose: "before-replace-${{ item.name }}"}}
+      - {id: leave, include: remove-member, with: {member: "${{ item.name }}", take_backup: false, tell: false}}
+      - {id: rejoin, include: join-member, with: {host: "${{ item }}", dialled: true, several: true}}
+  - id: final
+    phase: {title: Take a backup, running: Taking a backup, done: Took a backup}
+    include: backup
+    with: {copies: false, prune: false, purpose: after-recovery}
+  - {id: tell, do: {members.tell: {client_urls: "${{ served }}", peer_urls: "${{ cluster.known_peer_urls }}"}}}
+  - {id: result, do: {plan.result: {text: "Recovered ${{ cluster.name }}"}}}
+  - id: nodes
+    for_each: facts.plane.next_steps
+    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}
+  - id: missing
+    when: facts.plane.next_steps | length == 0
+    do: {plan.next_step: {text: "${{ advice }}", command: "${{ advice_command }}"}}
+  - id: clients
+    when: departed | length > 0 or spares | length > 0 or promote | length > 0
+    do: {plan.next_step: {text: Update clients and load balancers to the new list of members, command: etcdops members}}

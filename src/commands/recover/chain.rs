@@ -1,0 +1,192 @@
+//! Recoveries of several runs, which take a backup and then restore it. The operator confirms them once.
+
+use serde_json::json;
+
+use super::from_backup::Chosen;
+use super::{RecoverArgs, Restorer};
+use crate::base::quote::join;
+use crate::commands::backups::shelf_of;
+use crate::engine::plan::types::Plan;
+use crate::etcd_files::StoredBackup;
+use crate::procedures::backup::store::PreviewTransport;
+use crate::procedures::recovery::source::Conversion;
+use crate::session::act::{act_on, confirm, make_plan, run_plan, show};
+use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::{Exit, Failure};
+
+/// How far the operator has agreed to the restore.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Agreement {
+    ToPreview,
+    /// The first plan has announced the restore, which loses nothing more.
+    ToAnnouncement,
+    /// The restore loses data that no plan has named.
+    Missing,
+}
+
+impl Agreement {
+    pub(super) fn unless(self, loses_more: bool) -> Self {
+        if loses_more { Self::Missing } else { self }
+    }
+}
+
+/// The last run of a chain.
+pub(super) struct Restore<'a> {
+    pub(super) restorer: &'a Restorer<'a>,
+    pub(super) args: &'a RecoverArgs,
+    pub(super) runbook: &'static str,
+    /// All parameters but the backup.
+    pub(super) parameters: Parameters,
+    /// The hosts of the new cluster. Empty: the runbook chooses.
+    pub(super) hosts: Vec<String>,
+}
+
+impl<'a> Restore<'a> {
+    /// The restore that the flags describe. `usual`: the hosts to restore if the flags name none.
+    pub(super) fn new(restorer: &'a Restorer<'a>, args: &'a RecoverArgs, usual: &[String]) -> Result<Self, Failure> {
+        let hosts = args.hosts(&restorer.settings.cluster, usual)?;
+        Ok(Self { restorer, args, runbook: "recover-from-backup", parameters: args.restore_parameters(&hosts)?, hosts })
+    }
+
+    /// The command that does the restore alone.
+    pub(super) fn command(&self, backup: Option<&str>) -> String {
+        let words = ["etcdops", "recover", "--from-backup"].into_iter().chain(backup).map(str::to_owned);
+        join(words.chain(self.args.repeated_flags(&self.hosts)))
+    }
+
+    /// Whether only the plan of the first run is printed or saved.
+    pub(super) fn is_left_out(&self) -> bool {
+        let Restorer { context, options, .. } = self.restorer;
+        options.only_shows() && (context.ui.is_json() || !self.restorer.only_previews())
+    }
+
+    fn conversions(&self) -> [Option<Conversion>; 3] {
+        let (logical, disable_auth) = (self.args.logical, self.args.disable_auth);
+        [
+            Some(Conversion::Extract),
+            logical.then_some(Conversion::Logical),
+            disable_auth.then_some(Conversion::DisableAuth),
+        ]
+    }
+
+    /// Plans the restore with the backup that will be taken, so that it is refused before anything changes.
+    pub(super) async fn preview(&self, mut expected: StoredBackup) -> Result<Box<Plan>, Failure> {
+        let Restorer { context, options, settings, transport } = *self.restorer;
+        for conversion in self.conversions().into_iter().flatten().skip(1) {
+            expected = conversion.preview(&expected);
+        }
+        let mut parameters = self.parameters.clone();
+        parameters.insert("backup".to_owned(), json!(expected.manifest.name));
+        let preview = PreviewTransport::new(transport, expected);
+        context.ui.status(Some("Checking that the members can be restored"));
+        let planned = make_plan(context, options, settings, &preview, (self.runbook, &parameters)).await;
+        context.ui.status(None);
+        planned
+    }
+
+    /// Shows the first run, asks, and runs it. With a `preview` of the restore, the question is about that plan.
+    pub(super) async fn begin(&self, first: (&str, &Parameters), preview: Option<&Plan>) -> Result<Box<Plan>, Failure> {
+        let Restorer { context, options, settings, transport } = *self.restorer;
+        let options = &ActOptions { is_followed: true, ..options.clone() };
+        let Some(preview) = preview.filter(|_| !self.is_left_out()) else {
+            return act_on(context, options, settings, transport, first).await;
+        };
+        context.ui.status(Some("Checking the cluster and planning"));
+        let plan = make_plan(context, options, settings, transport, first).await?;
+        context.ui.status(None);
+        show(context, options, &plan, transport).await?;
+        if !options.yes || options.plan {
+            context.ui.say("");
+        }
+        show(context, options, preview, transport).await?;
+        if !options.only_shows() {
+            confirm(context, options.yes, preview).await?;
+            run_plan(context, &options.confirmed(), settings, transport, &plan).await?;
+        }
+        Ok(plan)
+    }
+
+    /// Runs a runbook between the first run and the restore.
+    pub(super) async fn proceed(&self, next: (&str, &Parameters)) -> Result<Box<Plan>, Failure> {
+        let Restorer { context, options, settings, transport } = *self.restorer;
+        act_on(context, &ActOptions { is_followed: true, ..options.confirmed() }, settings, transport, next).await
+    }
+
+    /// Ends a command that only shows plans. `rest` is the command for the runs whose plans it cannot show.
+    pub(super) fn name_rest(&self, rest: &str) -> Exit {
+        let ui = &self.restorer.context.ui;
+        ui.say(&ui.with_cluster_flags(&format!("The next part has its own plan: {rest}")));
+        Exit::Done
+    }
+
+    /// The backup that the run of this plan has taken, after all conversions.
+    pub(super) async fn backup_of(&self, plan: &Plan) -> Result<StoredBackup, Failure> {
+        let cluster = &self.restorer.settings.cluster;
+        let missing = || Failure::new(Exit::Failed, "the backup that was just taken is not in the backup store");
+        let mut stored = shelf_of(cluster)?.backups.into_iter();
+        let taken = stored.find(|kept| kept.manifest.run.as_ref() == Some(&plan.run)).ok_or_else(missing)?;
+        match self.restorer.convert(Chosen::Named(taken.manifest.name), self.conversions()).await? {
+            Chosen::Named(name) => shelf_of(cluster)?.find(&name).cloned().ok_or_else(missing),
+            Chosen::Newest | Chosen::Previewed(_) => Err(missing()),
+        }
+    }
+
+    /// Restores the backup. `done` describes the earlier runs.
+    pub(super) async fn finish(&self, backup: &str, agreement: Agreement, done: &str) -> Result<Exit, Failure> {
+        let Restorer { context, options, .. } = *self.restorer;
+        let then = self.command(Some(backup));
+        let text = format!("\nThe restore follows. If it is interrupted, continue with: {then}\n");
+        context.ui.say(&context.ui.with_cluster_flags(&text));
+        let options = &ActOptions {
+            is_confirmed: agreement != Agreement::Missing,
+            is_previewed: agreement == Agreement::ToPreview,
+            ..options.clone()
+        };
+        let restorer = Restorer { options, ..*self.restorer };
+        let ended = restorer.restore(Chosen::Named(backup.to_owned()), self.runbook, self.parameters.clone()).await;
+        ended.map_err(|failure| stopped_between_runs(failure, done, (&then, None)))
+    }
+}
+
+/// The failure of a later run. If that run did not begin, the command has stopped halfway, when `done` was done, and `then` continues. If it
+/// was interrupted, it is resumed first, followed by `after`.
+pub(super) fn stopped_between_runs(failure: Failure, done: &str, (then, after): (&str, Option<&str>)) -> Failure {
+    if !matches!(failure.exit, Exit::Usage | Exit::Refused | Exit::Declined) {
+        return match after {
+            Some(after) => failure.cause(format!("when that run is done: {after}")),
+            None => failure,
+        };
+    }
+    let hint = match &failure.hint {
+        Some(hint) => format!("{hint}; then: {then}"),
+        None => then.to_owned(),
+    };
+    let failure = Failure { exit: Exit::Stopped, ..failure };
+    failure.cause(format!("the previous run is done: {done}")).hint(hint)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SURVIVES: &str = "the survivor is the only member, and is serving";
+
+    #[test]
+    fn a_later_run_that_did_not_begin_stops_the_command_halfway() {
+        let refused = || Failure::refused("refused").cause("nothing was changed");
+        let halfway = ("etcdops backup", Some("etcdops recover"));
+        let told = stopped_between_runs(refused().hint("do this"), SURVIVES, halfway);
+        assert_eq!(told.exit, Exit::Stopped);
+        assert_eq!(told.hint.as_deref(), Some("do this; then: etcdops backup"));
+        assert!(told.causes[1].contains("the survivor is the only member"), "{told:?}");
+        let at_the_end = ("etcdops recover", None);
+        let told = stopped_between_runs(refused(), "backup b is taken", at_the_end);
+        assert_eq!(told.hint.as_deref(), Some("etcdops recover"));
+        assert_eq!(told.causes[1], "the previous run is done: backup b is taken");
+        let failed = || Failure::new(Exit::Failed, "a step failed").hint("etcdops resume R");
+        let told = stopped_between_runs(failed(), SURVIVES, halfway);
+        assert_eq!((told.exit, &told.hint), (Exit::Failed, &failed().hint));
+        assert_eq!(told.causes, ["when that run is done: etcdops recover"]);
+        assert_eq!(stopped_between_runs(failed(), SURVIVES, at_the_end), failed());
+    }
+}

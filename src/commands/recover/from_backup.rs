@@ -1,0 +1,200 @@
+//! `recover --from-backup`: brings the backup into the backup store, converts it if necessary, and restores it.
+
+use serde_json::json;
+
+use super::{ADDING, RecoverArgs, Restorer, file, kubeadm_backup, off_site};
+use crate::commands::backups::{find, revision, shelf_of};
+use crate::etcd_files::lineage::Whose;
+use crate::etcd_files::{Shelf, StoredBackup};
+use crate::op::LibraryOp;
+use crate::procedures::backup::store::{Library, PreviewTransport};
+use crate::procedures::recovery::source::{Conversion, RestoreSource};
+use crate::session::act::{act_on, given};
+use crate::session::act_options::Parameters;
+use crate::session::calls::library;
+use crate::session::remembered::lineage;
+use crate::session::settings::Settings;
+use crate::session::{Exit, Failure};
+use crate::transport::Transport;
+
+/// The backup of a restore.
+pub(super) enum Chosen {
+    /// The runbook chooses the newest.
+    Newest,
+    Named(String),
+    /// A backup that is not stored, because the plan is only shown.
+    Previewed(Box<StoredBackup>),
+}
+
+pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, source: &RestoreSource) -> Result<Exit, Failure> {
+    let Restorer { settings, .. } = *restorer;
+    let chosen = match (source, args.revision) {
+        (RestoreSource::Newest, Some(wanted)) => Chosen::Named(newest_with_revision(settings, wanted)?),
+        _ => restorer.locate(source).await?,
+    };
+    let first = args.revision.map_or(Conversion::Extract, Conversion::Rewind);
+    let mut chosen = restorer.convert(chosen, [Some(first), args.logical.then_some(Conversion::Logical)]).await?;
+    if restorer.has_v2_data(&chosen)? {
+        return restorer.restore(chosen, "recover-from-v2-backup", args.v2_parameters()?).await;
+    }
+    let parameters = args.restore_parameters(&args.hosts(&settings.cluster, &[])?)?;
+    chosen = restorer.convert(chosen, [args.disable_auth.then_some(Conversion::DisableAuth)]).await?;
+    restorer.restore(chosen, "recover-from-backup", parameters).await
+}
+
+/// The name of the newest backup of the cluster that has the revision.
+fn newest_with_revision(settings: &Settings, wanted: u64) -> Result<String, Failure> {
+    let store = shelf_of(&settings.cluster)?;
+    let own = &lineage(&store, &settings.cluster);
+    let newest = store.backups.iter().find(|StoredBackup { manifest, .. }| {
+        manifest.is_good() && !manifest.is_altered() && manifest.source.cluster_id.is_none_or(|id| own.includes(id))
+    });
+    let newest = newest.ok_or_else(|| {
+        Failure::usage(format!("no verified backup of cluster {} found", settings.cluster.name))
+            .hint("to save the current history: etcdops history")
+    })?;
+    Ok(revision::choose(&store, newest, wanted).manifest.name.clone())
+}
+
+impl Restorer<'_> {
+    /// Whether nothing may be stored. A plan that is saved or printed as commands needs the backup's file.
+    pub(super) fn only_previews(&self) -> bool {
+        self.options.plan && !self.options.manual && self.options.plan_out.is_none()
+    }
+
+    pub(super) fn library(&self) -> Result<Library, Failure> {
+        Library::of(&self.settings.cluster).ok_or_else(|| {
+            Failure::usage(format!("{} has no backup store", self.settings.cluster.name))
+                .hint("set one in the inventory: backups: {store: DIR}")
+        })
+    }
+
+    /// Brings the backup into the backup store.
+    pub(super) async fn locate(&self, source: &RestoreSource) -> Result<Chosen, Failure> {
+        Ok(match source {
+            RestoreSource::File(path) => file::locate(self, path).await?,
+            RestoreSource::Kubeadm { host, path } => kubeadm_backup::locate(self, host, path).await?,
+            RestoreSource::Newest => off_site::locate(self, None).await?.unwrap_or(Chosen::Newest),
+            RestoreSource::Named(wanted) | RestoreSource::Url(wanted) => {
+                off_site::locate(self, Some(wanted)).await?.unwrap_or_else(|| Chosen::Named(wanted.clone()))
+            }
+        })
+    }
+
+    fn find<'s>(&self, chosen: &'s Chosen, store: &'s Shelf) -> Option<&'s StoredBackup> {
+        match chosen {
+            Chosen::Newest => store.newest_of_any_form(&lineage(store, &self.settings.cluster), self.context.now()),
+            Chosen::Named(name) => store.find(name),
+            Chosen::Previewed(kept) => Some(kept),
+        }
+    }
+
+    /// Applies those of the conversions that are needed, in order.
+    pub(super) async fn convert(
+        &self,
+        mut chosen: Chosen,
+        conversions: impl IntoIterator<Item = Option<Conversion>>,
+    ) -> Result<Chosen, Failure> {
+        let cluster = &self.settings.cluster.name;
+        for conversion in conversions.into_iter().flatten() {
+            let store = shelf_of(&self.settings.cluster)?;
+            let from = match (self.find(&chosen, &store), &chosen) {
+                (Some(from), _) => from,
+                // The runbook reports the missing backup.
+                _ if matches!(conversion, Conversion::Extract | Conversion::DisableAuth) => continue,
+                (None, Chosen::Named(name)) => find(cluster, &store, name)?,
+                _ => {
+                    return Err(Failure::usage(format!("there is no backup of {cluster}")).hint("etcdops backups list"));
+                }
+            };
+            if conversion.is_needed(&from.manifest) {
+                chosen = self.apply(conversion, from, &store).await?;
+            }
+        }
+        Ok(chosen)
+    }
+
+    async fn apply(&self, conversion: Conversion, from: &StoredBackup, store: &Shelf) -> Result<Chosen, Failure> {
+        let source = &from.manifest.name;
+        match conversion {
+            Conversion::Rewind(wanted) => revision::check(store, from, wanted, "--from-backup")?,
+            Conversion::Logical if from.manifest.content.keys == 0 => {
+                return Err(Failure::usage(format!("backup {source} has no keys of the v3 API"))
+                    .cause("nothing was changed")
+                    .hint("repeat this command without --logical"));
+            }
+            _ => {}
+        }
+        if let Some(known) = conversion.existing(store, &from.manifest) {
+            return Ok(Chosen::Named(known.manifest.name.clone()));
+        }
+        let (name, content) = (conversion.name(source), conversion.describe(source));
+        if self.only_previews() {
+            self.context.ui.say(&format!("Without --plan, {content} is saved as {name} first."));
+            return Ok(Chosen::Previewed(Box::new(conversion.preview(from))));
+        }
+        if !self.library()?.holds(source) {
+            return Err(Failure::refused(format!("cannot save {content}: it is not in the backup store"))
+                .cause("nothing was changed")
+                .hint("etcdops backups add FILE, then repeat this command with --from-backup NAME"));
+        }
+        self.context.ensure_key(self.settings, self.transport, Some(from)).await?;
+        self.store(conversion.op(source), &format!("Saving {content}")).await?;
+        self.context.ui.say(&format!("Saved {content} as {name}."));
+        Ok(Chosen::Named(name))
+    }
+
+    /// Runs an operation that adds a backup to the backup store, and shows `status` meanwhile.
+    pub(super) async fn store(&self, op: LibraryOp, status: &str) -> Result<(), Failure> {
+        self.context.ui.status(Some(status));
+        let ended = library(self.transport, op, ADDING).await;
+        self.context.ui.status(None);
+        ended.map(drop).map_err(|error| {
+            Failure::of(Exit::Refused, &error).hint("no host was changed; list the backups with: etcdops backups list")
+        })
+    }
+
+    /// Whether the backup has v2 data. If none is named and one with v2 data exists, the operator must choose.
+    fn has_v2_data(&self, chosen: &Chosen) -> Result<bool, Failure> {
+        let store = shelf_of(&self.settings.cluster)?;
+        if !matches!(chosen, Chosen::Newest) {
+            return Ok(self.find(chosen, &store).is_some_and(|kept| kept.manifest.is_v2_backup()));
+        }
+        let (own, now) = (&lineage(&store, &self.settings.cluster), self.context.now());
+        let Some(v2) = store.newest_v2(own, now) else { return Ok(false) };
+        let snapshot = store.newest_verified(own, now).map_or("NAME", |kept| &kept.manifest.name);
+        Err(Failure::usage(
+            "cannot choose a backup: the cluster had data of the v2 API, which snapshots do not contain",
+        )
+        .cause(format!("with v2 data: etcdops recover --from-backup {}", v2.manifest.name))
+        .cause(format!("without: etcdops recover --from-backup {snapshot}"))
+        .cause("nothing was changed"))
+    }
+
+    /// Runs a runbook that has the parameter `backup`.
+    pub(super) async fn restore(
+        &self,
+        chosen: Chosen,
+        runbook: &str,
+        mut parameters: Parameters,
+    ) -> Result<Exit, Failure> {
+        let Self { context, options, settings, transport } = *self;
+        if !options.only_shows() {
+            context.ensure_key(settings, transport, self.find(&chosen, &shelf_of(&settings.cluster)?)).await?;
+        }
+        let (name, preview) = match chosen {
+            Chosen::Newest => (None, None),
+            Chosen::Named(name) => (Some(name), None),
+            Chosen::Previewed(kept) => {
+                (Some(kept.manifest.name.clone()), Some(PreviewTransport::new(transport, *kept)))
+            }
+        };
+        parameters.extend(given([("backup", json!(name))]));
+        let transport: &dyn Transport = match &preview {
+            Some(preview) => preview,
+            None => transport,
+        };
+        act_on(context, options, settings, transport, (runbook, &parameters)).await?;
+        Ok(Exit::Done)
+    }
+}

@@ -1,0 +1,59 @@
+//! A backup that `kubeadm upgrade` left on a host.
+
+use super::from_backup::Chosen;
+use super::{ADDING, Restorer};
+use crate::commands::backups::shelf_of;
+use crate::etcd_files::{BackupSource, Form};
+use crate::op::library::Fetch;
+use crate::op::{self, LibraryOp};
+use crate::session::Failure;
+use crate::transport::ask_host;
+
+/// Fetches the backup in the directory `path`, unless the backup store has it or the plan is only shown.
+pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> Result<Chosen, Failure> {
+    let (ui, cluster, transport) = (&restorer.context.ui, &restorer.settings.cluster, restorer.transport);
+    let refused = |why: &str| {
+        Failure::refused(format!("cannot restore {host}:{path}: {why}"))
+            .cause("nothing was changed")
+            .hint("list the options: etcdops recover --plan")
+    };
+    if cluster.host(host).is_none() {
+        return Err(refused(&format!("{} has no host {host}", cluster.name)));
+    }
+    let found = ask_host(host, op::UpgradeBackups { prefix: path.to_owned() }, transport, ADDING).await?;
+    let Some(backup) = found.into_iter().find(|backup| backup.path == path) else {
+        return Err(refused("it contains no etcd data that belongs to root"));
+    };
+    if !backup.is_usable() {
+        return Err(refused(&format!("it is corrupt ({})", backup.copy.damage.join("; "))));
+    }
+    let name = backup.store_name(host);
+    if shelf_of(cluster)?.find(&name).is_none() {
+        if restorer.only_previews() {
+            ui.say(&format!("Without --plan, kubeadm's backup is fetched first, as {name}."));
+            let mut kept = restorer.library()?.expected_database(host, &backup.copy);
+            (kept.manifest.name, kept.manifest.taken) = (name, backup.taken);
+            return Ok(Chosen::Previewed(Box::new(kept)));
+        }
+        let stat = ask_host(host, op::Stat { path: backup.database.clone() }, transport, ADDING).await?;
+        let fetch = Fetch {
+            name: name.clone(),
+            host: host.to_owned(),
+            sha256: stat.sha256.ok_or_else(|| refused("its database is gone"))?,
+            path: backup.database,
+            form: Form::Database,
+            taken: Some(backup.taken),
+            source: BackupSource {
+                cluster_id: backup.copy.cluster,
+                member_id: backup.copy.member,
+                host: Some(host.to_owned()),
+                ..BackupSource::default()
+            },
+            run: None,
+            step: None,
+        };
+        restorer.store(LibraryOp::Fetch(fetch), &format!("Fetching {host}:{path}")).await?;
+    }
+    ui.say(&format!("kubeadm's backup is in the backup store as {name}."));
+    Ok(Chosen::Named(name))
+}

@@ -1,0 +1,281 @@
+//! Properties of the planner, on every combination of member states for up to three members and on a sample for more.
+
+use std::collections::BTreeSet;
+
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::states::{Backup, Data, MemberState, Process, Reach, Role, Service};
+use super::{Gap, Impasse, Quorum, Sequence, Situation};
+use crate::cluster::model::needed;
+
+type State = (Reach, Process, Data, Role);
+
+const SOUND: State = (Reach::Reachable, Process::Serves, Data::Current, Role::Voter);
+
+const fn voter(process: Process, data: Data) -> State {
+    (Reach::Reachable, process, data, Role::Voter)
+}
+
+const fn away(reach: Reach) -> State {
+    (reach, Process::Stopped, Data::Absent, Role::Voter)
+}
+
+/// Every state that a member can have. Nothing is known about a host that cannot be read.
+fn states() -> Vec<State> {
+    use {Data::*, Process::*};
+    let mut all = Vec::new();
+    for role in [Role::Voter, Role::Learner] {
+        for process in [Serves, Waits, Hangs, Crashes, Stopped, Fenced] {
+            let data = [Current, Unverified, Stale, DatabaseOnly, Damaged, Absent, Foreign];
+            all.extend(data.map(|data| (Reach::Reachable, process, data, role)));
+        }
+        all.push((Reach::Unmanaged, Serves, Absent, role));
+    }
+    for role in [Role::Voter, Role::Learner, Role::Unstarted] {
+        let reach = [Reach::Unreachable, Reach::Dead, Reach::Uninstalled, Reach::Unmanaged];
+        all.extend(reach.map(|reach| (reach, Stopped, Absent, role)));
+    }
+    all.extend([Stopped, Crashes, Fenced].map(|process| (Reach::Reachable, process, Absent, Role::Unstarted)));
+    all.extend([Stopped, Crashes].map(|process| (Reach::Reachable, process, Foreign, Role::Removed)));
+    all
+}
+
+fn host(number: usize) -> String {
+    format!("etcd-{number}")
+}
+
+/// `None`: no cluster can be in this state.
+fn situation(states: &[State], spares: usize, backup: Option<bool>) -> Option<Situation> {
+    let member =
+        |(&(reach, process, data, role), number)| MemberState { name: host(number), reach, process, data, role };
+    let mut members: Vec<MemberState> = states.iter().zip(1..).map(member).collect();
+    members.sort_by_key(|member| member.data == Data::Stale);
+    let voters = members.iter().filter(|member| member.votes()).count();
+    let serving = || members.iter().filter(|member| member.process == Process::Serves);
+    let has_all = |member: &MemberState| member.reach == Reach::Unmanaged || member.data != Data::Stale;
+    let service = match serving().filter(|member| member.votes()).count() {
+        _ if serving().next().is_none() => Service::Down,
+        count if count < needed(voters) => return None,
+        _ if serving().any(has_all) => Service::Up,
+        _ => Service::RolledBack,
+    };
+    // A cluster has at least one voter that has started.
+    members.iter().any(|member| member.role == Role::Voter).then(|| Situation {
+        service,
+        members,
+        cuts: BTreeSet::new(),
+        spares: (1..=spares).map(|number| format!("spare-{number}")).collect(),
+        full: Vec::new(),
+        declared: 0,
+        backup: backup.map(|is_newest| Backup { name: "b".to_owned(), is_newest }),
+        can_start: true,
+        can_force: true,
+    })
+}
+
+fn check(situation: &Situation) {
+    let any = |wanted: &dyn Fn(&MemberState) -> bool| situation.members.iter().any(wanted);
+    let has_source =
+        any(&|member| member.can_survive() || member.reach == Reach::Reachable && member.data == Data::DatabaseOnly);
+    match Sequence::of(situation) {
+        Ok(sequence) => {
+            keeps_the_newest_data(situation, &sequence, has_source);
+            keeps_quorum(situation, &sequence);
+            reaches_full_strength_or_says_why(situation, &sequence);
+        }
+        Err(Impasse::Unreachable(_)) => assert!(any(&|member| member.reach == Reach::Unreachable), "{situation:#?}"),
+        Err(Impasse::Unmanaged(_)) => assert!(any(&|member| member.reach == Reach::Unmanaged), "{situation:#?}"),
+        Err(Impasse::NoData) => assert!(!has_source && situation.backup.is_none(), "{situation:#?}"),
+        Err(Impasse::NoHost) => {
+            assert!(situation.spares.is_empty() && !any(&|member| member.reach == Reach::Reachable), "{situation:#?}");
+        }
+        Err(Impasse::NoLeader(hosts)) => {
+            assert!(!any(&|member| hosts.contains(&member.name) && member.process != Process::Waits), "{situation:#?}");
+        }
+        Err(Impasse::Disputed) => assert_eq!(situation.service, Service::RolledBack),
+        Err(other) => panic!("{other:?} is not for the planner to find: {situation:#?}"),
+    }
+}
+
+fn member<'s>(situation: &'s Situation, name: &str) -> Option<&'s MemberState> {
+    situation.members.iter().find(|member| member.name == name)
+}
+
+fn keeps_the_newest_data(situation: &Situation, sequence: &Sequence, has_source: bool) {
+    let data = |name: &String| member(situation, name).unwrap().data;
+    let others = || situation.members.iter().filter(|member| member.process != Process::Serves);
+    let has_newer = |wanted: Data| others().any(|member| member.reach == Reach::Reachable && member.data == wanted);
+    let holds = match &sequence.quorum {
+        Quorum::Kept => situation.service == Service::Up,
+        Quorum::Start { newest } => {
+            let voters = situation.members.iter().filter(|member| member.votes()).count();
+            let stale = sequence.start.iter().filter(|host| data(host) == Data::Stale).count();
+            let amnesiac =
+                |member: &MemberState| member.votes() && member.reach == Reach::Reachable && !member.is_intact();
+            data(newest) != Data::Stale
+                && stale < needed(voters)
+                && others().filter(|member| amnesiac(member)).all(|member| sequence.overrule.contains(&member.name))
+        }
+        Quorum::Survivor(host) => {
+            let is_current = |member: &MemberState| member.can_survive() && member.data != Data::Stale;
+            !has_newer(Data::DatabaseOnly) && (data(host) != Data::Stale || !others().any(is_current))
+        }
+        Quorum::Database(host) => data(host) == Data::DatabaseOnly,
+        Quorum::Backup(_) => !has_source || situation.backup.as_ref().unwrap().is_newest,
+    };
+    assert!(holds, "{situation:#?}\n{sequence:#?}");
+    let abandons = |member: &&MemberState| match sequence.quorum {
+        Quorum::Kept | Quorum::Start { .. } => sequence.remove.contains(&member.name),
+        _ => member.role == Role::Voter,
+    };
+    let is_decided = |member: &MemberState| match member.reach {
+        Reach::Unreachable => false,
+        Reach::Unmanaged => member.role == Role::Unstarted,
+        _ => true,
+    };
+    assert!(situation.members.iter().filter(abandons).all(is_decided), "{situation:#?}\n{sequence:#?}");
+}
+
+/// Replays the changes under etcd's rules.
+fn keeps_quorum(situation: &Situation, sequence: &Sequence) {
+    if !matches!(sequence.quorum, Quorum::Kept | Quorum::Start { .. }) {
+        return;
+    }
+    let names = |wanted: &dyn Fn(&MemberState) -> bool| -> BTreeSet<&String> {
+        situation.members.iter().filter(|member| wanted(member)).map(|member| &member.name).collect()
+    };
+    let (mut voters, mut learners) = (names(&MemberState::votes), names(&|member| member.role == Role::Learner));
+    let mut up = names(&|member| member.process == Process::Serves);
+    assert!(sequence.start.iter().all(|host| member(situation, host).unwrap().can_start()), "{sequence:#?}");
+    up.extend(&sequence.start);
+    for host in &sequence.remove {
+        assert!(voters.intersection(&up).count() >= needed(voters.len()), "{situation:#?}\n{sequence:#?}");
+        assert!(!up.contains(host), "{situation:#?}\n{sequence:#?}");
+        voters.remove(host);
+        learners.remove(host);
+    }
+    for host in &sequence.promote {
+        assert!(up.contains(host) && learners.remove(host) && voters.insert(host), "{situation:#?}\n{sequence:#?}");
+    }
+    for host in &sequence.join {
+        assert!(voters.is_subset(&up) && learners.is_empty(), "{situation:#?}\n{sequence:#?}");
+        assert!(voters.insert(host) && up.insert(host), "{situation:#?}\n{sequence:#?}");
+    }
+    assert!(sequence.replace.is_empty() || voters.len() > 1 && voters.is_subset(&up), "{situation:#?}\n{sequence:#?}");
+    let serving: Vec<&String> = voters.intersection(&up).copied().collect();
+    assert!(serving.len() >= needed(voters.len()), "{situation:#?}\n{sequence:#?}");
+    assert_eq!(serving, sequence.voters.iter().collect::<Vec<_>>(), "{situation:#?}");
+}
+
+fn reaches_full_strength_or_says_why(situation: &Situation, sequence: &Sequence) {
+    let is_usable = |host: &String| {
+        member(situation, host).map_or_else(
+            || situation.spares.contains(host),
+            |member| member.reach == Reach::Reachable || member.process == Process::Serves,
+        )
+    };
+    assert!(sequence.voters.iter().all(is_usable), "{situation:#?}\n{sequence:#?}");
+    assert!(sequence.voters.len() >= sequence.size || !sequence.gaps.is_empty(), "{situation:#?}\n{sequence:#?}");
+    if sequence.gaps.iter().any(|gap| matches!(gap, Gap::Hosts(_))) && situation.cuts.is_empty() {
+        let reachable = situation.members.iter().filter(|member| member.reach == Reach::Reachable);
+        let mut hosts = reachable.map(|member| &member.name).chain(&situation.spares);
+        assert!(hosts.all(|host| sequence.voters.contains(host)), "{situation:#?}\n{sequence:#?}");
+    }
+}
+
+#[test]
+fn every_combination_of_up_to_three_members_is_planned_safely() {
+    let (all, mut planned) = (states(), 0);
+    let mut combinations: Vec<Vec<State>> = Vec::new();
+    // Members differ only by their names, so their order is not varied.
+    for (first, one) in all.iter().enumerate() {
+        combinations.push(vec![*one]);
+        for (second, two) in all.iter().enumerate().skip(first) {
+            combinations.push(vec![*one, *two]);
+            combinations.extend(all[second..].iter().map(|three| vec![*one, *two, *three]));
+        }
+    }
+    for states in &combinations {
+        for (spares, backup) in [(0, None), (1, Some(true)), (3, Some(false))] {
+            planned += situation(states, spares, backup).inspect(check).iter().count();
+        }
+    }
+    assert!(planned > 300_000, "{planned}");
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(20_000))]
+
+    #[test]
+    fn a_sample_of_four_and_five_members_is_planned_safely(
+        states in prop::collection::vec(
+            prop_oneof![select(states()), Just(SOUND), Just(voter(Process::Waits, Data::Current))],
+            4..=5,
+        ),
+        spares in 0_usize..3,
+        backup in any::<Option<bool>>(),
+        cuts in prop::collection::vec((1_usize..=2, 3_usize..=5), 0..5),
+    ) {
+        if let Some(mut situation) = situation(&states, spares, backup) {
+            situation.cuts = cuts.into_iter().map(|(from, to)| (host(from), host(to))).collect();
+            check(&situation);
+        }
+    }
+}
+
+fn described(situation: &Situation) -> String {
+    Sequence::of(situation).map_or_else(|impasse| format!("{impasse:?}"), |sequence| sequence.describe("the backup"))
+}
+
+#[test]
+fn mixed_faults_get_the_sequence_that_an_operator_would_choose() {
+    use {Data::*, Process::*};
+    let unstarted = (Reach::Reachable, Fenced, Absent, Role::Unstarted);
+    for (states, wanted) in [
+        (
+            [voter(Crashes, Damaged), voter(Hangs, Current), voter(Stopped, Current)],
+            "restart etcd-2, start etcd-3, replace etcd-1,",
+        ),
+        ([voter(Hangs, Current), voter(Stopped, Current), away(Reach::Dead)], "remove etcd-3, add spare-1,"),
+        (
+            [voter(Waits, Current), voter(Crashes, Damaged), voter(Crashes, Absent)],
+            "rebuild from etcd-1, add etcd-2 and etcd-3,",
+        ),
+        ([voter(Serves, Stale), voter(Serves, Stale), voter(Stopped, Current)], "rebuild from etcd-3,"),
+        (
+            [voter(Waits, Stale), voter(Crashes, DatabaseOnly), away(Reach::Dead)],
+            "the database of etcd-2 on etcd-1, etcd-2 and spare-1,",
+        ),
+        (
+            [voter(Crashes, Damaged), voter(Waits, Absent), away(Reach::Dead)],
+            "restore the backup on etcd-1, etcd-2 and spare-1,",
+        ),
+        ([voter(Waits, Current), voter(Crashes, Damaged), away(Reach::Unreachable)], "Unreachable([\"etcd-3\"])"),
+        ([SOUND, SOUND, unstarted], "will replace etcd-3,"),
+    ] {
+        let found = described(&situation(&states, 1, Some(false)).unwrap());
+        assert!(found.contains(wanted), "{states:?}: {found}");
+    }
+}
+
+#[test]
+fn one_of_two_sites_without_a_link_continues() {
+    let mut situation = situation(&[voter(Process::Waits, Data::Current); 4], 0, None).unwrap();
+    assert!(matches!(Sequence::of(&situation), Err(Impasse::NoLeader(_))));
+    situation.cuts = [(1, 3), (1, 4), (2, 3), (2, 4)].map(|(from, to)| (host(from), host(to))).into();
+    let sequence = Sequence::of(&situation).unwrap();
+    assert_eq!((&sequence.quorum, &sequence.voters), (&Quorum::Survivor(host(1)), &vec![host(1), host(2)]));
+    assert_eq!(sequence.gaps, [Gap::CutOff(vec![host(3), host(4)]), Gap::Hosts(2)]);
+}
+
+#[test]
+fn the_data_of_a_survivor_with_a_full_disk_moves_to_other_hosts() {
+    let states = [voter(Process::Waits, Data::Current), away(Reach::Dead), away(Reach::Dead)];
+    let plan =
+        |spares| Sequence::of(&Situation { full: vec![host(1)], ..situation(&states, spares, None).unwrap() }).unwrap();
+    let moved = plan(2);
+    assert_eq!((moved.quorum, moved.voters.len()), (Quorum::Database(host(1)), 2));
+    assert_eq!(moved.gaps[0], Gap::DiskFull(vec![host(1)]));
+    assert_eq!(plan(0).quorum, Quorum::Survivor(host(1)));
+}

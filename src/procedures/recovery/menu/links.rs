@@ -1,0 +1,50 @@
+//! Finds the peer connections that the network blocks.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+
+use crate::base::duration::Span;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Member;
+use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::findings::Outcome;
+use crate::host::service::LinkFault;
+use crate::op::InspectWithLinks;
+use crate::step::peer_links::{Tested, live, urls_from};
+use crate::transport::{Transport, ask_host};
+
+/// The source and destination of each blocked connection between running members. A fault of certificates or settings is
+/// not a cut, because it has a repair that needs no recovery.
+pub(super) async fn cuts(
+    cluster: &ClusterConfig,
+    observed: &Observed,
+    transport: &dyn Transport,
+    timeout: Span,
+) -> BTreeSet<(String, String)> {
+    let running: Vec<&MemberSeen> = live(observed).collect();
+    if running.len() < 2 || running.iter().all(|seen| seen.standing == Standing::Healthy) {
+        return BTreeSet::new();
+    }
+    let members: Vec<Member> = running.iter().filter_map(|seen| seen.member.clone()).collect();
+    let asked = running.iter().filter_map(|seen| seen.host.as_ref()).map(async |host| {
+        let inspect = InspectWithLinks { peer_urls: urls_from(cluster, &members, host), for_upgrade: false };
+        Some((host.clone(), ask_host(host, inspect, transport, timeout).await.ok()?))
+    });
+    let hosts: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+    let tested = Tested { observed, hosts: &hosts };
+    // A member that has exited meanwhile refuses connections too.
+    let runs = |host: &str| {
+        tested.service(host).is_some_and(|service| service.main_pid.is_some() && !service.has_just_crashed())
+    };
+    let pairs = running.iter().flat_map(|from| running.iter().map(move |to| (from, to)));
+    let cut = pairs.filter_map(|(from, to)| match tested.link(from, to) {
+        Outcome::Failed(link)
+            if matches!(link.fault, LinkFault::TimedOut | LinkFault::NoRoute | LinkFault::Refused) =>
+        {
+            Some((link.from, link.to)).filter(|(_, to)| runs(to))
+        }
+        _ => None,
+    });
+    cut.collect()
+}

@@ -1,0 +1,123 @@
+//! The recovery methods, and the flags that each of them accepts.
+
+use super::full::Quorum;
+use super::menu::{Choice, Way};
+use super::source::RestoreSource;
+use crate::cluster::member::Id;
+
+/// A way to recover. Where no host is named, the assessment chooses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Method {
+    /// List the methods and ask.
+    Guided,
+    Full,
+    Start,
+    /// `of_cluster`: the cluster whose data returns, if the operator has chosen between several.
+    PutBack {
+        hosts: Vec<String>,
+        of_cluster: Option<Id>,
+    },
+    Survivor(Option<String>),
+    /// Rebuild from a survivor, back it up, and restore all members from that backup.
+    SurvivorThenRestore(Option<String>),
+    Backup(RestoreSource),
+    Copy(Option<String>),
+    Salvage(Vec<String>),
+}
+
+/// A flag that modifies a method.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flag {
+    Revision,
+    Logical,
+    Members,
+    HostMap,
+    OldDataTo,
+    BumpRevision,
+    NoBumpRevision,
+    DisableAuth,
+    ThenRestore,
+    RevokeLeases,
+    KeepLeases,
+}
+
+impl Flag {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Revision => "--revision",
+            Self::Logical => "--logical",
+            Self::Members => "--members",
+            Self::HostMap => "--host-map",
+            Self::OldDataTo => "--old-data-to",
+            Self::BumpRevision => "--bump-revision",
+            Self::NoBumpRevision => "--no-bump-revision",
+            Self::DisableAuth => "--disable-auth",
+            Self::ThenRestore => "--then-restore",
+            Self::RevokeLeases => "--revoke-leases",
+            Self::KeepLeases => "--keep-leases",
+        }
+    }
+
+    /// The flags that select the methods which accept this one.
+    pub fn needs(self) -> Vec<&'static str> {
+        let methods = [
+            ("--from-backup", Method::Backup(RestoreSource::Newest)),
+            ("--from-copy", Method::Copy(None)),
+            ("--salvage", Method::Salvage(Vec::new())),
+            ("--from-survivor", Method::Survivor(None)),
+            ("--then-restore", Method::SurvivorThenRestore(None)),
+            ("--put-back", Method::PutBack { hosts: Vec::new(), of_cluster: None }),
+            ("--full", Method::Full),
+        ];
+        let mut names: Vec<&str> =
+            methods.iter().filter(|(_, method)| method.accepts(self)).map(|(name, _)| *name).collect();
+        if names.contains(&"--from-survivor") {
+            names.retain(|name| *name != "--then-restore");
+        }
+        names
+    }
+}
+
+impl Method {
+    pub fn accepts(&self, flag: Flag) -> bool {
+        let restores =
+            matches!(self, Self::Backup(_) | Self::Copy(_) | Self::Salvage(_) | Self::SurvivorThenRestore(_));
+        match flag {
+            Flag::Revision => matches!(self, Self::Backup(_)),
+            Flag::DisableAuth => matches!(self, Self::Backup(_) | Self::Copy(_)),
+            Flag::ThenRestore => matches!(self, Self::Survivor(_) | Self::SurvivorThenRestore(_)),
+            Flag::Logical | Flag::HostMap | Flag::OldDataTo => restores,
+            Flag::Members => restores || matches!(self, Self::Survivor(_)),
+            Flag::BumpRevision => restores || *self == Self::Full,
+            Flag::NoBumpRevision | Flag::RevokeLeases | Flag::KeepLeases => !matches!(self, Self::Guided | Self::Start),
+        }
+    }
+}
+
+impl From<&Choice> for Method {
+    fn from(choice: &Choice) -> Self {
+        let from = choice.from.clone();
+        let hosts = || from.iter().flat_map(|hosts| hosts.split(',')).map(str::to_owned).collect();
+        match choice.way {
+            Way::Full => Self::Full,
+            Way::Start => Self::Start,
+            Way::PutBack => Self::PutBack { hosts: hosts(), of_cluster: choice.of_cluster },
+            Way::Salvage => Self::Salvage(hosts()),
+            Way::FromSurvivor => Self::Survivor(from),
+            Way::FromCopy => Self::Copy(from),
+            Way::FromBackup => Self::Backup(RestoreSource::parse(&from.unwrap_or_default())),
+        }
+    }
+}
+
+impl From<&Quorum> for Method {
+    /// The method by which a full recovery regains quorum.
+    fn from(quorum: &Quorum) -> Self {
+        match quorum {
+            Quorum::Kept | Quorum::Start { .. } => Self::Start,
+            Quorum::Survivor(host) => Self::Survivor(Some(host.clone())),
+            Quorum::Database(host) => Self::Copy(Some(host.clone())),
+            Quorum::Backup(name) => Self::Backup(RestoreSource::Named(name.clone())),
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! Where the backup of a restore comes from, and the conversions that make it restorable.
+
+use std::path::{Path, PathBuf};
+
+use crate::base::files::safe_name;
+use crate::etcd_files::{Form, Manifest, Rewound, Shelf, StoredBackup};
+use crate::op::LibraryOp;
+use crate::op::host::upgrade_backups::NAME;
+
+/// The value of `--from-backup`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RestoreSource {
+    Newest,
+    /// A backup in the backup store or off-site.
+    Named(String),
+    File(PathBuf),
+    /// The URL of an off-site copy.
+    Url(String),
+    /// The directory of a backup that `kubeadm upgrade` left on a host.
+    Kubeadm {
+        host: String,
+        path: String,
+    },
+}
+
+impl RestoreSource {
+    /// A local file takes precedence over everything else that the text could name.
+    pub fn parse(text: &str) -> Self {
+        if text.is_empty() {
+            Self::Newest
+        } else if Path::new(text).is_file() {
+            Self::File(text.into())
+        } else if is_url(text) {
+            Self::Url(text.to_owned())
+        } else if let Some((host, path)) = kubeadm_backup(text).filter(|_| !Path::new(text).exists()) {
+            Self::Kubeadm { host: host.to_owned(), path: path.to_owned() }
+        } else if text.contains('/') {
+            Self::File(text.into())
+        } else {
+            Self::Named(text.to_owned())
+        }
+    }
+}
+
+pub fn is_url(text: &str) -> bool {
+    text.starts_with("s3://")
+}
+
+/// The host and the directory in `HOST:PATH`. The path may continue into the backup's directory.
+fn kubeadm_backup(text: &str) -> Option<(&str, &str)> {
+    let (host, _) = text.split_once(":/").filter(|(host, _)| !host.contains('/'))?;
+    let path = &text[host.len() + 1..];
+    let name = path.find(&format!("/{NAME}"))? + 1;
+    let end = path[name..].find('/').map_or(path.len(), |length| name + length);
+    Some((host, &path[..end]))
+}
+
+/// Makes a new backup from another one. The result is restored like any backup, so saved plans and resumed runs need
+/// nothing else.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Conversion {
+    /// Takes the database out of a data directory.
+    Extract,
+    /// Leaves out the revisions after this one.
+    Rewind(u64),
+    /// Writes the keys into a new database, which every etcd version can restore.
+    Logical,
+    DisableAuth,
+}
+
+impl Conversion {
+    pub fn is_needed(self, from: &Manifest) -> bool {
+        match self {
+            Self::Extract => from.is_good() && from.is_cold(),
+            Self::Rewind(_) => true,
+            Self::Logical => !from.is_logical(),
+            Self::DisableAuth => from.is_good() && from.content.auth,
+        }
+    }
+
+    pub fn name(self, from: &str) -> String {
+        safe_name(&match self {
+            Self::Extract => format!("{from}-db"),
+            Self::Rewind(revision) => format!("{from}-rev-{revision}"),
+            Self::Logical => format!("{from}-logical"),
+            Self::DisableAuth => format!("{from}-no-auth"),
+        })
+    }
+
+    /// The result of an earlier conversion of the same backup.
+    pub fn existing<'s>(self, store: &'s Shelf, from: &Manifest) -> Option<&'s StoredBackup> {
+        match self {
+            Self::Extract => store.extracted_from(&from.name),
+            Self::Logical => store.rewritten_from(&from.name),
+            Self::DisableAuth => store.without_auth_from(&from.name),
+            Self::Rewind(revision) => store.find(&self.name(&from.name)).filter(|StoredBackup { manifest, .. }| {
+                let has_revision = manifest.rewound().is_some_and(|to| to.revision == revision);
+                manifest.is_good() && manifest.taken == from.taken && has_revision
+            }),
+        }
+    }
+
+    pub fn op(self, from: &str) -> LibraryOp {
+        let (name, from) = (self.name(from), from.to_owned());
+        match self {
+            Self::Extract => LibraryOp::Extract { from, name },
+            Self::Rewind(revision) => LibraryOp::Rewind { from, revision, name },
+            Self::Logical => LibraryOp::Rewrite { from, name },
+            Self::DisableAuth => LibraryOp::DisableAuth { from, name },
+        }
+    }
+
+    /// The result, as far as it is known without the conversion. It keeps the path of `from`.
+    pub fn preview(self, from: &StoredBackup) -> StoredBackup {
+        let mut kept = from.clone();
+        let manifest = &mut kept.manifest;
+        manifest.name = self.name(&from.manifest.name);
+        if !manifest.is_restorable() {
+            (manifest.form, manifest.size) = (Form::Database, manifest.content.database_size);
+            (manifest.v2_data, manifest.forced, kept.is_forecast) = (false, None, true);
+        }
+        let extracted = manifest.extracted.get_or_insert_default();
+        extracted.from.clone_from(&from.manifest.name);
+        match self {
+            Self::Extract => {}
+            Self::Rewind(revision) => {
+                extracted.rewound = Some(Rewound { revision, source_revision: manifest.content.revision });
+                manifest.content.revision = revision;
+            }
+            Self::Logical => extracted.logical = true,
+            Self::DisableAuth => (extracted.auth_disabled, manifest.content.auth) = (true, false),
+        }
+        kept
+    }
+
+    /// What the new backup contains, for messages.
+    pub fn describe(self, from: &str) -> String {
+        match self {
+            Self::Extract => format!("the database of backup {from}"),
+            Self::Rewind(revision) => format!("revision {revision} of backup {from}"),
+            Self::Logical => format!("the keys of backup {from} in a form that any etcd version can restore"),
+            Self::DisableAuth => format!("backup {from} with authentication disabled"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RestoreSource;
+
+    #[test]
+    fn each_form_of_a_source_is_recognized() {
+        let path = "/etc/kubernetes/tmp/kubeadm-backup-etcd-2026-03-01-10-00-00";
+        for rest in ["", "/", "/etcd/member"] {
+            let expected = RestoreSource::Kubeadm { host: "cp-1".to_owned(), path: path.to_owned() };
+            assert_eq!(RestoreSource::parse(&format!("cp-1:{path}{rest}")), expected);
+        }
+        for file in [path, "cp-1:/var/lib/etcd", "Cargo.toml"] {
+            assert_eq!(RestoreSource::parse(file), RestoreSource::File(file.into()));
+        }
+        assert_eq!(RestoreSource::parse(""), RestoreSource::Newest);
+        assert_eq!(RestoreSource::parse("nightly"), RestoreSource::Named("nightly".to_owned()));
+        assert_eq!(RestoreSource::parse("s3://b/nightly"), RestoreSource::Url("s3://b/nightly".to_owned()));
+    }
+}

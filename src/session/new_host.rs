@@ -1,0 +1,62 @@
+//! Adds a spare host to the inventory, if the operator confirms it at a terminal.
+
+use std::path::Path;
+
+use super::act_options::ActOptions;
+use super::inventory_change::confirms;
+use super::settings::Settings;
+use super::{Context, Exit, Failure};
+use crate::cluster::host::Host;
+use crate::cluster::inventory::edit;
+use crate::cluster::member::Member;
+use crate::ui::can_ask;
+use crate::ui::prompt::Prompt;
+
+pub(crate) fn can_offer(settings: &Settings, options: &ActOptions) -> bool {
+    settings.file.is_some() && !options.yes && !options.only_shows() && can_ask()
+}
+
+/// Asks for the name of a host, and offers to add it. Returns whether it was added.
+pub(crate) async fn ask(context: &Context, settings: &Settings, members: &[Member]) -> Result<bool, Failure> {
+    let answer = Prompt::new(&context.ui).text("Name of a new host (Enter to continue without): ").await;
+    match answer.ok().flatten().as_deref().map(str::trim) {
+        None => Err(super::choose::declined()),
+        Some("") => Ok(false),
+        Some(name) if settings.cluster.host(name).is_some() => {
+            context.ui.warn(&format!("{name} is in the inventory already, but cannot take a member"));
+            context.ui.hint(&format!("to see why: etcdops add-member {name} --plan"));
+            Ok(false)
+        }
+        Some(name) => offer(context, settings, name, members).await,
+    }
+}
+
+/// Offers to add a host whose peer URL has the scheme and port of the members'. Returns whether it was added.
+pub(crate) async fn offer(
+    context: &Context,
+    settings: &Settings,
+    name: &str,
+    members: &[Member],
+) -> Result<bool, Failure> {
+    let like = members.iter().flat_map(|member| &member.peer_urls).next();
+    let (Some(file), Some(like)) = (&settings.file, like) else { return Ok(false) };
+    let refused =
+        |why: String| Failure::usage(format!("cannot add {name} to {file}: {why}")).cause("nothing was changed");
+    let peer_url = on_host(like, name).ok_or_else(|| refused("it is not a valid host name".to_owned()))?;
+    if !confirms(context, &format!("Add {name} to {file}, with peer URL {peer_url}?")).await {
+        return Ok(false);
+    }
+    let text = std::fs::read_to_string(file).map_err(|error| refused(error.to_string()))?;
+    let host = Host { peer_url: Some(peer_url), ..Host::named(name) };
+    let edited = edit::with_hosts(&text, &settings.cluster.name, &[host]).map_err(refused)?;
+    crate::base::files::replace(Path::new(file), edited.as_bytes())
+        .map_err(|error| Failure::of(Exit::Usage, &error))?;
+    Ok(true)
+}
+
+/// The URL with another host.
+fn on_host(url: &str, host: &str) -> Option<String> {
+    let (scheme, port) = (url.split_once("://")?.0, url.trim_end_matches('/').rsplit_once(':')?.1);
+    let is_name = host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) && !host.starts_with('-');
+    is_name.then(|| format!("{scheme}://{host}:{port}"))
+}

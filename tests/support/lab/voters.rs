@@ -1,0 +1,34 @@
+//! Judges a cluster with etcdctl alone.
+
+use std::collections::BTreeSet;
+
+use super::{Finished, Lab};
+use crate::support::wait_until;
+
+impl Lab {
+    /// Runs etcdctl against the members on these hosts.
+    pub fn etcdctl_at(&self, hosts: &[impl AsRef<str>], arguments: &[&str]) -> Finished {
+        let inventory = std::fs::read_to_string(self.folder().join("etcdops.yaml")).unwrap();
+        let scheme = if inventory.contains("https://") { "https" } else { "http" };
+        let urls: Vec<String> = hosts.iter().map(|host| format!("{scheme}://{}:2379", host.as_ref())).collect();
+        self.try_etcdctl(&[&["--endpoints", &urls.join(",")], arguments].concat())
+    }
+
+    /// Asserts that exactly these hosts have members, that all are healthy voters, and that their data is equal.
+    /// Returns the keys.
+    #[track_caller]
+    pub fn keys_of_voters(&self, hosts: &[impl AsRef<str>]) -> BTreeSet<String> {
+        self.etcdctl_at(hosts, &["endpoint", "health"]).good();
+        let members = self.etcdctl_at(hosts, &["member", "list"]).good();
+        assert_eq!(members.lines().count(), hosts.len(), "{members}");
+        assert!(members.lines().all(|line| line.contains(", started, ") && line.ends_with(", false")), "{members}");
+        wait_until("all members have the same hash", || {
+            let hashes = self.etcdctl_at(hosts, &["endpoint", "hashkv"]).good();
+            hashes.lines().map(|line| line.split(", ").nth(1)).collect::<BTreeSet<_>>().len() == 1
+        });
+        let keys = hosts.iter().map(|host| self.etcdctl_at(&[host], &["get", "--prefix", "", "--keys-only"]).good());
+        let keys: BTreeSet<String> = keys.collect();
+        assert_eq!(keys.len(), 1, "the members have different keys: {keys:?}");
+        keys.iter().flat_map(|keys| keys.split_whitespace()).map(str::to_owned).collect()
+    }
+}
