@@ -131,7 +131,7 @@ fn data_that_is_damaged_everywhere_is_salvaged_as_hinted() {
     let ended = |host: &&str| lab.try_exec(host, "systemctl is-active etcd").stdout.trim() == "failed";
     wait_until("etcd has ended everywhere", || HOSTS.iter().all(&ended));
     let advice = lab.advice().unwrap();
-    assert_eq!(advice.hint, "etcdops recover --salvage", "{advice:#?}");
+    assert!(advice.steps[0].opens_menu(), "{advice:#?}");
     lab.run_step(&advice.steps[0]);
     all_have(&lab, &["first"]);
 }

@@ -1,6 +1,7 @@
 //! Hosts without the tool that restores.
 
 use super::{DATA, HOSTS, destroyed, is_back, recovered};
+use crate::support::etcd::programs;
 use crate::support::lab::Lab;
 use crate::support::runs::run_id;
 
@@ -65,10 +66,13 @@ fn is_clean(lab: &Lab) {
 /// `recover` no longer plans these builders, but saved plans and users' runbooks may name them.
 #[test]
 fn a_runbook_can_still_borrow_the_tool_of_another_machine() {
-    let lab = Lab::up(&["--members", "2", "--etcd", "3.6"]);
+    let lab = Lab::up(&["--members", "2", "--etcd", "3.6.16"]);
     lab.etcdctl(&["put", "borrowed-key", "value"]);
     lab.etcdops(&["backup", "--yes"]).good();
     take(&lab, &["etcd-1"]);
+    let inventory = lab.folder().join("etcdops.yaml");
+    let text = std::fs::read_to_string(&inventory).unwrap();
+    std::fs::write(&inventory, format!("{text}    tools: {}\n", programs("3.6.16").display())).unwrap();
     let backup = format!("backup={}", lab.newest_backup());
     let common =
         [&backup, "members=etcd-1,etcd-2", "initial_cluster=etcd-1=http://etcd-1:2380,etcd-2=http://etcd-2:2380"];

@@ -72,7 +72,12 @@ pub async fn find_without(
     let read = cluster.hosts.iter().filter(|host| !dead.contains(&host.name)).map(async |host| {
         let copy = ask_host(&host.name, op::ReadCopy, transport, READING_BOUND);
         // Both queries share one inspection of the host.
-        let (copy, service) = join(copy, ask_host(&host.name, op::InspectService, transport, bound)).await;
+        let inspect = |bound| ask_host(&host.name, op::InspectService, transport, bound);
+        let (copy, mut service) = join(copy, inspect(bound)).await;
+        // Data of a slow host must not be judged without its service.
+        if copy.is_ok() && service.is_err() {
+            service = inspect(READING_BOUND).await;
+        }
         ((host.name.clone(), copy), service.ok().map(|service| (host.name.clone(), service)))
     });
     let members = observe_with_evidence(cluster, transport, bound, Depth::Thorough);
