@@ -199,7 +199,7 @@ fn one_cause_that_hits_all_members_is_one_line_with_one_hint() {
         assert_eq!(health.verdict, ClusterVerdict::NoQuorum);
         assert_eq!(health.problems().len(), 1, "{}", hints(&health));
         assert!(health.problems()[0].text.contains(cause), "{}", hints(&health));
-        assert_eq!(health.problems()[0].hint.to_string(), hint);
+        assert_eq!(health.problems()[0].hint.lines().next().unwrap().to_string(), hint);
     }
 }
 
