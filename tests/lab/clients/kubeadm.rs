@@ -20,6 +20,10 @@ const STOPPED: &str = "new/swap";
 #[test]
 fn one_node_is_restored_from_a_backup() {
     let lab = Lab::up(&["--kubeadm", "--members", "1"]);
+    // A backup learns the CA from this ConfigMap, which appears a few seconds after `kubeadm init` ends.
+    wait_until("the controller manager publishes the CA", || {
+        lab.try_kubectl(NODE, &["get", "configmap", "kube-root-ca.crt", "--namespace", "kube-system"]).code == Some(0)
+    });
     let backup = Backup::take(&lab, "one", || lab.etcdops(&["backup", "--yes"]));
     assert!(!ends(&lab, &["recover", "--from-backup", "--yes"], 0).contains("pki/ca.crt"));
     backup.assert_restored(&lab, &[NODE]);
