@@ -55,9 +55,11 @@ fn one_of_two_sites_continues_and_the_other_rejoins_after_the_repair() {
 
 #[test]
 fn a_survivor_with_a_full_disk_keeps_its_data() {
-    let (lab, keys) = with_keys(&["--spare", "2", "--disk-mb", "400"]);
+    let (lab, keys) = with_keys(&["--spare", "2", "--disk-mb", "450"]);
     lab.kill("etcd-2");
     lab.kill("etcd-3");
+    // The lab's disks are tmpfs, where the holes in the database take space as soon as a restarted etcd maps them.
+    lab.exec("etcd-1", &format!("cd {DATA}/member/snap && fallocate --length $(stat -c %s db) db"));
     lab.fill_but("etcd-1", 8000);
     wait_for_lost_quorum(&lab);
     let output = ends(&lab, &[&FULL[..], &["--dead", "etcd-2", "--dead", "etcd-3"]].concat(), 0);
