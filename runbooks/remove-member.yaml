@@ -40,6 +40,7 @@ steps:
   - id: out
     when: member.is_member
     steps:
+      - {id: minority, when: take_backup, include: parts/save-minority, with: {member: "${{ member }}"}}
       - id: backup
         phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
         when: take_backup

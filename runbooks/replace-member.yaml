@@ -29,6 +29,7 @@ requires:
 steps:
   - {id: order, title: "${{ facts.order.why }}", do: {wait: {}}}
   - {id: corrupt, do: {plan.warn: {text: "${{ facts.order.warning }}"}}}
+  - {id: minority, include: parts/save-minority, with: {member: "${{ member }}", take_backup: "${{ take_backup }}"}}
   - id: backup
     phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
     when: take_backup
@@ -42,7 +43,7 @@ steps:
           etcd on ${{ member.host }} is stopped but still has its data. A replacement copies the whole database.
           It may be enough to run: etcdops start ${{ member.host }}
   - id: alive
-    when: member.is_member and member.up
+    when: member.is_member and member.up and not facts.order.warning
     do: {plan.warn: {text: "${{ known_as }} is healthy and may not need to be replaced."}}
   - id: running
     when: member.is_member and not member.up and runs

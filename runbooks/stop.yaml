@@ -1,24 +1,33 @@
-title: Stop etcd on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Stop ${{ 'and fence ' if fence else '' }}etcd on ${{ hosts | map(attribute='name') | join(', ') }}
 description: |
   Stops members one at a time, the leader last, and moves leadership away first. A stop that would
   lose quorum needs `--accept quorum`. Each stop is verified: the unit is inactive, no process holds
   the data directory, and the ports are closed. Configuration management is frozen so that it cannot
-  start etcd again. `etcdops start` thaws it.
+  start etcd again. `etcdops start` thaws it. With `--fence`, one side of a split cluster is stopped at
+  once and fenced, while the other side keeps serving.
 command:
   name: stop
   about: Stop members one at a time, leader last
   position: 2
   arguments:
     - {parameter: hosts, value: HOST, help: "Hosts to stop etcd on (default: prompt)"}
+    - {parameter: fence, flag: fence, help: "Stop and fence one side of a split cluster"}
   examples:
     - "etcdops stop etcd-2"
     - "etcdops stop etcd-2 --plan               # show the plan only"
     - "etcdops stop etcd-1 etcd-2 etcd-3 --accept quorum   # stop the whole cluster"
+    - "etcdops stop --fence etcd-1 etcd-2       # end a split brain"
 parameters:
   hosts: {type: host, many: true, help: The hosts to stop etcd on.}
   disable: {type: bool, default: false, help: Also keep etcd from starting at boot.}
+  fence: {type: bool, default: false, help: The hosts are one side of a split cluster. Stop them at once and fence them.}
 steps:
+  - id: side
+    when: fence
+    include: parts/fence-side
+    with: {hosts: "${{ hosts }}"}
   - id: each
+    when: not fence
     phase:
       title: Stop etcd on ${{ item.name }}
       running: Stopping etcd on ${{ item.name }}
@@ -40,8 +49,9 @@ steps:
         expect: [{cluster: {quorum: true, leader: true}}]
         within: 1m
   - id: result
-    do: {plan.result: {text: "Stopped etcd on ${{ hosts | map(attribute='name') | join(', ') }}"}}
+    do: {plan.result: {text: "Stopped ${{ 'and fenced ' if fence else '' }}etcd on ${{ hosts | map(attribute='name') | join(', ') }}"}}
   - id: later
+    when: not fence
     do:
       plan.next_step:
         text: "When you are done, start etcd again"

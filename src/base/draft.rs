@@ -6,13 +6,18 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use jiff::{SignedDuration, Timestamp};
+use rustix::fs::{Mode, OFlags};
 
 use super::clock;
 use super::files::{FileError, create_private_dir, failed, sync_dir};
+use super::group::Group;
 use super::ownership::{self, Kind, MARKER_FILE, Owned};
 
 /// The end of the names of folders that are still being made; they also begin with a dot.
 const PART: &str = ".part";
+
+/// The end of the name of a backup that is being deleted.
+pub const DELETED: &str = ".old.part";
 
 /// For how long nothing may have changed in a folder of another machine before it is removed: locks of other machines may not be seen over a
 /// network. Long enough for clocks that differ.
@@ -26,6 +31,8 @@ pub struct FolderDraft {
     /// Held while a process works in it.
     _lock: File,
     finished: bool,
+    /// The group that gets the folder once it is complete.
+    group: Option<Group>,
 }
 
 impl FolderDraft {
@@ -49,7 +56,13 @@ impl FolderDraft {
             Ok((lock, ownership::mark_new_directory(&folder, machine().as_bytes())?))
         };
         let (lock, folder) = begin().map_err(failed("lock the folder", &folder))?;
-        Ok(Self { goal: parent.join(name), folder, _lock: lock, finished: false })
+        Ok(Self { goal: parent.join(name), folder, _lock: lock, finished: false, group: None })
+    }
+
+    #[must_use]
+    pub fn shared_with(mut self, group: Option<Group>) -> Self {
+        self.group = group;
+        self
     }
 
     /// The path for writing.
@@ -60,6 +73,9 @@ impl FolderDraft {
     /// Gives the folder its name. The files in it must be on the disk already.
     pub fn finish(mut self) -> Result<PathBuf, FileError> {
         let parent = self.goal.parent().unwrap_or(Path::new("."));
+        if let Some(group) = self.group {
+            group.share(self.folder.path(), 1)?;
+        }
         let finish = || -> io::Result<()> {
             self.folder.delete_marker()?;
             sync_dir(self.folder.path())?;
@@ -90,7 +106,7 @@ pub fn sweep(parent: &Path) {
         let path = entry.path();
         if name.starts_with('.')
             && name.ends_with(PART)
-            && let Ok(remains) = ownership::claim(&path, Kind::Draft)
+            && let Ok(remains) = claim_remains(&path, &name)
             && (is_of_this_machine(&path) || is_quiet(&path))
             && let Some(_lock) = abandoned(&path)
         {
@@ -98,6 +114,12 @@ pub fn sweep(parent: &Path) {
             let _ = throw_away(&remains);
         }
     }
+}
+
+/// A backup whose deletion was interrupted may belong to another account of the group.
+fn claim_remains(path: &Path, name: &str) -> io::Result<Owned> {
+    let claimed = ownership::claim(path, Kind::Draft);
+    claimed.or_else(|error| if name.ends_with(DELETED) { ownership::claim(path, Kind::Backup) } else { Err(error) })
 }
 
 /// Whether a process works on this draft.
@@ -133,7 +155,10 @@ fn abandoned(folder: &Path) -> Option<File> {
 }
 
 fn mark(folder: &Path) -> io::Result<()> {
-    File::create(folder.join(MARKER_FILE))?.write_all(machine().as_bytes())
+    // Other accounts can write to a shared backup, so a link is not followed.
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    File::from(rustix::fs::open(folder.join(MARKER_FILE), flags, Mode::from_raw_mode(0o644))?)
+        .write_all(machine().as_bytes())
 }
 
 /// Changes with each boot, and so also distinguishes clones of a machine.

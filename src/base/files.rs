@@ -100,7 +100,9 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
         let real = path.canonicalize()?;
         let was = real.metadata()?;
         let draft = drafted(&real, content, was.permissions())?;
-        std::os::unix::fs::fchown(draft.as_file(), Some(was.uid()), Some(was.gid()))?;
+        let give = |owner| std::os::unix::fs::fchown(draft.as_file(), owner, Some(was.gid()));
+        // Only root can keep another owner. A file that its group may write can change hands within the group.
+        give(Some(was.uid())).or_else(|error| if was.mode() & 0o060 == 0o060 { give(None) } else { Err(error) })?;
         keep(draft, &real)
     };
     write().map_err(failed("write", path))

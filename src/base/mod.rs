@@ -10,6 +10,7 @@ pub mod expr;
 pub mod files;
 pub mod format;
 pub mod frame;
+pub mod group;
 pub mod hash;
 pub mod hint;
 pub mod id;

@@ -11,6 +11,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Route};
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::member::Member;
+use crate::cluster::problem_code::Code;
 use crate::connect::RealTransport;
 use crate::engine::run::store::Store;
 use crate::engine::runbook::catalogue::Catalogue;
@@ -41,6 +42,7 @@ pub(super) enum ValueKind {
     /// A backup of the library, or a file.
     BackupsAndFiles,
     Guards,
+    ProblemCodes,
     /// Commands and topics, for `help`.
     Topics,
     /// `name=value`.
@@ -56,6 +58,7 @@ impl ValueKind {
             ("endpoints", _) => Self::Endpoints,
             ("accept", _) => Self::Guards,
             ("from_backup", _) => Self::BackupsAndFiles,
+            (_, "CODE") => Self::ProblemCodes,
             (_, "TOPIC") => Self::Topics,
             (_, "NAME=VALUE") => Self::Parameters,
             ("dead", _) | (_, "HOST" | "HOSTS") => Self::Hosts,
@@ -116,6 +119,9 @@ impl CompletionSource {
             ValueKind::Runbooks => Self::runbooks(),
             ValueKind::Backups | ValueKind::BackupsAndFiles => self.backups(),
             ValueKind::Guards => guards(),
+            ValueKind::ProblemCodes => {
+                Code::ALL.iter().map(|code| (code.to_string(), code.area().to_owned())).collect()
+            }
             ValueKind::Topics => topics(),
             ValueKind::Parameters => self.parameters(current),
         };

@@ -51,6 +51,8 @@ pub struct ClusterEntry {
     pub listed: Vec<String>,
     /// The number of finished runs that are kept.
     pub keep_runs: u32,
+    /// The codes of problems that raise no alert.
+    pub ignored: Vec<super::problem_code::Code>,
     /// The number of members that the cluster shall have.
     pub want_members: Option<u32>,
     /// The version that its members shall have.
@@ -72,6 +74,7 @@ impl ClusterEntry {
             template: Host::named(""),
             listed: Vec::new(),
             keep_runs: DEFAULT_KEEP_RUNS,
+            ignored: Vec::new(),
             want_members: None,
             want_version: None,
             origins: Origins::default(),

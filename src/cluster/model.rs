@@ -67,6 +67,11 @@ impl Model {
         self.proved && !self.has_quorum()
     }
 
+    /// Whether only members that the model does not have are serving, as after one side of a split was fenced.
+    pub fn is_served_elsewhere(&self) -> bool {
+        self.proved && self.members.is_empty()
+    }
+
     /// The number of further voters that may fail before the quorum is lost; `None` if it is already lost.
     pub fn tolerates(&self) -> Option<usize> {
         if self.voter_count() == 0 {

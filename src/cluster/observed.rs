@@ -11,6 +11,7 @@ use super::doubt::Doubt;
 use super::member::{Id, Member};
 use super::model::{Model, ModelMember};
 use super::proxy::Proxy;
+use super::side::ServingSide;
 use super::version::Version;
 
 /// Why a query failed.
@@ -249,9 +250,34 @@ pub struct Observed {
     /// The revision in that record before the first query. Another process may record a later one meanwhile.
     #[serde(skip)]
     pub recorded_revision: Option<u64>,
+    /// Every group of members that serves, also of other clusters.
+    #[serde(skip)]
+    pub sides: Vec<ServingSide>,
+    /// `None`: the keys or the leases were not counted.
+    #[serde(skip)]
+    pub permanent_keys: Option<PermanentKeys>,
+}
+
+/// The number of keys without a lease. It is a range, because leases come and go while they are counted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PermanentKeys {
+    pub at_least: u64,
+    pub at_most: u64,
 }
 
 impl Observed {
+    /// The sides that serve under the cluster's ID, if there are several.
+    pub fn forks(&self) -> Vec<&ServingSide> {
+        let own: Vec<&ServingSide> =
+            self.sides.iter().filter(|side| Some(side.cluster_id) == self.cluster_id).collect();
+        if own.len() > 1 { own } else { Vec::new() }
+    }
+
+    /// Whether several leaders serve under one cluster ID. The rows then describe only one side.
+    pub fn is_forked(&self) -> bool {
+        !self.forks().is_empty()
+    }
+
     /// The members that etcd lists, each with its row.
     fn listed(&self) -> impl Iterator<Item = (&MemberSeen, &Member)> {
         self.members.iter().filter_map(|seen| Some((seen, seen.member.as_ref()?)))

@@ -8,7 +8,7 @@ use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Standing};
 use crate::findings::problem::{Code, Problem};
 use crate::observe::alarms::Alarm;
-use crate::observe::compare::compare;
+use crate::observe::compare::{Hashing, compare};
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, observe_with_evidence};
 use crate::procedures::health::problems::{name, of_alarms};
@@ -59,7 +59,14 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     if !evidence.observed.members.iter().any(answers) {
         return Err(Failure::new(Exit::Unknown, "cannot list alarms: no member is healthy").hint("etcdops health"));
     }
-    compare(&mut evidence, &mut LastKnown::load(cluster, &transport), cluster, &transport, (remaining(), false)).await;
+    compare(
+        &mut evidence,
+        &mut LastKnown::load(cluster, &transport),
+        cluster,
+        &transport,
+        (remaining(), Hashing::InDoubt),
+    )
+    .await;
     // Before 3.4 etcd reports them only to a request that writes to its log, and looking writes nothing.
     let known = evidence.observed.members.iter().any(|seen| seen.alarms.is_some());
     let mut problems = of_alarms(&evidence, cluster);

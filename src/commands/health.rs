@@ -1,5 +1,6 @@
 //! `etcdops health`: the state of every member and of the cluster, whatever is down.
 
+mod accept;
 mod backups;
 mod fleet;
 mod preview;
@@ -18,10 +19,10 @@ use crate::observe::compare::Comparison;
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::procedures::health::notes::{self, Note};
 use crate::procedures::health::problems::and_list;
-use crate::procedures::health::unchecked;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
+use crate::procedures::health::{unchecked, unfenced};
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, unfenced};
+use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 use crate::ui::cluster_flags::ClusterFlags;
 use crate::ui::{Format, fleet_view, health_view};
@@ -41,7 +42,7 @@ pub struct HealthArgs {
     #[arg(long, value_name = "INTERVAL", num_args = 0..=1, default_missing_value = "2s", require_equals = false)]
     pub watch: Option<Span>,
 
-    /// Also compare the members' data hashes (5s per 8 GB)
+    /// Compare the data hashes of a large database too (5s per 8 GB)
     #[arg(long, conflicts_with_all = ["watch", "accept_state"])]
     pub deep: bool,
 
@@ -53,6 +54,10 @@ pub struct HealthArgs {
     #[arg(long, conflicts_with = "watch")]
     pub accept_state: bool,
 
+    /// Raise no alert for problems with this code (repeatable)
+    #[arg(long, value_name = "CODE", value_delimiter = ',')]
+    pub ignore: Vec<Code>,
+
     /// Check every cluster in the inventory, without SSH
     #[arg(long, conflicts_with_all = ["watch", "deep", "accept_state"])]
     pub all: bool,
@@ -63,11 +68,11 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
         return Err(Failure::usage(format!("invalid --watch interval: the minimum is {SHORTEST_WATCH}")));
     }
     if args.all {
-        return fleet::run(context, args.try_write).await;
+        return fleet::run(context, args).await;
     }
     let (settings, transport, left) = context.connected_to_look().await?;
     let bound = time_limit(context.ui.manner.format, settings.timeout, left);
-    let mut rounds = Rounds::new(args.try_write);
+    let mut rounds = Rounds::new(args);
     let Some(interval) = args.watch else {
         let mode = match (args.accept_state, args.deep) {
             (true, _) => Mode::Accepting,
@@ -103,9 +108,9 @@ enum Mode {
 pub(super) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec<Problem>), Failure> {
     let (settings, transport) = context.connected().await?;
     let bound = settings.look_timeout();
-    let mut rounds = Rounds::new(false);
+    let mut rounds = Rounds::default();
     let (evidence, health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::Once).await;
-    show(context, &settings, &evidence, &health, &advice(&settings, &evidence, &health, &rounds), false);
+    show(context, &settings, &evidence, &health, &advice(context, &settings, &evidence, &health, &rounds), false);
     Ok((exit(context.ui.manner.format, &health), with_flags(&health, context.ui.cluster_flags()).problems()))
 }
 
@@ -123,20 +128,23 @@ async fn once(
     {
         context.ui.say(&same);
     }
-    let notes = if mode == Mode::Again { Vec::new() } else { advice(settings, &evidence, &health, rounds) };
+    let notes = if mode == Mode::Again { Vec::new() } else { advice(context, settings, &evidence, &health, rounds) };
     show(context, settings, &evidence, &health, &notes, mode == Mode::Again);
     exit(context.ui.manner.format, &health)
 }
 
 /// The notes about a cluster. Only one of the inventory gets advice, and the playground is temporary.
-fn advice(settings: &Settings, evidence: &Evidence, health: &Health, rounds: &Rounds) -> Vec<Note> {
+fn advice(context: &Context, settings: &Settings, evidence: &Evidence, health: &Health, rounds: &Rounds) -> Vec<Note> {
     let cluster = &settings.cluster;
+    let events = rounds.run_notes(context.now()).chain(rounds.notes.clone());
     if !settings.knows_hosts || cluster.name == PLAYGROUND {
-        return rounds.notes.clone();
+        return events.collect();
     }
-    let single = notes::single_member(cluster, &evidence.observed, health, &unfenced::hosts(&cluster.name));
-    let backup = rounds.library.found.as_ref().and_then(|backups| notes::no_backup(cluster, health, backups));
-    rounds.notes.iter().cloned().chain(single).chain(backup).collect()
+    let first = (rounds.is_first_check && evidence.observed.quorum_proved).then(|| notes::first_check(cluster));
+    let single = notes::single_member(cluster, &evidence.observed, health, &unfenced::dead_hosts(&rounds.runs));
+    let backup =
+        rounds.library.found.as_ref().and_then(|backups| notes::no_backup(cluster, health, backups, &rounds.runs));
+    events.chain(first).chain(single).chain(backup).collect()
 }
 
 /// `None`: they differ, or not all could be compared.
@@ -199,7 +207,7 @@ fn exit(format: Format, health: &Health) -> Exit {
 
 /// The exit code of a monitoring plugin.
 fn nagios(health: &Health) -> u8 {
-    let severities = || health.report.problems().map(|problem| problem.severity);
+    let severities = || health.alerting().map(|problem| problem.severity);
     let outages = [Code::QuorumReadFailed, Code::CertificateChainInvalid, Code::CertificateExpired];
     match health.verdict {
         // The members are up, and clients are not served.

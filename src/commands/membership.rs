@@ -9,10 +9,11 @@ use crate::connect::RealTransport;
 use crate::observe;
 use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{CallError, Fault, Look, Observation};
+use crate::procedures::health::unfenced;
 use crate::session::act::{act_on, given};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, choose, new_host, unfenced};
+use crate::session::{Context, Exit, Failure, choose, new_host, shared_runs};
 use crate::ui::prompt::Prompt;
 
 const HOST_QUESTION: &str = "Host for the new member";
@@ -203,12 +204,13 @@ impl<'a> ConnectedCluster<'a> {
         matches!(&service, Observation::Blind(error) if is_away(error))
     }
 
-    fn free_hosts(&self, observed: &Observed) -> Vec<(String, String)> {
+    async fn free_hosts(&self, observed: &Observed) -> Vec<(String, String)> {
         let carries = |name: &str| {
             let there = |seen: &MemberSeen| seen.member.is_some() && seen.host.as_deref() == Some(name);
             observed.members.iter().any(there)
         };
-        let dead = unfenced::hosts(&self.settings.cluster.name);
+        let runs = shared_runs::known(self.context, (&self.settings.cluster, observed), &[], &self.transport).await;
+        let dead = unfenced::dead_hosts(&runs);
         let free = self.settings.cluster.hosts.iter().filter(|host| !carries(&host.name) && !dead.contains(&host.name));
         free.map(|host| (host.name.clone(), "spare".to_owned())).collect()
     }
@@ -219,7 +221,7 @@ impl<'a> ConnectedCluster<'a> {
         if !observed.member_list_known {
             return Err(choose::unlisted());
         }
-        let free = self.free_hosts(&observed);
+        let free = self.free_hosts(&observed).await;
         if free.is_empty() {
             return Err(Failure::usage("cannot add a member: the inventory has no spare host")
                 .hint("add the new host under `hosts:` in the inventory:\nHOST: {peer_url: \"https://HOST:2380\"}"));
@@ -234,7 +236,7 @@ impl<'a> ConnectedCluster<'a> {
 
     /// Asks for one of the hosts without a member, if there are any and there is a terminal.
     async fn offer_free_host(&self, observed: &Observed) -> Result<Option<String>, Failure> {
-        let free = self.free_hosts(observed);
+        let free = self.free_hosts(observed).await;
         if free.is_empty() {
             return Ok(None);
         }

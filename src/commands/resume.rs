@@ -3,7 +3,6 @@
 mod choice;
 mod meanwhile;
 
-use self::choice::{find_own, no_record, run_of_marker};
 use self::meanwhile::look_again;
 use super::runs;
 use crate::engine::event::{CallEnd, RunOutcome};
@@ -13,7 +12,7 @@ use crate::engine::run::journal::Record;
 use crate::engine::run::state::State;
 use crate::engine::run::store::Stored;
 use crate::engine::run::{left, operator};
-use crate::session::adopt::{self, AdoptedRun};
+use crate::session::adopt;
 use crate::session::closing::{Inventory, conclude};
 use crate::session::inventory_change::Update;
 use crate::session::{Context, Exit, Failure, act, inventory_change, secrets};
@@ -22,7 +21,7 @@ use crate::session::{Context, Exit, Failure, act, inventory_change, secrets};
 pub struct ResumeArgs {
     /// Run ID, a prefix of it, or its last four characters (default: the newest unfinished run)
     pub run: Option<String>,
-    /// Read the run's journal from HOST, if the run started on another machine
+    /// Take the run over with the journal on HOST, even if it may still be running
     #[arg(long, value_name = "HOST")]
     pub from: Option<String>,
     /// Update the endpoints in the inventory, even if the run has finished
@@ -34,18 +33,7 @@ pub struct ResumeArgs {
 }
 
 pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> {
-    let mut run = match &args.from {
-        None => AdoptedRun::own(find_own(context, args.run.as_deref()).await?),
-        Some(host) => {
-            let (settings, transport) = context.connected().await?;
-            let run = match &args.run {
-                Some(run) => adopt::parse_full_name(run)?,
-                None => run_of_marker(host, &transport).await?,
-            };
-            let adopted = adopt::find_run(context, (&run, host), &settings.cluster, &transport).await?;
-            adopted.ok_or_else(|| no_record(&run, host))?
-        }
-    };
+    let (mut run, from) = choice::find(context, args.run.as_deref(), args.from.clone()).await?;
     let stored = &mut run.stored;
     if matches!(stored.state.ended, Some(RunOutcome::Done)) {
         if !runs::abandon::clear_old_markers(context, stored).await? {
@@ -70,7 +58,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     // The inventory may have been corrected since, because the run lacked something.
     let planned = std::mem::replace(&mut stored.plan.cluster, settings.cluster.clone());
     let stored = &run.stored;
-    if args.from.is_none()
+    if from.is_none()
         && let Some(later) = adopt::ended_elsewhere(&run, &transport).await?
     {
         context.ui.say(&adopt::end_in_words(&later));
@@ -91,14 +79,12 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         let done: Vec<String> = stored.plan.steps.iter().map(|step| &step.path).filter(is_done).cloned().collect();
         act::show_before_consent(context, &stored.plan, (&done, now.as_ref()), args.yes);
     }
-    secrets::load_for_plan(context, &stored.plan, args.from.is_some()).await?;
+    secrets::load_for_plan(context, &stored.plan, from.is_some()).await?;
     context.ensure_keys_for_plan(&settings, &transport, stored).await?;
     let consent = act::obtain_consent(context, act::Answer::of(args.yes), &stored.plan, &state).await?;
     // Checked again: the operator may have taken minutes to answer.
     adopt::refuse_if_continued_elsewhere(&run, &transport).await?;
     let journal = run.open()?;
-    crate::session::visited_hosts::add(&stored.plan);
-    crate::session::unfenced::add(&stored.plan);
     let interrupt = crate::session::signals::listen(&context.ui);
     let run_context = RunContext {
         transport: &transport,
@@ -109,7 +95,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     };
     let records: Result<Vec<Record>, _> = stored.events.iter().cloned().map(Record::of).collect();
     let records = records.map_err(|error| Failure::of(Exit::Refused, &error))?;
-    let ending = begin::resume(&consent, &records, args.from.clone(), run_context).await;
+    let ending = begin::resume(&consent, &records, from, run_context).await;
     let inventory = Inventory { settings: &settings, update: Update::of(args.write_inventory, args.yes) };
     conclude(context, &stored.plan, &transport, ending, inventory).await?;
     Ok(Exit::Done)

@@ -15,7 +15,7 @@ use crate::base::files::write_private;
 use crate::engine::event::Renderer;
 use crate::engine::run::left;
 use crate::engine::run::store::{Store, StoreError, Stored};
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, adopt, shared_runs};
 use crate::ui::Ui;
 use crate::ui::json_events::JsonEvents;
 use crate::ui::lines::Lines;
@@ -28,7 +28,7 @@ pub const SCHEMA: &str = "etcdops/runs/v1";
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum RunsCommand {
-    /// List the runs on this machine, newest first
+    /// List your runs and those that the hosts know, newest first
     List,
     /// Show the steps and results of a run
     Show {
@@ -59,7 +59,7 @@ pub enum RunsCommand {
         /// Run ID, a prefix of it, or its last four characters
         #[arg(value_name = "RUN")]
         run: String,
-        /// Read the run's journal from HOST, if the run started on another machine
+        /// Use the journal on HOST, even if the run may still be running
         #[arg(long, value_name = "HOST")]
         from: Option<String>,
         /// Skip confirmation
@@ -72,8 +72,8 @@ pub async fn run(context: &Context, what: &RunsCommand) -> Result<Exit, Failure>
     match what {
         RunsCommand::List => list(context).await,
         RunsCommand::Show { run, plan, follow } => {
-            let stored = find(&context.runs(), run.as_deref())?;
-            if *follow && runs_view::standing(&stored.state) == RunStanding::Running {
+            let stored = find_anywhere(context, run.as_deref()).await?;
+            if *follow && can_follow(context, &stored) {
                 return follow::until_its_end(context, stored, *plan).await;
             }
             show(context, &crate::session::current_run::latest(context, stored).await, *plan);
@@ -96,14 +96,21 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         Some(stored) => connections.row(stored).await,
         None => row,
     });
-    let rows: Vec<RunRow> = join_all(rows).await;
+    let (mut rows, known): (Vec<RunRow>, _) = tokio::join!(join_all(rows), shared_runs::of_selected(context));
+    for run in known.all().iter().filter(|run| run.from.is_some()) {
+        let row = RunRow { from: run.from.clone(), ..runs_view::summarized(&run.summary) };
+        if rows.iter().all(|own| own.id != row.id) {
+            let place = rows.iter().position(|other| other.began.is_some() && other.began < row.began);
+            rows.insert(place.unwrap_or(rows.len()), row);
+        }
+    }
     let ui = &context.ui;
     if ui.is_json() {
         ui.json(&json!({"schema": SCHEMA, "runs": rows}));
         return Ok(Exit::Done);
     }
     if rows.is_empty() {
-        ui.say("No runs on this machine.");
+        ui.say("No runs found.");
         return Ok(Exit::Done);
     }
     ui.data(&runs_view::table(&rows).render(ui.paint(), ui.screen.data_columns));
@@ -120,7 +127,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
 
 /// Without `to`, the report goes to a file if stdout is a terminal, otherwise to stdout.
 async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Option<&Path>) -> Result<Exit, Failure> {
-    let stored = crate::session::current_run::latest(context, find(&context.runs(), run)?).await;
+    let stored = crate::session::current_run::latest(context, find_anywhere(context, run).await?).await;
     let page = report::render(&stored, form);
     if to.is_none() && !context.ui.shows_data() {
         context.ui.raw(page.as_bytes());
@@ -153,11 +160,16 @@ fn show(context: &Context, stored: &Stored, plan: bool) {
     } else {
         ui.data(&report::record::render(stored, ui));
     }
-    if runs_view::standing(&stored.state) == RunStanding::Running {
+    if can_follow(context, stored) {
         ui.hint(&format!("to watch its progress: etcdops runs show {} --follow", stored.id));
-        return;
+    } else if runs_view::standing(&stored.state) != RunStanding::Running {
+        show_leftovers(context, stored);
     }
-    show_leftovers(context, stored);
+}
+
+/// Only the account of a running run has its progress.
+fn can_follow(context: &Context, stored: &Stored) -> bool {
+    runs_view::standing(&stored.state) == RunStanding::Running && context.runs().journal_of(&stored.id).exists()
 }
 
 fn show_plan(ui: &Ui, stored: &Stored) {
@@ -179,12 +191,28 @@ fn show_leftovers(context: &Context, stored: &Stored) {
     }
 }
 
+/// The run of this account, or else the one whose journal a host has.
+async fn find_anywhere(context: &Context, name: Option<&str>) -> Result<Stored, Failure> {
+    let missing = match find(&context.runs(), name) {
+        Ok(stored) => return Ok(stored),
+        Err(missing) => missing,
+    };
+    let runs = shared_runs::of_selected(context).await;
+    let found = name.map_or_else(|| runs.all().first(), |name| shared_runs::named(&runs, name));
+    let Some((run, host)) = found.and_then(|run| Some((&run.summary.run, run.from.as_ref()?))) else {
+        return Err(missing);
+    };
+    let (settings, transport) = context.without_password().connected().await?;
+    let copy = adopt::find_run(context, (run, host), &settings.cluster, &transport).await?;
+    copy.map(|copy| copy.stored).ok_or(missing)
+}
+
 fn find(store: &Store, run: Option<&str>) -> Result<Stored, Failure> {
     let id = match run {
         Some(prefix) => store.find(prefix).map_err(|error| wrong(&error))?,
         None => {
             let newest = store.list().map_err(|error| wrong(&error))?.into_iter().next();
-            newest.ok_or_else(|| Failure::usage("no runs on this machine"))?
+            newest.ok_or_else(|| Failure::usage("no runs found"))?
         }
     };
     store.load(&id).map_err(|error| wrong(&error))

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub use crate::cluster::runs::summary::{Operator, RunOutcome};
 use crate::engine::plan::promises::{Before, Shortfall};
 use crate::engine::plan::types::Plan;
-use crate::op::host::Life;
 
 /// The format of journals, named in their first line. Format 2 omits the commands of the inventory, and refers to secrets by their source.
 /// Format 3 adds the records `baseline`, `verified` and `reverting`.
@@ -18,22 +18,6 @@ pub struct Event {
     pub seq: u64,
     pub at: jiff::Timestamp,
     pub kind: EventKind,
-}
-
-/// The operator of a run, and its process, so that others can check whether it is still alive.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Operator {
-    /// `user@bastion`.
-    pub who: String,
-    pub machine: String,
-    pub pid: u32,
-    pub pid_started: u64,
-}
-
-impl Operator {
-    pub fn life(&self) -> Life {
-        Life { machine: self.machine.clone(), pid: self.pid, pid_started: self.pid_started }
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -188,21 +172,6 @@ pub enum Outcome {
     Done,
     Failed,
     InDoubt,
-}
-
-/// The state of a run at its end, or the reason for its interruption.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum RunOutcome {
-    Done,
-    /// Done, but a hold could not be released.
-    DoneUncleanly,
-    Failed,
-    InDoubt,
-    /// Stopped by the operator or by a timeout, and resumable.
-    Stopped,
-    /// Refused before any change.
-    Refused,
 }
 
 /// Shows events. A failure to do so never stops a run.

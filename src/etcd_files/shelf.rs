@@ -1,5 +1,7 @@
 //! The backups of one cluster in the library, and the choice of the one to restore by default.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -20,11 +22,14 @@ pub struct StoredBackup {
     /// The backup is only expected, for a plan that is shown before it exists. Its keys can be neither read nor counted.
     #[serde(skip)]
     pub is_forecast: bool,
+    /// Another process uses it, so the retention rules do not delete it now.
+    #[serde(skip)]
+    pub is_in_use: bool,
 }
 
 impl StoredBackup {
     pub fn new(manifest: Manifest, path: String) -> Self {
-        Self { manifest, path, undecryptable: None, is_forecast: false }
+        Self { manifest, path, undecryptable: None, is_forecast: false, is_in_use: false }
     }
 }
 
@@ -81,6 +86,34 @@ impl Shelf {
         let others = same.filter(|kept| fits(&kept.manifest) && is_whole(&kept.manifest));
         // The first of equal ones is the newest.
         std::iter::once(newest).chain(others).rev().max_by_key(|kept| kept.manifest.content.store_revision())
+    }
+
+    /// The backups that are newer than the chosen one, by the reason why a restore does not select them.
+    pub fn newer_than(
+        &self,
+        chosen: &Manifest,
+        whose: impl Whose,
+        now: Timestamp,
+    ) -> BTreeMap<&'static str, Vec<&str>> {
+        let reason = |manifest: &Manifest| match manifest {
+            _ if manifest.damage.is_some() => "damaged",
+            _ if manifest.source.cluster_id.is_some_and(|id| !whose.includes(id)) => "of another cluster",
+            _ if manifest.is_suspect() => "suspect",
+            _ if !manifest.is_good() => "not verified",
+            _ if manifest.is_incomplete() => "salvaged or converted",
+            _ if manifest.is_ahead(now) => "dated in the future",
+            _ if !manifest.is_restorable() && !manifest.is_cold() => "without v3 keys",
+            _ if manifest.source.cluster_id.is_none() => "without a cluster ID",
+            _ => "usable, but you chose an older one",
+        };
+        let mut found: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for StoredBackup { manifest, .. } in self.regular().filter(|kept| kept.manifest.taken > chosen.taken) {
+            found.entry(reason(manifest)).or_default().push(&manifest.name);
+        }
+        for (name, _) in &self.broken {
+            found.entry("unreadable, so its age is unknown").or_default().push(name);
+        }
+        found
     }
 
     /// The database that was extracted from this backup, if there is one.

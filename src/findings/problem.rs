@@ -1,11 +1,9 @@
 //! A finding of a health check: its severity, its stable code, its text and its hint.
 
-mod code;
-
 use serde::{Serialize, Serializer};
 
-pub use self::code::Code;
 use crate::base::hint::{Hint, Suggestion};
+pub use crate::cluster::problem_code::Code;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]

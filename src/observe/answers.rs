@@ -6,7 +6,7 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::metrics::Metrics;
 use crate::cluster::proxy::is_proxy_list;
 use crate::host::service::ServiceSeen;
-use crate::op::etcd::{MemberList, StatusAnswer};
+use crate::op::etcd::{LeasedCount, MemberList, StatusAnswer};
 use crate::op::host::RecentLog;
 use crate::op::{CallError, EtcdAnswer, HttpAnswer};
 
@@ -35,6 +35,8 @@ pub enum EndpointQuestion {
     OldKeys,
     /// The number of keys in the member's own store.
     Keys,
+    /// The number of keys that have a lease.
+    Leases,
     /// The unit, through the host's shell.
     Service,
     /// The known messages in the recent log, through the host's shell.
@@ -68,6 +70,7 @@ pub struct EndpointAnswers {
     pub all_metrics: Option<Metrics>,
     pub old_keys: Option<Result<HttpAnswer, CallError>>,
     pub keys: Option<Counted>,
+    pub leased: Option<LeasedCount>,
 }
 
 /// The keys of one member's own store.

@@ -7,41 +7,72 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::observe::hashes::AgreedHash;
 use crate::observe::record::LastKnown;
-use crate::observe::{Depth, Evidence, observe, observe_with_evidence, stores};
+use crate::observe::{Depth, Evidence, observe, observe_with_evidence, routine, stores};
 use crate::op::StoreSeen;
 use crate::op::comparison::{CORRUPT, place_of, votes};
 use crate::transport::Transport;
 
 pub use crate::op::comparison::{Comparison, EqualMembers};
 
-/// Compares the members if there is a reason to: an alarm, lost data, an earlier difference, statuses that do not fit together, or because it
-/// is asked for. The result goes into `evidence` and `record`, and a difference is saved for later commands.
+/// When hashes are compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hashing {
+    /// After an alarm, a loss, an earlier difference, or statuses that do not fit together.
+    InDoubt,
+    /// Also if that is cheap, or if a member has restarted.
+    Routine,
+    Always,
+}
+
+/// Compares the members as `hashing` says. The result goes into `evidence` and `record`, and a difference is saved for
+/// later commands.
 pub async fn compare(
     evidence: &mut Evidence,
     record: &mut Option<LastKnown>,
     cluster: &ClusterConfig,
     transport: &dyn Transport,
-    (bound, is_wanted): (Span, bool),
+    (bound, hashing): (Span, Hashing),
 ) {
-    let recall = |evidence: &mut Evidence, record: &LastKnown| {
-        evidence.observed.doubt = record.doubt(&evidence.look_result(cluster, transport.now()));
-        evidence.lost = Some(record.clone()).filter(|record| !record.findings.is_empty());
-    };
+    // The sides are known to differ, and neither is a majority of the other.
+    if evidence.observed.is_forked() {
+        return;
+    }
     if let Some(record) = record {
-        recall(evidence, record);
+        evidence.apply_record(record, cluster, transport.now());
     }
     let doubt = &evidence.observed.doubt;
-    let is_wanted = is_wanted || doubt.loss.is_some() || doubt.open_difference().is_some();
+    let is_wanted = hashing == Hashing::Always || doubt.loss.is_some() || doubt.open_difference().is_some();
     evidence.compared = by_hash(evidence, cluster, transport, bound, is_wanted).await;
+    if evidence.compared.is_none()
+        && hashing == Hashing::Routine
+        && routine::suggests_difference(evidence, record.as_mut(), transport, bound).await
+    {
+        evidence.compared = by_hash(evidence, cluster, transport, bound, true).await;
+    }
     if let Some(found) = &evidence.compared {
         remember(found, evidence, record, cluster, transport);
         if let Some(record) = record {
             if has_stored_hash(record, evidence, transport, bound).await {
                 record.findings.retain(|finding| !finding.is_revision_drop());
             }
-            recall(evidence, record);
+            evidence.apply_record(record, cluster, transport.now());
         }
     }
+}
+
+/// Makes the routine comparison before a plan. Returns whether it has found and recorded a new difference.
+pub async fn finds_new_difference(
+    evidence: &mut Evidence,
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+    bound: Span,
+) -> bool {
+    let observed = &evidence.observed;
+    // A plan compares the members by itself while their data is in doubt.
+    !observed.doubt.exists()
+        && !observed.is_forked()
+        && routine::suggests_difference(evidence, None, transport, bound).await
+        && Box::pin(compare_voters(cluster, transport, bound)).await.differs()
 }
 
 /// Notes the result of a comparison in `record` and in its file.

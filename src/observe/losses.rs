@@ -101,6 +101,9 @@ impl LookResult<'_> {
     }
 
     fn new_losses(&self, before: &LastKnown) -> Vec<Lost> {
+        if self.observed.is_forked() {
+            return Vec::new();
+        }
         if !self.is_same_cluster(before) {
             let other = self.observed.cluster_id.map(|now| Lost::Cluster { now });
             return other.into_iter().collect();
@@ -114,8 +117,9 @@ impl LookResult<'_> {
         if !names.is_empty() {
             lost.push(Lost::Members { names });
         }
-        let keys = self.keys.zip(before.keys);
-        if keys.is_some_and(|(now, before)| are_lost(now, before)) {
+        let lasting = self.lasting_keys(before).zip(before.lasting_keys());
+        let is_empty = self.keys == Some(0) && before.keys >= Some(FEW_KEYS);
+        if lasting.is_some_and(|(now, before)| are_lost(now, before) || is_empty && before > 0) {
             lost.push(Lost::Keys);
         }
         lost
@@ -131,9 +135,15 @@ impl LookResult<'_> {
         }
     }
 
+    /// The number of keys, without the leased ones if the record leaves them out too.
+    fn lasting_keys(&self, before: &LastKnown) -> Option<u64> {
+        let permanent = self.observed.permanent_keys.filter(|_| before.permanent_keys.is_some());
+        self.keys.map(|keys| permanent.map_or(keys, |permanent| permanent.at_most))
+    }
+
     /// Whether at least half as many keys exist as in the record.
     pub fn has_most_keys(&self, before: &LastKnown) -> bool {
-        self.keys.is_some_and(|keys| Some(keys) >= before.keys.map(|keys| keys / 2))
+        self.lasting_keys(before).is_some_and(|keys| Some(keys) >= before.lasting_keys().map(|keys| keys.div_ceil(2)))
     }
 
     /// Members of the record that are no longer members, if the number of voters fell.

@@ -4,15 +4,19 @@
 pub mod alarms;
 pub mod answers;
 pub mod compare;
+pub mod explained;
 pub mod hashes;
+pub mod known_runs;
 pub mod losses;
 pub mod peer_ports;
 pub mod record;
+mod routine;
 pub mod rows;
 #[cfg(test)]
 pub(crate) mod sample;
 pub mod separate;
 pub mod services;
+mod sides;
 pub mod stores;
 pub mod streams;
 pub mod survey;
@@ -100,6 +104,8 @@ pub struct Evidence {
     pub lost: Option<LastKnown>,
     /// The members' content, if there was a reason to compare it.
     pub compared: Option<Comparison>,
+    /// Without such a reason: the members whose hashes are equal, or why the hashes were not compared.
+    pub routine: Option<Result<Vec<String>, &'static str>>,
 }
 
 impl Evidence {
@@ -114,6 +120,12 @@ impl Evidence {
         LookResult { cluster, observed: &self.observed, keys: self.keys(), now }
     }
 
+    /// Takes the doubts and the unexplained losses from the record.
+    pub fn apply_record(&mut self, record: &LastKnown, cluster: &ClusterConfig, now: jiff::Timestamp) {
+        self.observed.doubt = record.doubt(&self.look_result(cluster, now));
+        self.lost = Some(record.clone()).filter(|record| !record.findings.is_empty());
+    }
+
     /// The unit on the host of a member, if it could be read.
     pub fn service_of(&self, seen: &MemberSeen) -> Option<&ServiceSeen> {
         self.services.get(seen.host.as_ref()?)?.as_ref().ok()
@@ -126,8 +138,11 @@ impl Evidence {
 
     /// If no member list is available: drops the silent hosts that had no member in the last known one, and returns its number of voters.
     pub fn recall(&mut self, cluster: &ClusterConfig, members: &[Member]) -> Option<usize> {
-        if self.observed.member_list_known || members.is_empty() {
+        if self.observed.member_list_known {
             return None;
+        }
+        if members.is_empty() {
+            return self.drop_spares(cluster);
         }
         self.remembered = members.to_vec();
         let carried = |host: &String| {
@@ -141,6 +156,24 @@ impl Evidence {
             self.observed.members.retain(is_shown);
         }
         Some(members.iter().filter(|member| !member.learner).count())
+    }
+
+    /// Without any member list, a host outside `endpoints` that has no data is a spare, and not a member that has lost
+    /// its data. Returns the number of the other rows if there was such a host.
+    fn drop_spares(&mut self, cluster: &ClusterConfig) -> Option<usize> {
+        let is_spare = |seen: &MemberSeen| {
+            let is_listed = |url: &String| cluster.host_of_url(url).map(|host| &host.name) == seen.host.as_ref();
+            let is_empty =
+                |service: &ServiceSeen| !service.is_active() && (service.data_dir_empty || !service.data_dir_exists);
+            !cluster.endpoints.iter().any(is_listed) && self.service_of(seen).is_some_and(is_empty)
+        };
+        let others: Vec<MemberSeen> = self.observed.members.iter().filter(|seen| !is_spare(seen)).cloned().collect();
+        // Behind a load balancer, `endpoints` names no host.
+        let names_hosts = cluster.endpoints.iter().all(|url| cluster.host_of_url(url).is_some());
+        (names_hosts && !others.is_empty() && others.len() < self.observed.members.len()).then(|| {
+            self.observed.members = others;
+            self.observed.members.len()
+        })
     }
 
     /// The observations for people and monitoring: while no member reports the list, the rows have the members that were there last.
@@ -188,6 +221,15 @@ pub fn observe_with_metrics<'a>(
         let mut survey = survey::Survey::new(cluster, transport, bound, depth).with_metrics(metrics);
         survey.run().await;
         let mut evidence = rows::evidence(cluster, survey.into_answers());
+        if evidence.observed.is_forked() {
+            let mut again = survey::Survey::new(cluster, transport, bound.min(Span(FIRST_PATIENCE)), Depth::Brief);
+            again.run().await;
+            if rows::evidence(cluster, again.into_answers()).observed.is_forked() {
+                sides::mark_fork(&mut evidence);
+            } else {
+                sides::dismiss_fork(&mut evidence);
+            }
+        }
         evidence.observed.recorded_revision = record.as_ref().and_then(|record| record.revision);
         if let Some(record) = record {
             evidence.observed.doubt = record.doubt(&evidence.look_result(cluster, transport.now()));

@@ -14,6 +14,7 @@ use crate::cluster::doubt::{Doubt, KnownLoss};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Earlier, Observed, Remembered, Standing};
+use crate::cluster::runs::summary::RunSummary;
 use crate::op::comparison::votes;
 use crate::transport::Transport;
 
@@ -22,6 +23,9 @@ pub const SCHEMA: &str = "etcdops/record/v1";
 
 /// A record that is older than this is written again, even without a change.
 const LONG_AGO: jiff::SignedDuration = jiff::SignedDuration::from_mins(1);
+
+/// The number of runs that a record lists as seen. Older runs are ruled out by their time.
+const SEEN_RUNS: usize = 8;
 
 /// Whether a run explains a loss between a record and a look.
 pub type Explains<'a> = &'a dyn Fn(&LookResult<'_>, &LastKnown, &Lost) -> bool;
@@ -39,6 +43,9 @@ pub struct LastKnown {
     /// The number of keys at the last count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<u64>,
+    /// At least so many of them had no lease.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub permanent_keys: Option<u64>,
     pub members: Vec<Member>,
     pub hosts: Vec<String>,
     /// The losses since then.
@@ -61,6 +68,10 @@ impl LastKnown {
     pub fn after(before: Option<&Self>, seen: &LookResult<'_>, is_explained: Explains<'_>) -> Option<Self> {
         if !seen.observed.member_list_known {
             return None;
+        }
+        // Either side may be the one that stays.
+        if seen.observed.is_forked() {
+            return before.cloned();
         }
         let Some(before) = before else {
             return Some(Self::of(seen));
@@ -89,6 +100,7 @@ impl LastKnown {
         Some(Self {
             revision: if same && !fell { now.revision.max(before.revision) } else { now.revision },
             keys: now.keys.or(before.keys.filter(|_| same)),
+            permanent_keys: now.permanent_keys.or(before.permanent_keys.filter(|_| same)),
             ..now
         })
     }
@@ -121,6 +133,28 @@ impl LastKnown {
         now
     }
 
+    /// Notes that the result of a run is part of this state.
+    pub fn add_seen_run(&mut self, run: &RunId) {
+        if !self.seen_runs.contains(run) {
+            self.seen_runs.push(run.clone());
+            self.seen_runs.drain(..self.seen_runs.len().saturating_sub(SEEN_RUNS));
+        }
+    }
+
+    /// The record after a recovery whose result cannot be observed. Only the former IDs still hold.
+    #[must_use]
+    pub fn superseded(&self, by: &RunSummary) -> Self {
+        let mut earlier = self.earlier.clone();
+        earlier.add(self.cluster_id, &self.members);
+        let (at, seen_runs) = (rfc3339(by.last), vec![by.run.clone()]);
+        Self { schema: SCHEMA.to_owned(), cluster: self.cluster.clone(), at, earlier, seen_runs, ..Self::default() }
+    }
+
+    /// The number of keys that would not have expired since. All keys count if the leases were never counted.
+    pub fn lasting_keys(&self) -> Option<u64> {
+        self.keys.map(|keys| self.permanent_keys.unwrap_or(keys).min(keys))
+    }
+
     /// The open finding of this kind.
     pub fn finding(&self, lost: &Lost) -> Option<&UnexplainedLoss> {
         self.findings.iter().find(|finding| finding.lost.is_like(lost))
@@ -148,6 +182,7 @@ impl LastKnown {
             at: rfc3339(seen.now),
             revision: seen.observed.highest_revision().max(seen.observed.read_revision),
             keys: seen.keys,
+            permanent_keys: seen.observed.permanent_keys.map(|keys| keys.at_least),
             members: rows.iter().filter_map(|row| row.member.clone()).collect(),
             hosts: seen.cluster.hosts.iter().map(|host| host.name.clone()).collect(),
             ..Self::default()
@@ -177,8 +212,12 @@ impl LastKnown {
 
     /// Reads `CLUSTER.json` in a folder. `None`: it is missing or cannot be read.
     pub fn read(folder: &Path, cluster: &str) -> Option<Self> {
-        let text = std::fs::read(folder.join(file_name(cluster))).ok()?;
-        let mut record: Self = serde_json::from_slice(&text).ok()?;
+        Self::parse(&std::fs::read(folder.join(file_name(cluster))).ok()?)
+    }
+
+    /// Reads the text of a record.
+    pub fn parse(text: &[u8]) -> Option<Self> {
+        let mut record: Self = serde_json::from_slice(text).ok()?;
         // Earlier versions took a grpc-proxy for a cluster with ID 0.
         record.findings.retain(|finding| finding.lost != Lost::Cluster { now: Id(0) });
         (record.schema == SCHEMA && record.cluster_id != Some(Id(0))).then_some(record)

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
@@ -72,7 +72,7 @@ async fn store(endpoint: &str, revision: u64, transport: &dyn Transport, bound: 
         let reply = transport.perform(&call, &Unwatched).await;
         reply.map_err(|error| error.to_string())
     };
-    let mut hash = ask(EtcdOp::HashKv { revision }).await;
+    let (mut hash, count) = join(ask(EtcdOp::HashKv { revision }), ask(EtcdOp::CountKeys { revision })).await;
     if hash.as_ref().is_err_and(|why| why.contains(COMPACTED)) {
         let latest = ask(EtcdOp::HashKv { revision: 0 }).await;
         match latest {
@@ -84,9 +84,7 @@ async fn store(endpoint: &str, revision: u64, transport: &dyn Transport, bound: 
             _ => {}
         }
     }
-    let hash = hash?;
-    let count = ask(EtcdOp::CountKeys { revision }).await?;
-    match (hash, count) {
+    match (hash?, count?) {
         (
             Reply::Etcd(EtcdAnswer::Hash { hash, revision, compacted }),
             Reply::Etcd(EtcdAnswer::Counted { keys, .. }),

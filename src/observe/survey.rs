@@ -69,6 +69,8 @@ pub struct Survey<'a> {
     logs_asked: BTreeSet<String>,
     /// An endpoint is still to be asked for keys of the v2 API: none was asked yet, or none has answered.
     asks_old_keys: bool,
+    /// The cluster IDs of which a member was asked for the leases.
+    leases_asked: BTreeSet<u64>,
     /// Failed endpoints that may have no member. Their hosts are asked only if a member is unhealthy.
     strays: Vec<usize>,
     pending: Pending<'a>,
@@ -96,6 +98,7 @@ impl<'a> Survey<'a> {
             services_asked: BTreeSet::new(),
             logs_asked: BTreeSet::new(),
             asks_old_keys: true,
+            leases_asked: BTreeSet::new(),
             strays: Vec::new(),
             pending: FuturesUnordered::new(),
             slowest: Duration::ZERO,
@@ -135,12 +138,10 @@ impl<'a> Survey<'a> {
                 break;
             }
         }
-        if self.depth == Depth::Thorough {
-            self.wait_for_spare_hosts().await;
-        }
+        self.wait_for_spare_hosts().await;
     }
 
-    /// Waits for hosts without a member, but only as long as the slowest answer took: a package may have started a separate cluster there.
+    /// Waits for hosts without a member, but only as long as the slowest answer took: a separate cluster may run there.
     async fn wait_for_spare_hosts(&mut self) {
         if !self.spares_are_open() {
             return;
@@ -158,8 +159,14 @@ impl<'a> Survey<'a> {
     }
 
     fn spares_are_open(&self) -> bool {
-        let mut places = self.outstanding.iter().map(|(endpoint, _)| &self.answers.endpoints[*endpoint]);
-        places.any(|place| !place.configured && place.expected.is_none() && place.status_error().is_none())
+        self.outstanding.iter().any(|(endpoint, _)| {
+            let place = &self.answers.endpoints[*endpoint];
+            let is_spare = match self.depth {
+                Depth::Thorough => !place.configured && place.expected.is_none(),
+                Depth::Brief => self.member(*endpoint).is_none() && self.transport.silent_for(&place.url) < SUSPICIOUS,
+            };
+            is_spare && place.status_error().is_none()
+        })
     }
 
     /// The next response. `None`: there are no more, or a brief look has waited long enough for silent members.
@@ -296,6 +303,11 @@ impl<'a> Survey<'a> {
             EndpointQuestion::Keys => {
                 if let Ok(Reply::Etcd(EtcdAnswer::Counted { keys, revision })) = reply {
                     place.keys = Some(Counted { keys, revision });
+                }
+            }
+            EndpointQuestion::Leases => {
+                if let Ok(Reply::Etcd(EtcdAnswer::Leased(leased))) = reply {
+                    place.leased = Some(leased);
                 }
             }
             EndpointQuestion::Service => self.take_service(endpoint, reply),

@@ -6,6 +6,7 @@ use super::keys::{KeySeen, KeyWrite};
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
+use crate::cluster::observed::PermanentKeys;
 use crate::cluster::version::Version;
 
 /// etcd's message for a compacted revision. Before 3.4.27 and 3.5.10, etcd also sends it for the hash of exactly the revision up to which it
@@ -30,6 +31,8 @@ pub enum EtcdOp {
     CountKeys {
         revision: u64,
     },
+    /// The number of keys that have a lease.
+    CountLeasedKeys,
     /// The names of keys, in their order, without their values.
     ListKeys {
         from: Vec<u8>,
@@ -112,6 +115,7 @@ impl EtcdOp {
             Self::HashKv { .. } => "hash the keys",
             Self::CheckRootRole => "check the root role",
             Self::CountKeys { .. } => "count the keys",
+            Self::CountLeasedKeys => "count the leased keys",
             Self::ListKeys { .. } => "list keys",
             Self::ReadKeys { .. } => "read keys",
             Self::SampleWrites { .. } => "watch the writes",
@@ -144,6 +148,7 @@ impl EtcdOp {
             Self::HashKv { revision } => words(&["endpoint", "hashkv", &format!("--rev={revision}")]),
             Self::CheckRootRole => words(&["endpoint", "hashkv"]),
             Self::CountKeys { .. } => words(&["get", "", "--from-key", "--count-only", "--write-out=fields"]),
+            Self::CountLeasedKeys => words(&["lease", "list"]),
             Self::MemberAdd { peer_urls, learner } => {
                 let host = peer_urls.iter().find_map(|url| cluster.host_of_url(url));
                 let name = host.map_or("NAME", |host| host.name.as_str());
@@ -177,11 +182,34 @@ impl EtcdOp {
                 | Self::HashKv { .. }
                 | Self::CheckRootRole
                 | Self::CountKeys { .. }
+                | Self::CountLeasedKeys
                 | Self::ListKeys { .. }
                 | Self::ReadKeys { .. }
                 | Self::SampleWrites { .. }
                 | Self::Snapshot { .. }
         )
+    }
+}
+
+/// The keys that have a lease.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LeasedCount {
+    /// The keys of the leases that were read.
+    pub counted: u64,
+    /// The estimate for the other leases.
+    pub estimated: u64,
+    /// The number of all keys afterwards. `None`: there are no leases.
+    pub keys_after: Option<u64>,
+}
+
+impl LeasedCount {
+    /// `keys`: the number of all keys before the leases were read.
+    pub fn permanent(self, keys: u64) -> PermanentKeys {
+        let after = self.keys_after.unwrap_or(keys);
+        PermanentKeys {
+            at_least: keys.min(after).saturating_sub(self.counted + self.estimated * 3 / 2),
+            at_most: keys.max(after).saturating_sub(self.counted),
+        }
     }
 }
 
@@ -243,6 +271,7 @@ pub enum EtcdAnswer {
         /// The member's present revision.
         revision: u64,
     },
+    Leased(LeasedCount),
     Keys {
         keys: Vec<KeySeen>,
         /// More keys follow.

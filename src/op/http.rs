@@ -31,3 +31,15 @@ pub struct HttpAnswer {
     /// At most 64 KiB, or 4 MiB of metrics.
     pub body: String,
 }
+
+impl HttpAnswer {
+    /// For an answer to `/v2/keys/`: whether it lists any key.
+    pub fn has_v2_keys(&self) -> Option<bool> {
+        if self.status != 200 {
+            return None;
+        }
+        let body: serde_json::Value = serde_json::from_str(&self.body).ok()?;
+        let nodes = body.get("node")?.get("nodes").and_then(serde_json::Value::as_array);
+        Some(nodes.is_some_and(|nodes| !nodes.is_empty()))
+    }
+}

@@ -9,14 +9,15 @@ use super::confirm::no_terminal;
 use super::inventory_change::Update;
 use super::manual::{manual, units};
 use super::refusal::{check_names, refusals_failure};
-use super::remembered::last_record;
+use super::remembered::last_known;
 use super::settings::Settings;
-use super::{Context, Exit, Failure, folders, run_retention, secrets};
+use super::{Context, Exit, Failure, catch_up, folders, marked_runs, run_retention, secrets, shared_runs};
 use crate::base::files::write_private;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::base::yaml;
 use crate::cluster::model::Model;
+use crate::cluster::observed::Observed;
 use crate::engine::event::{Event, Renderer, RunOutcome};
 use crate::engine::plan::request::Request;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
@@ -29,6 +30,8 @@ use crate::engine::run::present::Present;
 use crate::engine::run::state::State;
 use crate::engine::runbook::catalogue::Catalogue;
 use crate::engine::runbook::check::check;
+use crate::procedures::backup::store::Library;
+use crate::procedures::health::notes::backup_elsewhere;
 use crate::transport::Transport;
 use crate::ui::live;
 use crate::ui::plan_view::{self, View};
@@ -65,8 +68,18 @@ pub(crate) async fn act_on(
 ) -> Result<Box<Plan>, Failure> {
     context.ui.status(Some("Checking the cluster and planning"));
     let plan = make_plan(context, options, settings, transport, what).await?;
+    // With `--yes`, the lock itself refuses at once.
+    let is_asked = options.only_shows() || !options.yes && !options.is_confirmed;
+    let lock = if is_asked { marked_runs::check_lock(context, &plan, transport).await } else { Ok(()) };
     context.ui.status(None);
+    if !options.only_shows() {
+        lock.clone()?;
+    }
     show(context, options, &plan, transport).await?;
+    if let Err(locked) = lock {
+        context.ui.warn(&format!("this plan cannot run now: {}", locked.what));
+        locked.hint.inspect(|hint| context.ui.hint(hint));
+    }
     if !options.only_shows() {
         run_plan(context, options, settings, transport, &plan).await?;
     }
@@ -131,8 +144,7 @@ pub(crate) async fn make_plan(
     let includes =
         |name: &str| catalogue.load(name).map(|found| found.runbook.clone()).map_err(|error| error.to_string());
     let run = RunId::new(context.now());
-    let remembered = last_record(&settings.cluster.name).map(|record| record.remembered());
-    let remembered = remembered.unwrap_or_default();
+    let remembered = last_known(&settings.cluster.name);
     let request = Request {
         name: &name,
         runbook: &document,
@@ -145,7 +157,21 @@ pub(crate) async fn make_plan(
         accept: &options.accept,
     };
     check_names(options, &settings.cluster)?;
-    prepare(&request, transport).await.map_err(|refusals| refusals_failure(&name, &refusals))
+    let caught_up = Box::pin(catch_up::record(context, settings, &options.dead, transport));
+    let (mut prepared, is_outdated) = tokio::join!(prepare(&request, transport), caught_up);
+    if is_outdated {
+        prepared = prepare(&Request { remembered: &last_known(&settings.cluster.name), ..request }, transport).await;
+    }
+    let refusals = match prepared {
+        Ok(plan) => return Ok(plan),
+        Err(refusals) => refusals,
+    };
+    let mut failure = refusals_failure(&name, &refusals);
+    if refusals.iter().any(|refusal| refusal.detail.lacks_backup) {
+        let unknown = (&settings.cluster, &Observed::default());
+        failure.causes.extend(backup_elsewhere(&shared_runs::known(context, unknown, &options.dead, transport).await));
+    }
+    Err(failure)
 }
 
 /// Embedded runbooks, and the user's own.
@@ -258,6 +284,7 @@ pub(crate) async fn carry_out(
     begin: Begin,
     inventory: Inventory<'_>,
 ) -> Result<(), Failure> {
+    check_store(plan)?;
     secrets::load_for_plan(context, plan, false).await?;
     let consent = obtain_consent(context, answer, plan, &State::default()).await?;
     let store = context.runs();
@@ -265,8 +292,6 @@ pub(crate) async fn carry_out(
     let refused = store.load(&plan.run).ok().filter(|earlier| earlier.state.ended == Some(RunOutcome::Refused));
     let (known, record) = refused.map_or((0, None), |earlier| (earlier.bytes, Some("")));
     let journal = store.open(&plan.run, known, record).map_err(|error| Failure::of(Exit::Refused, &error))?;
-    super::visited_hosts::add(plan);
-    super::unfenced::add(plan);
     let interrupt = super::signals::listen(&context.ui);
     let run_context = RunContext {
         transport,
@@ -276,10 +301,14 @@ pub(crate) async fn carry_out(
         operator: operator::here(),
     };
     let ending = begin(&consent, run_context).await;
-    if ending.outcome == RunOutcome::Refused {
-        super::unfenced::forget(plan);
-    }
     conclude(context, plan, transport, ending, inventory).await
+}
+
+/// Refuses a plan that takes a backup if this account cannot add one to the backup store.
+fn check_store(plan: &Plan) -> Result<(), Failure> {
+    let takes_backup = plan.calls().any(|(_, call)| matches!(call.action.name.as_str(), "backup.take" | "backup.copy"));
+    let Some(store) = Library::of(&plan.cluster).filter(|_| takes_backup) else { return Ok(()) };
+    store.check_access().map_err(|denied| Failure::refused(denied.why).cause("nothing was changed").hint(denied.hint))
 }
 
 /// Shows a run here, and to other sessions. `earlier`: events of a resumed run, not shown again.

@@ -95,6 +95,9 @@ pub(crate) async fn find_run(
 fn restrict_to_inventory(mut stored: Stored, own: &ClusterConfig) -> Result<Stored, Failure> {
     let run = &stored.id;
     stored.plan.cluster.clients.clone_from(&own.clients);
+    // Another inventory may list more spare hosts.
+    let used: Vec<String> = stored.plan.hosts().into_iter().map(str::to_owned).collect();
+    stored.plan.cluster.hosts.retain(|host| used.contains(&host.name) || own.host(&host.name).is_some());
     for host in &mut stored.plan.cluster.hosts {
         let Some(known) = own.host(&host.name) else {
             let text = format!("run {run} has steps on {}, which is not in this inventory", host.name);

@@ -54,7 +54,7 @@ pub(crate) async fn conclude(
     if ending.outcome != RunOutcome::Done {
         return Err(failure(ending, observed.as_ref().map(|observed| (plan.cluster.name.as_str(), observed))));
     }
-    super::visited_hosts::forget_departed(plan);
+    super::shared_runs::share_settled_hosts(context, plan, transport).await;
     if let Some(observed) = &observed {
         super::remembered::after_run(context, plan, observed, transport).await;
     }

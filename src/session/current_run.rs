@@ -13,7 +13,7 @@ use crate::engine::run::left::{self, Left};
 use crate::engine::run::store::Stored;
 use crate::observe;
 use crate::op::Observations;
-use crate::session::{Context, visited_hosts};
+use crate::session::Context;
 use crate::step::Undone;
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};
@@ -77,11 +77,9 @@ pub(crate) async fn latest(context: &Context, stored: Stored) -> Stored {
     later.unwrap_or(stored)
 }
 
-/// What the run has left behind and is still there. A host that `health` has found clean is not asked.
+/// What the run has left behind and is still there.
 async fn remaining_leftovers(stored: &Stored, cluster: &ClusterConfig, transport: &dyn Transport) -> Vec<String> {
-    let visited = visited_hosts::hosts(&cluster.name);
-    let mut all = left::all(&stored.plan, &stored.state);
-    all.retain(|left| left.call.host.as_ref().is_none_or(|host| visited.contains(host)));
+    let all = left::all(&stored.plan, &stored.state);
     let asked = all.iter().map(async |left| is_left(stored, left, cluster, transport).await.then(|| left.text()));
     join_all(asked).await.into_iter().flatten().collect()
 }

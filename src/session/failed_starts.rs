@@ -5,48 +5,22 @@ use jiff::Timestamp;
 use super::Context;
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Command, Hint, etcdops};
-use crate::base::id::RunId;
+use crate::cluster::runs::summary::RunSummary;
 use crate::engine::event::RunOutcome;
 use crate::engine::run::store::Stored;
+use crate::observe::known_runs::KnownRuns;
 use crate::procedures::health::verdict::Health;
 
 /// Runbooks that do no more than start etcd.
 const STARTS: [&str; 3] = ["start", "restart", "recover-start"];
 /// After this time another attempt may succeed.
 const RECENT: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
-/// The number of runs that are read, the newest first.
-const NEWEST: usize = 10;
-
-/// A recent run that changed something.
-struct RecentRun {
-    run: RunId,
-    runbook: String,
-    hosts: Vec<String>,
-    ended: Option<(Timestamp, RunOutcome)>,
-}
-
-impl RecentRun {
-    fn of(stored: &Stored) -> Self {
-        let last = stored.events.last().map(|event| event.at);
-        Self {
-            run: stored.id.clone(),
-            runbook: stored.plan.runbook.clone(),
-            hosts: stored.plan.hosts().into_iter().map(str::to_owned).collect(),
-            ended: last.zip(stored.state.ended),
-        }
-    }
-}
 
 /// Replaces the advice to start members whose start has just failed.
-pub(crate) fn replace_advice(context: &Context, cluster: &str, health: &mut Health) {
-    if !health.report.problems().any(|problem| hosts_to_start(&problem.hint).is_some()) {
-        return;
-    }
-    let attempts: Vec<RecentRun> = recent_runs(context, cluster, NEWEST)
-        // A run that was refused has started nothing.
-        .filter(|run| run.state.changes_began)
-        .map(|run| RecentRun::of(&run))
-        .collect();
+pub(crate) fn replace_advice(runs: &KnownRuns, now: Timestamp, health: &mut Health) {
+    // A run that was refused has started nothing.
+    let attempts = runs.summaries().filter(|run| run.progress.changes_began && now.duration_since(run.last) < RECENT);
+    let attempts: Vec<&RunSummary> = attempts.collect();
     for problem in health.problems_mut() {
         if let Some(hint) = advice_after_failure(&problem.hint, &attempts) {
             problem.hint = hint;
@@ -70,10 +44,10 @@ fn hosts_to_start(hint: &Hint) -> Option<&[String]> {
 }
 
 /// `None`: the advice is not a start, or the newest run on these hosts did something else or succeeded.
-fn advice_after_failure(hint: &Hint, attempts: &[RecentRun]) -> Option<Hint> {
+fn advice_after_failure(hint: &Hint, attempts: &[&RunSummary]) -> Option<Hint> {
     let hosts = hosts_to_start(hint)?;
     let newest = attempts.iter().find(|attempt| hosts.iter().any(|host| attempt.hosts.contains(host)))?;
-    let (at, outcome) = newest.ended?;
+    let (at, outcome) = (newest.last, newest.progress.ended?);
     if outcome == RunOutcome::Done || !STARTS.contains(&newest.runbook.as_str()) {
         return None;
     }
@@ -90,13 +64,10 @@ mod tests {
     use super::*;
 
     fn advice(runbook: &str, hosts: &[&str], outcome: RunOutcome) -> Option<String> {
-        let attempt = RecentRun {
-            run: RunId::new(Timestamp::UNIX_EPOCH),
-            runbook: runbook.to_owned(),
-            hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
-            ended: Some((Timestamp::UNIX_EPOCH, outcome)),
-        };
-        advice_after_failure(&etcdops("start").arg("etcd-1").into(), &[attempt]).map(|hint| hint.to_string())
+        let mut attempt = crate::cluster::runs::summary::tests::sample(0, runbook);
+        attempt.hosts = hosts.iter().map(|host| (*host).to_owned()).collect();
+        attempt.progress.ended = Some(outcome);
+        advice_after_failure(&etcdops("start").arg("etcd-1").into(), &[&attempt]).map(|hint| hint.to_string())
     }
 
     #[test]

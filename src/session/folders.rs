@@ -1,11 +1,9 @@
 //! The folders for this user's files.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use etcetera::BaseStrategy;
 use etcetera::base_strategy::Xdg;
-
-use crate::base::files::{create_private_dir, write_private};
 
 /// `$XDG_STATE_HOME/etcdops`: runs and records.
 pub fn state() -> PathBuf {
@@ -45,21 +43,6 @@ pub fn backups() -> PathBuf {
 /// The folder of runs.
 pub fn runs() -> PathBuf {
     state().join("runs")
-}
-
-/// The file of a cluster in a folder that has one for each.
-pub(super) fn file_of(cluster: &str, folder: &Path) -> PathBuf {
-    folder.join(cluster.replace(['/', '\0'], "_"))
-}
-
-/// Writes a small file, or empties it if it has no content. Failures are ignored: it holds only what another look finds out again.
-pub(super) fn try_replace(path: &Path, content: Option<&[u8]>) {
-    // These files have no marker that would allow deleting them.
-    let content = content.unwrap_or_default();
-    let is_needed = !content.is_empty() || path.metadata().is_ok_and(|file| file.len() > 0);
-    if is_needed && path.parent().is_some_and(|folder| create_private_dir(folder).is_ok()) {
-        let _ = write_private(path, content);
-    }
 }
 
 fn below(choose: impl FnOnce(&Xdg) -> Option<PathBuf>) -> PathBuf {

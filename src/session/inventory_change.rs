@@ -5,8 +5,7 @@ use std::path::Path;
 use futures_util::future::join_all;
 
 use super::settings::Settings;
-use super::unfenced::{self, removal};
-use super::{Context, Exit, Failure};
+use super::{Context, Exit, Failure, shared_runs};
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::cluster::host::{ClusterConfig, Host};
@@ -18,6 +17,7 @@ use crate::engine::plan::types::Plan;
 use crate::engine::run::left;
 use crate::observe::{Depth, observe, see};
 use crate::op::{Look, Observation};
+use crate::procedures::health::unfenced;
 use crate::transport::Transport;
 use crate::ui::can_ask;
 use crate::ui::prompt::Prompt;
@@ -90,8 +90,10 @@ pub(crate) async fn after(
         }
         return Ok(None);
     }
-    let (seen, ()) =
-        tokio::join!(observe(cluster, transport, cluster.call_timeout, Depth::Brief), removal::settle(plan, transport));
+    let (seen, left) = tokio::join!(
+        observe(cluster, transport, cluster.call_timeout, Depth::Brief),
+        shared_runs::ask(cluster, &plan.dead, transport)
+    );
     let Some(file) = &settings.file else {
         return if write { by_hand("the inventory", write, "there is no inventory file") } else { Ok(None) };
     };
@@ -104,7 +106,8 @@ pub(crate) async fn after(
     };
     let after = seen.model();
     let written = edit::read_cluster(&text, &cluster.name).unwrap_or_default();
-    let mut unfenced = [removal::hosts(&cluster.name), unfenced::hosts(&cluster.name)].concat();
+    let runs = shared_runs::OwnRuns::read(context).of(cluster).with_answers(cluster, &seen, &left);
+    let mut unfenced: Vec<String> = unfenced::recorded(&runs).iter().map(|open| open.entry.host.clone()).collect();
     unfenced.retain(|host| after.on_host(host).is_none());
     let change = InventoryChange {
         lost: lost_hosts(plan, &after, &unfenced, transport).await,

@@ -1,15 +1,17 @@
 //! Runs whose markers are on hosts. While one of them is unfinished every change is refused, so it comes before all other cures.
 
+use super::shared_runs::{self, OwnRuns};
 use super::{Context, Failure};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::{Observed, Standing};
+use crate::engine::plan::types::Plan;
 use crate::engine::run::other::{OtherRun, RunProgress};
-use crate::engine::run::store::Stored;
 use crate::engine::runbook::command::COMMANDS;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::findings::{Check, CheckResult, Outcome};
 use crate::observe::Evidence;
+use crate::observe::known_runs::KnownRuns;
 use crate::op::host::Marker;
 use crate::procedures::health::leftovers::{self, LeftOnHost};
 use crate::procedures::health::problems::and_list;
@@ -59,20 +61,41 @@ pub(crate) struct MarkedRun {
 }
 
 /// The runs that have a marker on one of these hosts.
-pub(crate) async fn find(context: &Context, left: &[LeftOnHost], transport: &dyn Transport) -> Vec<MarkedRun> {
-    let store = context.runs();
+pub(crate) async fn find(
+    context: &Context,
+    left: &[LeftOnHost],
+    runs: &KnownRuns,
+    transport: &dyn Transport,
+) -> Vec<MarkedRun> {
     let mut found = Vec::new();
     for (marker, hosts) in leftovers::markers(left) {
-        let answers = left.iter().filter(|(_, left)| left.is_ok()).map(|(host, _)| host.as_str());
-        let others = answers.filter(|host| !hosts.contains(host));
-        let asked: Vec<&str> = hosts.iter().copied().chain(others).collect();
-        let stored = store.load(&marker.run).ok();
-        let needed_hosts = stored.as_ref().map(needed_hosts).unwrap_or_default();
-        let other = OtherRun::find(marker, stored, &asked, transport).await;
+        let known = runs.find(&marker.run);
+        let other = if let Some(run) = known.filter(|run| run.summary.operator.life() == marker.life()) {
+            OtherRun::summarized(&run.summary, run.from.clone())
+        } else {
+            // An earlier version writes no summary, and a resumed run sets its marker first.
+            let answers = left.iter().filter(|(_, left)| left.is_ok()).map(|(host, _)| host.as_str());
+            let asked: Vec<&str> = hosts.iter().copied().chain(answers.filter(|host| !hosts.contains(host))).collect();
+            OtherRun::find(marker, context.runs().load(&marker.run).ok(), &asked, transport).await
+        };
+        let needed_hosts = known.map(|run| run.summary.needed_hosts.clone()).unwrap_or_default();
         let hosts = hosts.into_iter().map(str::to_owned).collect();
         found.push(MarkedRun { marker: marker.clone(), hosts, other, needed_hosts });
     }
     found
+}
+
+/// Refuses a plan that could not lock the hosts now, so that the operator is not asked in vain.
+pub(super) async fn check_lock(context: &Context, plan: &Plan, transport: &dyn Transport) -> Result<(), Failure> {
+    if !plan.locks_hosts() {
+        return Ok(());
+    }
+    let left = shared_runs::ask(&plan.cluster, &plan.dead, transport).await;
+    if leftovers::markers(&left).is_empty() {
+        return Ok(());
+    }
+    let runs = OwnRuns::read(context).of(&plan.cluster).with_answers(&plan.cluster, &Observed::default(), &left);
+    refuse_if_unfinished(&find(context, &left, &runs, transport).await)
 }
 
 /// The commands for this run, in one line.
@@ -108,7 +131,7 @@ pub(crate) fn put_first(health: &mut Health, evidence: &Evidence, runs: &[Marked
     // The next run takes such a marker away.
     health.add(runs.iter().filter(is_over).map(|marked| marked.problem(Severity::Notice)).collect());
     let unfinished = |marked: &&MarkedRun| matches!(marked.other.progress, RunProgress::Unfinished(_));
-    if let Some(first) = runs.iter().find(unfinished) {
+    if let Some(first) = runs.iter().find(|marked| !is_over(marked)) {
         for problem in health.problems_mut() {
             if is_blocked(&problem.hint) {
                 problem.hint = Hint::when(format!("once run {} has finished", first.other.run), etcdops("health"));
@@ -130,15 +153,6 @@ pub(crate) fn put_first(health: &mut Health, evidence: &Evidence, runs: &[Marked
         .results
         .retain(|result| result.check != Check::Runs || result.outcome != Outcome::Passed || runs.is_empty());
     health.report.results.splice(..0, open.collect::<Vec<_>>());
-}
-
-/// The hosts of the members that were up when the run was planned. A recovery does not depend on them.
-fn needed_hosts(stored: &Stored) -> Vec<String> {
-    if stored.plan.runbook.starts_with("recover-") {
-        return Vec::new();
-    }
-    let members = stored.plan.baseline.model.members.iter();
-    members.filter(|member| member.up).filter_map(|member| member.host.clone()).collect()
 }
 
 /// Whether the host has a member, and responds neither to etcd requests nor to SSH.
@@ -200,7 +214,7 @@ mod tests {
             writes: Writes { accepted: Some(true), reason: None },
             alert: None,
             report: [problem("stop"), problem("logs")].into_iter().collect(),
-            rehearsed: None,
+            ..Health::default()
         };
         put_first(&mut health, &Evidence::default(), &[marked(progress)]);
         assert!(health.problems().is_sorted_by_key(|problem| problem.severity), "{health:?}");

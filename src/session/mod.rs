@@ -1,16 +1,17 @@
 //! What all commands share: settings, credentials, the flow from plan to run, and the state kept on this machine.
 
+pub(crate) mod accepted;
 pub mod act;
 pub mod act_options;
 pub(crate) mod adopt;
 pub(crate) mod calls;
+mod catch_up;
 pub(crate) mod choose;
 pub mod closing;
 pub(crate) mod confirm;
 pub(crate) mod connect;
 pub mod context;
 pub(super) mod current_run;
-mod explained;
 pub(crate) mod failed_starts;
 pub mod failure;
 pub mod folders;
@@ -26,11 +27,10 @@ pub mod restored_keys;
 pub(super) mod run_retention;
 pub(crate) mod secrets;
 pub mod settings;
+pub(crate) mod shared_runs;
 pub(crate) mod signals;
 pub(crate) mod stopped_run;
 pub mod timer;
-pub(crate) mod unfenced;
-pub(crate) mod visited_hosts;
 pub(crate) mod yaml_line;
 
 pub use context::Context;

@@ -1,40 +1,66 @@
 //! The last known state of each cluster, which commands save on this machine.
 
-use super::explained::{self, Effect};
+use super::accepted::{self, Intended};
 use super::settings::Settings;
+use super::shared_runs::OwnRuns;
 use super::{Context, folders};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{Observed, Remembered};
+use crate::cluster::runs::summary::{Effect, RunSummary};
 use crate::engine::plan::types::{Plan, PlannedCall};
+use crate::engine::run::summary;
 use crate::etcd_files::{Lineage, Manifest, Shelf};
 use crate::observe::compare::compare_voters;
-use crate::observe::losses::{LookResult, Lost};
+use crate::observe::known_runs::KnownRuns;
+use crate::observe::losses::LookResult;
 use crate::observe::record::LastKnown;
 use crate::procedures::backup::store;
 use crate::transport::Transport;
 
-/// The number of runs that a record lists as seen. Older runs are ruled out by their time.
-const SEEN_RUNS: usize = 8;
-
 /// Saves the observations, for `health`, for recovery and for completion. A failure is not fatal: it is reported with `-v`.
 pub(crate) fn remember(context: &Context, settings: &Settings, observed: &Observed) {
-    let _ = compare(context, settings, observed, None);
+    let seen = LookResult { cluster: &settings.cluster, observed, keys: None, now: context.now() };
+    let has_losses = last_record(&settings.cluster.name).is_some_and(|before| !seen.findings(&before).is_empty());
+    let runs = if has_losses { OwnRuns::read(context).of(&settings.cluster) } else { KnownRuns::default() };
+    let _ = compare(context, settings, &seen, &runs);
 }
 
 /// Saves the observations. Returns the record if something is lost that no run explains.
 pub(crate) fn compare(
     context: &Context,
     settings: &Settings,
-    observed: &Observed,
-    keys: Option<u64>,
+    seen: &LookResult<'_>,
+    runs: &KnownRuns,
 ) -> Option<LastKnown> {
-    let seen = LookResult { cluster: &settings.cluster, observed, keys, now: context.now() };
     let before = last_record(&settings.cluster.name);
-    let is_explained =
-        |seen: &LookResult<'_>, before: &LastKnown, lost: &Lost| is_explained(context, settings, (seen, before), lost);
-    let record = LastKnown::after(before.as_ref(), &seen, &is_explained)?;
+    let record = after(settings, before.as_ref(), seen, runs)?;
     save(context, before.as_ref(), &record);
     (!record.findings.is_empty()).then_some(record)
+}
+
+fn after(
+    settings: &Settings,
+    before: Option<&LastKnown>,
+    seen: &LookResult<'_>,
+    runs: &KnownRuns,
+) -> Option<LastKnown> {
+    let intended = Intended::new(settings);
+    runs.record_after(before, seen, &|seen, before, lost| intended.covers(seen, before, lost))
+}
+
+/// Replaces a last known state that runs have made obsolete, and returns whether it did. It records no new loss.
+pub(crate) fn catch_up(context: &Context, settings: &Settings, seen: &LookResult<'_>, runs: &KnownRuns) -> bool {
+    let Some(before) = last_record(&settings.cluster.name) else { return false };
+    let record = if seen.observed.is_identified() {
+        let is_explained = |record: &LastKnown| record.findings.is_empty() && !seen.findings(&before).is_empty();
+        after(settings, Some(&before), seen, runs).filter(is_explained)
+    } else {
+        let is_of_others = |run: &RunSummary| runs.find(&run.run).is_some_and(|known| known.from.is_some());
+        let mut unseen = runs.unseen(&before, seen.now);
+        let recovery = unseen.find(|run| run.is_done() && run.rewrites_history() && is_of_others(run));
+        recovery.map(|run| before.superseded(run))
+    };
+    record.inspect(|record| write(context, record)).is_some()
 }
 
 /// Saves the record, unless it says the same as the previous one.
@@ -56,24 +82,22 @@ pub(crate) fn save(context: &Context, before: Option<&LastKnown>, record: &LastK
 pub(super) async fn after_run(context: &Context, plan: &Plan, observed: &Observed, transport: &dyn Transport) {
     let cluster = &plan.cluster;
     let calls: Vec<&PlannedCall> = plan.calls().map(|(_, call)| call).collect();
-    let effects = Effect::of(calls.iter().copied());
-    let rewrites = effects.iter().any(Effect::rewrites_history);
+    let rewrites = summary::effects(calls.iter().copied()).iter().any(Effect::rewrites_history);
     if !rewrites && !calls.iter().any(|call| call.action.name.starts_with("member.")) {
         return;
     }
     let restored = if rewrites { note_restore(context, plan, observed) } else { None };
     let (seen, before) = (LookResult { cluster, observed, keys: None, now: context.now() }, last_record(&cluster.name));
-    let is_explained =
-        |seen: &LookResult<'_>, before: &LastKnown, lost: &Lost| explained::is_explained(context, seen, before, lost);
-    let record = LastKnown::after(before.as_ref(), &seen, &is_explained);
-    let Some(mut record) = record.filter(|_| before.is_some() || restored.is_some()) else { return };
+    let record = OwnRuns::read(context).of(cluster).record_after(before.as_ref(), &seen, &|_, _, _| false);
+    let Some(mut record) = record else { return };
+    if rewrites && record.findings.is_empty() && observed.read_revision.is_some() {
+        accepted::share(context, cluster, &record);
+    }
+    if before.is_none() && restored.is_none() {
+        return;
+    }
     if let Some(backup) = restored {
         record.earlier.add(backup.source.cluster_id, &backup.content.members);
-    }
-    if record.findings.is_empty() && observed.read_revision.is_some() {
-        record.keys = record.keys.filter(|_| !rewrites);
-        record.seen_runs.push(plan.run.clone());
-        record.seen_runs.drain(..record.seen_runs.len().saturating_sub(SEEN_RUNS));
     }
     write(context, &record);
     // The run may have replaced the member that differed.
@@ -113,15 +137,4 @@ pub(crate) fn lineage(store: &Shelf, cluster: &ClusterConfig) -> Lineage {
 /// Forgets a deleted cluster: the next one of this name must not be compared with it.
 pub(crate) fn forget(cluster: &str) {
     LastKnown::remove(&folders::records(), cluster);
-}
-
-/// Whether the loss needs no attention, because a run of this machine explains it.
-pub(crate) fn is_explained(
-    context: &Context,
-    settings: &Settings,
-    (seen, before): (&LookResult<'_>, &LastKnown),
-    lost: &Lost,
-) -> bool {
-    // Without an inventory a cluster is named after its address, which may belong to another cluster the next time.
-    !settings.knows_hosts || explained::is_explained(context, seen, before, lost)
 }

@@ -169,6 +169,8 @@ pub struct Settings {
     pub password: PasswordSource,
     /// The number of finished runs that are kept.
     pub keep_runs: u32,
+    /// The codes of problems that raise no alert.
+    pub ignored: Vec<crate::cluster::problem_code::Code>,
     /// The number of members that the inventory declares.
     pub want_members: Option<u32>,
     /// The version that the inventory declares.
@@ -228,6 +230,7 @@ pub(crate) async fn resolve_in(
         knows_hosts: !entry.file.is_empty() || !entry.listed.is_empty(),
         file: (!entry.file.is_empty()).then_some(entry.file),
         keep_runs: entry.keep_runs,
+        ignored: entry.ignored,
         want_members: entry.want_members,
         want_version: entry.want_version,
         cluster: entry.config,

@@ -3,6 +3,7 @@
 mod convert;
 mod errors;
 mod keys;
+mod leases;
 mod link;
 mod rpc;
 mod snapshot;

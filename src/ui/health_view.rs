@@ -158,6 +158,20 @@ pub fn problem_lines(problems: &[Problem], paint: Paint, columns: usize) -> Vec<
     problems.iter().map(paragraph).collect()
 }
 
+/// The code and the first sentence of each ignored problem. `None`: there is none.
+fn ignored_lines(ui: &Ui, health: &Health) -> Option<String> {
+    let line = |problem: &Problem| {
+        let first = problem.text.split_inclusive(". ").next().unwrap_or_default().trim_end();
+        entry(
+            &ui.paint().dim("ignored:"),
+            &format!("{}: {first}", problem.code),
+            &Hint::default(),
+            ui.screen.prose_width(),
+        )
+    };
+    health.ignored_problems().into_iter().map(line).reduce(|all, next| format!("{all}\n{next}"))
+}
+
 /// The headline and the table.
 fn overview(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health) -> String {
     let headline = text::wrap("", &headline(cluster, observed, health, ui.paint()), ui.screen.headline_width());
@@ -172,6 +186,7 @@ pub fn health_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health
     if ui.manner.verbose > 0 {
         parts.insert(1, checks::table(ui, &health.report));
     }
+    parts.extend(ignored_lines(ui, health));
     parts.extend(not_checked_lines(ui, &unchecked::phrases(health, observed)));
     let now = clock::now();
     if let Some(rehearsed) = health.rehearsed.as_ref().filter(|last| last.problems(now).is_empty()) {
@@ -263,6 +278,9 @@ pub fn nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health
     });
     let gaps = unchecked::failure_phrases(health, observed);
     let first = if gaps.is_empty() { first } else { format!("{first}; not checked: {}", gaps.join(", ")) };
+    let mut ignored: Vec<String> = health.ignored_problems().iter().map(|problem| problem.code.to_string()).collect();
+    ignored.dedup();
+    let first = if ignored.is_empty() { first } else { format!("{first}; ignored: {}", ignored.join(", ")) };
     let quorum = health.quorum;
     // A bar or a line feed would end the text part.
     let text =

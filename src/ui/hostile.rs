@@ -107,6 +107,9 @@ fn health() -> Health {
             hint: etcdops("start").arg(NAME).into(),
         })
         .collect(),
+        ignored: Vec::new(),
+        newest_backup: None,
+        certificate_ends: std::collections::BTreeMap::new(),
         rehearsed: Some(Rehearsal {
             backup: NAME.to_owned(),
             failure: Some(NAME.to_owned()),

@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use crate::base::clock::rfc3339;
-use crate::engine::event::{Event, RunOutcome};
+use crate::cluster::runs::summary::{Operator, RunOutcome, RunSummary};
+use crate::engine::run::operator;
 use crate::engine::run::state::State;
 use crate::engine::run::store::{Store, StoreError, Stored};
-use crate::engine::run::{left, operator};
 
 /// The state of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,11 +40,6 @@ impl RunStanding {
             self,
             Self::Failed | Self::InDoubt | Self::Stopped | Self::Crashed | Self::Elsewhere | Self::DoneUncleanly
         )
-    }
-
-    /// Whether the state follows from the record alone, and not from whether a process runs.
-    pub fn is_settled(self) -> bool {
-        !matches!(self, Self::Running | Self::Crashed | Self::Elsewhere | Self::Unreadable)
     }
 
     /// The state in words, and their tone.
@@ -88,44 +83,48 @@ pub struct RunRow {
     pub data: Vec<String>,
     /// Why the record cannot be read.
     pub problem: Option<String>,
+    /// The host whose record this is. `None`: it is the record of this account.
+    pub from: Option<String>,
 }
 
 /// The row of a run that could be read.
 pub fn row(stored: &Stored) -> RunRow {
-    let state = standing(&stored.state);
-    let at = |event: Option<&Event>| event.map(|event| rfc3339(event.at));
-    let done = stored.plan.steps.iter().filter(|step| stored.state.is_done(&step.path)).count();
+    summarized(&stored.summary())
+}
+
+/// The same from its summary.
+pub fn summarized(summary: &RunSummary) -> RunRow {
+    let progress = &summary.progress;
+    let state = standing_of(progress.abandoned, progress.ended, Some(&summary.operator));
     RunRow {
-        id: stored.id.to_string(),
+        id: summary.run.to_string(),
         state,
         resumable: state.resumable(),
-        cluster: Some(stored.plan.cluster.name.clone()),
-        runbook: Some(stored.plan.runbook.clone()),
-        title: Some(stored.plan.title.clone()),
-        began: at(stored.events.first()),
-        last: at(stored.events.last()),
-        by: stored.state.operator.as_ref().map(|operator| operator.who.clone()),
-        steps: Some(stored.plan.steps.len()),
-        steps_done: Some(done),
-        left: left::texts(&stored.plan, &stored.state),
-        data: left::data(&stored.plan, &stored.state),
+        cluster: Some(summary.cluster.clone()),
+        runbook: Some(summary.runbook.clone()),
+        title: Some(summary.title.clone()),
+        began: Some(rfc3339(summary.began)),
+        last: Some(rfc3339(summary.last)),
+        by: Some(summary.operator.who.clone()),
+        steps: Some(progress.steps),
+        steps_done: Some(progress.steps_done),
+        left: progress.left.clone(),
+        data: progress.data.clone(),
         problem: None,
+        from: None,
     }
 }
 
-/// All runs, newest first.
+/// All runs of this machine, newest first.
 ///
 /// # Errors
 /// The folder of runs cannot be read.
 pub fn rows(store: &Store) -> Result<Vec<RunRow>, StoreError> {
-    let found = store.rows(
-        |run, stored| match stored {
-            Ok(stored) => row(&stored),
-            Err(error) => unreadable(run.as_str(), &error.to_string()),
-        },
-        |row| row.state.is_settled(),
-    )?;
-    Ok(found.into_iter().map(|(_, row)| row).collect())
+    let rows = store.summaries()?.into_iter().map(|(run, summary)| match summary {
+        Ok(summary) => summarized(&summary),
+        Err(error) => unreadable(run.as_str(), &error.to_string()),
+    });
+    Ok(rows.collect())
 }
 
 /// The row of a run whose record cannot be read: it must not be missing from the list.
@@ -135,12 +134,16 @@ pub fn unreadable(id: &str, problem: &str) -> RunRow {
 
 /// The state of a run, from its record and from its process.
 pub fn standing(state: &State) -> RunStanding {
-    if state.abandoned {
+    standing_of(state.abandoned, state.ended, state.operator.as_ref())
+}
+
+fn standing_of(abandoned: bool, ended: Option<RunOutcome>, by: Option<&Operator>) -> RunStanding {
+    if abandoned {
         return RunStanding::Abandoned;
     }
-    match state.ended {
+    match ended {
         Some(outcome) => of_outcome(outcome),
-        None => match state.operator.as_ref().and_then(operator::lives) {
+        None => match by.and_then(operator::lives) {
             Some(true) => RunStanding::Running,
             Some(false) => RunStanding::Crashed,
             None => RunStanding::Elsewhere,
@@ -190,6 +193,8 @@ pub fn table(rows: &[RunRow]) -> Table {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::engine::event::Event;
+    use crate::engine::run::left;
     use crate::ui::paint::Paint;
     use crate::ui::sample;
 

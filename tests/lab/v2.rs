@@ -44,7 +44,8 @@ fn v2_data_comes_back_from_a_cold_copy_after_the_loss_of_everything() {
         };
         old_api("etcd-1", "set /app/old one");
         lab.etcdctl(&["put", "new", "two"]);
-        lab.etcdops(&["backup", "--yes"]).good();
+        let live = lab.etcdops(&["backup", "--yes"]);
+        assert!(live.code == Some(0) && live.stdout.contains("lacks the cluster's v2 data"), "{live:#?}");
         lab.etcdops(&["backup", "--offline", "etcd-2", "--yes"]).good();
         old_api("etcd-1", "set /app/late three");
         let listed: Value = serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).good()).unwrap();

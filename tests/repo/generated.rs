@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use etcdops::findings::problem::Code;
+
 use super::docs::{pages, top};
 use crate::support::cli::Cli;
 
@@ -45,6 +47,21 @@ fn the_runbook_reference_is_current() {
         is_current(&path, &super::reference::markdown()),
         "run: ETCDOPS_BLESS=1 cargo test --test main repo::generated"
     );
+}
+
+#[test]
+fn the_table_of_problem_codes_is_current() {
+    let mut text = String::from(
+        "# Problem codes\n\nEach problem that [`health`](health.md) or `alarms` reports has one of these codes. Codes are\n\
+         stable, and later releases may add some. Use them [in alerts](team.md#set-up-a-monitor).\n\n\
+         <!-- Generated from src/cluster/problem_code.rs. -->\n",
+    );
+    for codes in Code::ALL.chunk_by(|one, next| one.area() == next.area()) {
+        text += &format!("\n## {}\n\n| Code | Meaning |\n|---|---|\n", codes[0].area());
+        text.extend(codes.iter().map(|code| format!("| `{code}` | {} |\n", code.meaning())));
+    }
+    let path = top().join("docs/problem-codes.md");
+    assert!(is_current(&path, &text), "run: ETCDOPS_BLESS=1 cargo test --test main repo::generated");
 }
 
 /// Replaces the fenced block after each `<!-- screen: STEM -->` with the body of that golden file.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::etcd_files::Shelf;
+use etcdops::observe::known_runs::KnownRuns;
 use etcdops::observe::{Depth, Evidence};
 use etcdops::procedures::health::events::Events;
 use etcdops::procedures::health::examine::{Examined, Request, examine};
@@ -41,12 +42,13 @@ impl Prod {
         self.world.pass(SETTLE);
     }
 
-    /// Latencies are measured in real time, so they are replaced.
+    /// Latencies are measured in real time, so they are replaced. The command adds the fsync times.
     fn examine(&self) -> (Evidence, Health) {
         let examination = examine(&self.cluster, &self.world, Request::new(TIMEOUT, Depth::Thorough));
         let Examined { mut evidence, health, .. } = self.world.drive(examination).unwrap();
         for seen in &mut evidence.observed.members {
             seen.latency_ms = seen.latency_ms.map(|_| 2.4);
+            seen.fsync_ms = seen.latency_ms.map(|_| 1.2);
         }
         (evidence, health)
     }
@@ -134,7 +136,10 @@ fn a_single_member_without_a_backup_has_notes_and_no_problems() {
     assert_eq!(health.problems(), []);
     let single = |dead: &[String]| notes::single_member(&prod.cluster, &evidence.observed, &health, dead);
     assert_eq!(single(&["etcd-2".to_owned()]), None, "a dead host is not a spare");
-    let notes = [single(&[]).unwrap(), notes::no_backup(&prod.cluster, &health, &Shelf::default()).unwrap()];
+    let notes = [
+        single(&[]).unwrap(),
+        notes::no_backup(&prod.cluster, &health, &Shelf::default(), &KnownRuns::default()).unwrap(),
+    ];
     screen("notes", &format!("{}{}", prod.health(), health_view::notes_text(&prod.ui, &notes)));
 }
 

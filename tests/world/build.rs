@@ -264,6 +264,7 @@ impl Builder {
             frozen: false,
             marker: None,
             journals: BTreeMap::new(),
+            summaries: BTreeMap::new(),
             jobs: Shared::default(),
             leases: BTreeMap::new(),
             start_again: None,

@@ -79,7 +79,7 @@ impl State {
     }
 
     fn append_journal(&mut self, host: usize, op: &HostOp) -> Result<(), (Fault, String)> {
-        let HostOp::AppendJournal(op::AppendJournal { run, life, held, from_seq, text }) = op else {
+        let HostOp::AppendJournal(op::AppendJournal { run, life, held, from_seq, text, summary }) = op else {
             return Ok(());
         };
         let marker = self.hosts[host].marker.as_ref();
@@ -106,6 +106,7 @@ impl State {
             lines.truncate(kept);
             lines.extend(new.lines().map(Arc::from));
         }
+        self.hosts[host].summaries.insert(run.clone(), summary.clone());
         Ok(())
     }
 

@@ -60,6 +60,7 @@ impl State {
             }
             EtcdOp::HashKv { revision } => return Ok(self.hash_kv(host, *revision)),
             EtcdOp::CountKeys { revision } => return Ok(self.count_keys(host, *revision)),
+            EtcdOp::CountLeasedKeys => Ok(EtcdAnswer::Leased(etcdops::op::etcd::LeasedCount::default())),
             EtcdOp::Prove => {
                 if process.leader.is_none() {
                     Err("etcdserver: request timed out".to_owned())

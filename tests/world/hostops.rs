@@ -159,16 +159,7 @@ impl State {
             }
             HostOp::FreezeCheck(_) if !target.agent => return Err(no_freeze()),
             HostOp::FreezeCheck(_) => HostAnswer::Frozen(target.frozen),
-            HostOp::Leftovers(_) => HostAnswer::Leftovers(LeftoversSeen {
-                fenced: target.unit.fenced,
-                departed: target.unit.fenced && !target.unit.enabled,
-                frozen: target.agent.then_some(target.frozen),
-                leases: self.leases(host),
-                leases_given_up: std::collections::BTreeMap::new(),
-                overrides: target.overrides.keys().cloned().collect(),
-                no_start_limit: false,
-                marker: target.marker.clone(),
-            }),
+            HostOp::Leftovers(_) => HostAnswer::Leftovers(self.leftovers(host)),
             HostOp::OldData(op::OldData { data_dir, .. }) => HostAnswer::OldData(self.old_data(host, data_dir)),
             HostOp::ReadJournal(op::ReadJournal { run }) => {
                 let parts = target.journals.get(run.as_str());
@@ -186,6 +177,20 @@ impl State {
             HostOp::RunLook(op::RunLook { command, .. }) => HostAnswer::Ran(self.run_command(host, command)),
             other => return Err((Fault::Unsupported, format!("{} is no look", other.what()))),
         })
+    }
+
+    pub(super) fn leftovers(&self, host: usize) -> LeftoversSeen {
+        let target = &self.hosts[host];
+        LeftoversSeen {
+            fenced: target.unit.fenced,
+            departed: target.unit.fenced && !target.unit.enabled,
+            frozen: target.agent.then_some(target.frozen),
+            leases: self.leases(host),
+            overrides: target.overrides.keys().cloned().collect(),
+            marker: target.marker.clone(),
+            runs: target.summaries.values().map(|summary| (**summary).clone()).collect(),
+            ..LeftoversSeen::default()
+        }
     }
 
     /// Whether one host's etcd would reach the peer port of another.

@@ -71,6 +71,7 @@ impl State {
         if !op.for_upgrade {
             seen.ground.v2_before_upgrade = None;
         }
+        seen.leftovers = op.leftovers.then(|| Ok(self.leftovers(host).into()));
         if seen.main_pid.is_some() {
             let link =
                 |url: &String| PeerLinkSeen { url: url.clone(), address: None, reply: self.peer_reply(host, url) };

@@ -175,6 +175,7 @@ pub(super) struct SimHost {
     pub(super) marker: Option<Marker>,
     /// Run → the records of its journal, one line each.
     pub(super) journals: BTreeMap<String, Shared<Vec<Arc<str>>>>,
+    pub(super) summaries: BTreeMap<etcdops::base::id::RunId, Arc<etcdops::cluster::runs::summary::RunSummary>>,
     pub(super) jobs: Shared<BTreeMap<String, Job>>,
     /// Name → the time at which it ends.
     pub(super) leases: BTreeMap<String, u64>,

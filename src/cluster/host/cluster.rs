@@ -88,6 +88,9 @@ pub struct Keep {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backups {
     pub store: Option<PathBuf>,
+    /// The name or number of the Unix group that shares the store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     pub keep: Keep,
     #[serde(default)]
     pub encrypt: Encrypt,

@@ -15,7 +15,16 @@ pub(super) fn backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> 
         let hint = "name the keys: `encrypt: {to: age1…}`; `age-keygen -o FILE` makes one";
         reader.refuse_key(node, "copies leave this machine, so backups must be encrypted", Some(hint.into()));
     }
+    if let (Some(node), None) = (fields.get("group"), fields.get("store")) {
+        let hint = "name a directory that all accounts can reach: `store: /var/backups/etcdops`";
+        reader.refuse_key(
+            node,
+            "the default backup store is in a home directory, and cannot be shared",
+            Some(hint.into()),
+        );
+    }
     Backups {
+        group: reader.given(&fields, "group", InventoryReader::parsed),
         store: reader.given(&fields, "store", InventoryReader::local_path),
         keep: reader.given(&fields, "keep", |reader, node| Some(keep(reader, node))).unwrap_or_default(),
         encrypt: Encrypt {

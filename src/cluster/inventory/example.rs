@@ -30,6 +30,7 @@ pub(super) fn mapping_example(pointer: &str, found: &Value) -> Option<String> {
         [.., "freeze"] => "freeze: {on: COMMAND, off: COMMAND}".to_owned(),
         [.., "clients"] => "clients: {stop: COMMAND, start: COMMAND}".to_owned(),
         [.., "install"] => "install: {package: etcd-server}".to_owned(),
+        [.., "health"] => "health: {ignore: [v2-data]}".to_owned(),
         [.., "runs"] => "runs: {keep: 1000}".to_owned(),
         [.., "want"] => "want: {members: 3}".to_owned(),
         _ => return None,

@@ -43,6 +43,7 @@ pub(super) const CLUSTER_ONLY: &[Key] = &[
     Key("auth", Mapping(&[AUTH]), "The user that etcdops logs in as."),
     Key("clients", Mapping(&[CLIENTS]), "Commands on this machine around a recovery."),
     Key("backups", Mapping(&[BACKUPS]), "The backup library."),
+    Key("health", Mapping(&[HEALTH]), "What `health` raises alerts for."),
     Key("runs", Mapping(&[RUNS]), "The records of runs."),
     Key("install", Mapping(&[INSTALL]), "How another version of etcd gets onto the hosts: exactly one key."),
     Key(
@@ -126,6 +127,8 @@ pub(super) const INSTALL: &[Key] = &[
     Key("command", Text, "A shell command that installs etcd $VERSION on the host."),
 ];
 
+pub(super) const HEALTH: &[Key] = &[Key("ignore", List(&Text), "The codes of problems that raise no alert.")];
+
 pub(super) const RUNS: &[Key] = &[Key("keep", Count, "How many finished runs are kept (default: 1000).")];
 
 pub(super) const WANT: &[Key] = &[
@@ -135,6 +138,7 @@ pub(super) const WANT: &[Key] = &[
 
 pub(super) const BACKUPS: &[Key] = &[
     Key("store", Text, "Its folder (default: ~/.local/state/etcdops/backups)."),
+    Key("group", Either(&[Text, Count]), "The Unix group that shares the store (default: only you can read it)."),
     Key("keep", Mapping(&[KEEP]), "Which backups are kept (default: all)."),
     Key("encrypt", Mapping(&[ENCRYPT]), "Backups are encrypted with age."),
     Key("copies", Either(&[COPY_PLACE, List(&COPY_PLACE)]), "Buckets that get a copy of each backup."),

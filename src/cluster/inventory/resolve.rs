@@ -52,6 +52,10 @@ pub(super) fn cluster<'a>(
         call_timeout: reader.given(&fields, "timeout", InventoryReader::parsed).unwrap_or(DEFAULT_CALL_TIMEOUT),
     };
     let runs = reader.section(&fields, "runs", keys::RUNS);
+    let health = reader.section(&fields, "health", keys::HEALTH);
+    let codes = |reader: &InventoryReader<'a>, node: &Node<'a>| {
+        Some(reader.list(node).iter().filter_map(|code| reader.parsed(code)).collect())
+    };
     let want = reader.section(&fields, "want", keys::WANT);
     let mut entry = ClusterEntry {
         file: source.name.clone(),
@@ -62,6 +66,7 @@ pub(super) fn cluster<'a>(
         want_version: reader.given(&want, "version", InventoryReader::parsed),
         want_members: reader.given(&want, "members", InventoryReader::count).filter(|members| *members > 0),
         keep_runs: reader.given(&runs, "keep", InventoryReader::count).unwrap_or(DEFAULT_KEEP_RUNS),
+        ignored: reader.given(&health, "ignore", codes).unwrap_or_default(),
         origins: reader.take_origins(),
     };
     if let Some((_, first)) = endpoints.first() {

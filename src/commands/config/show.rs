@@ -130,6 +130,7 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
         list.add_from("clients.check", &clients.check, from);
     }
     list.add("backups.store", &cluster.backups.store);
+    list.add("backups.group", &cluster.backups.group);
     let keep = &cluster.backups.keep;
     for (name, count) in [
         ("last", keep.last),
@@ -155,6 +156,9 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
             Install::Command(command) => ("install.command", command),
         };
         list.add_from(key, value, settings.origins.of("install"));
+    }
+    if !settings.ignored.is_empty() {
+        list.add("health.ignore", settings.ignored.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "));
     }
     list.add("runs.keep", settings.keep_runs);
     list.add("want.members", settings.want_members);
@@ -200,6 +204,7 @@ clusters:
                 Origin::Environment("ETCDOPS_PASSWORD".into()),
             ),
             keep_runs: entry.keep_runs,
+            ignored: entry.ignored,
             want_members: entry.want_members,
             want_version: entry.want_version,
             notes: Vec::new(),

@@ -24,6 +24,8 @@ pub(super) struct LibraryReading {
     late: bool,
     /// What it has; nothing if there is no library. `None`: not known.
     pub(super) found: Option<Shelf>,
+    /// When its newest verified backup of the cluster was taken.
+    pub(super) newest: Option<jiff::Timestamp>,
 }
 
 impl LibraryReading {
@@ -70,8 +72,9 @@ impl LibraryReading {
                 let mut problems = Vec::new();
                 if !by_default || found.regular().next().is_some() {
                     let known = observed.or_remembered(&last_known(&settings.cluster.name));
-                    problems =
-                        problems::problems(&found, &Lineage::of(&found, &settings.cluster, &known), context.now());
+                    let lineage = Lineage::of(&found, &settings.cluster, &known);
+                    self.newest = found.newest_of_any_form(&lineage, context.now()).map(|kept| kept.manifest.taken);
+                    problems = problems::problems(&found, &lineage, context.now());
                     let places = &settings.cluster.backups.copies;
                     problems.extend(off_site_problems::problems(places, &sent, context.now()));
                 }

@@ -1,20 +1,22 @@
 //! `health --all`: every cluster of the inventory at once, one line each.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 
-use super::{Mode, Rounds, examine, exit, nagios, time_limit};
+use super::{HealthArgs, Mode, Rounds, examine, exit, nagios, time_limit};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Observed;
 use crate::findings::problem::{Code, critical};
 use crate::findings::{Check, CheckResult, Gap, Outcome, Report};
 use crate::playground::layout::CLUSTER as PLAYGROUND;
-use crate::procedures::health::verdict::{ClusterVerdict, Health, Quorum};
+use crate::procedures::health::verdict::Health;
 use crate::procedures::health::writes::Writes;
 use crate::session::settings::{GlobalOptions, Loaded, Surroundings, control_plane, load, resolve_in};
+use crate::session::shared_runs::OwnRuns;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::process;
 use crate::ui::Format;
@@ -25,7 +27,7 @@ const AT_ONCE: usize = 24;
 /// A cluster that takes longer than this lets the next one begin.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-pub(super) async fn run(context: &Context, try_write: bool) -> Result<Exit, Failure> {
+pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> {
     let global = &context.global;
     if global.cluster.is_some() || !global.endpoints.is_empty() || global.discovery_srv.is_some() {
         return Err(Failure::usage("cannot combine --all with a flag that selects one cluster")
@@ -36,10 +38,16 @@ pub(super) async fn run(context: &Context, try_write: bool) -> Result<Exit, Fail
     let names = names(&loaded, &surroundings)?;
     // Three members of each of a hundred clusters take more connections than a shell allows by default.
     process::allow_many_files();
+    let own_runs = Arc::new(OwnRuns::read(context));
+    let rounds = || {
+        let mut rounds = Rounds::new(args);
+        rounds.own_runs = Some(own_runs.clone());
+        rounds
+    };
     let turns = Semaphore::new(AT_ONCE);
     let asked = names.iter().map(async |name| {
         let turn = turns.acquire().await;
-        let mut look = pin!(one(context, &surroundings, &loaded, name, try_write));
+        let mut look = pin!(one(context, &surroundings, &loaded, name, rounds()));
         if let Ok(row) = tokio::time::timeout(PATIENCE, &mut look).await {
             return row;
         }
@@ -83,10 +91,10 @@ async fn one(
     surroundings: &Surroundings,
     loaded: &Loaded,
     name: &str,
-    try_write: bool,
+    rounds: Rounds,
 ) -> ClusterRow {
     let global = GlobalOptions { cluster: Some(name.to_owned()), ..context.global.clone() };
-    let (observed, health) = match look(context, &global, surroundings, loaded, try_write).await {
+    let (observed, health) = match look(context, &global, surroundings, loaded, rounds).await {
         Ok(found) => found,
         Err(failure) => (Observed::default(), unknown(context, &failure, name)),
     };
@@ -98,12 +106,11 @@ async fn look(
     global: &GlobalOptions,
     surroundings: &Surroundings,
     loaded: &Loaded,
-    try_write: bool,
+    mut rounds: Rounds,
 ) -> Result<(Observed, Health), Failure> {
     let settings = resolve_in(global, surroundings, loaded).await?;
     let transport = context.connect_unasked(&settings).await?;
     let bound = time_limit(context.ui.manner.format, settings.timeout, settings.look_timeout());
-    let mut rounds = Rounds::new(try_write);
     let (evidence, health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::InFleet).await;
     let health = super::with_flags(&health, &context.ui.cluster_flags().of_cluster(&settings.cluster.name));
     Ok((evidence.named(&settings.cluster), health))
@@ -117,11 +124,8 @@ fn unknown(context: &Context, failure: &Failure, name: &str) -> Health {
     let gap = Outcome::NotChecked(Gap::Failed("cannot connect to the cluster".to_owned()));
     report.add(Check::ALL.iter().map(|check| CheckResult::of_cluster(*check, gap.clone())));
     Health {
-        verdict: ClusterVerdict::Unknown,
-        quorum: Quorum::default(),
         writes: Writes { accepted: None, reason: Some("the cluster could not be asked".to_owned()) },
-        alert: None,
         report,
-        rehearsed: None,
+        ..Health::default()
     }
 }

@@ -1,46 +1,62 @@
 //! One health check: the examination of the cluster, and what the records of this machine add to it.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::watch;
-
+use super::Mode;
 use super::backups::LibraryReading;
 use super::preview::Preview;
-use super::{LATE, Mode};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
 use crate::findings::problem::Code;
 use crate::findings::{Check, CheckResult, Gap, Outcome};
-use crate::observe::losses::{LookResult, Lost};
+use crate::observe::compare::Hashing;
+use crate::observe::known_runs::{KnownRuns, LeftOnHost};
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence};
 use crate::procedures::health::examine::{self, Examined, HostAnswer, Request, host_gap};
-use crate::procedures::health::leftovers::{self, LeftOnHost};
-use crate::procedures::health::notes::Note;
+use crate::procedures::health::notes::{self, Note};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
+use crate::procedures::health::{leftovers, unfenced};
 use crate::procedures::maintenance::old_copies;
 use crate::procedures::recovery::rehearsal::Rehearsal;
+use crate::session::accepted::Intended;
 use crate::session::remembered::{self, last_record};
 use crate::session::settings::Settings;
-use crate::session::{Context, failed_starts, folders, marked_runs, stopped_run, unfenced, visited_hosts};
+use crate::session::shared_runs::OwnRuns;
+use crate::session::{Context, failed_starts, folders, marked_runs, stopped_run};
 use crate::transport::Transport;
 
 /// `--watch` inspects the hosts of a healthy cluster at most this often, because each inspection runs a script as root.
 const INSPECT_EVERY: Duration = Duration::from_secs(10);
 
 /// What one round of `--watch` passes on to the next.
+#[derive(Default)]
 pub(super) struct Rounds {
     try_write: bool,
+    /// The codes of `--ignore`.
+    ignored: Vec<Code>,
+    /// The runs of this account, if they are read once for many clusters.
+    pub(super) own_runs: Option<Arc<OwnRuns>>,
     pub(super) library: LibraryReading,
     /// The notes of the last round about elections and restarts.
     pub(super) notes: Vec<Note>,
+    /// The runs that the last round knew.
+    pub(super) runs: KnownRuns,
+    /// The last round had no earlier state to compare with.
+    pub(super) is_first_check: bool,
     /// The last inspection, with the hosts that responded. It is kept only while the cluster is healthy.
     inspected: Option<(Instant, Vec<HostAnswer>)>,
 }
 
 impl Rounds {
-    pub(super) fn new(try_write: bool) -> Self {
-        Self { try_write, library: LibraryReading::default(), notes: Vec::new(), inspected: None }
+    pub(super) fn new(args: &super::HealthArgs) -> Self {
+        Self { try_write: args.try_write, ignored: args.ignore.clone(), ..Self::default() }
+    }
+
+    /// The notes about runs.
+    pub(super) fn run_notes(&self, now: jiff::Timestamp) -> impl Iterator<Item = Note> {
+        notes::recovery_elsewhere(&self.runs, now).into_iter().chain(stopped_run::note(&self.runs))
     }
 }
 
@@ -54,77 +70,97 @@ pub(super) async fn examine(
     mode: Mode,
 ) -> (Evidence, Health) {
     let started = Instant::now();
-    let remaining = || Span(bound.0.saturating_sub(started.elapsed()));
     let cluster = &settings.cluster;
     rounds.library.look(settings);
-    let (asked, verbose) = (mode != Mode::InFleet, context.ui.manner.verbose > 0);
-    let (suspects, others) = hosts_by_suspicion(settings, asked, verbose);
-    let before = last_record(&cluster.name);
-    let no_record = why_no_record(&cluster.name);
-    let is_explained = |seen: &LookResult<'_>, before: &LastKnown, lost: &Lost| {
-        remembered::is_explained(context, settings, (seen, before), lost)
-    };
+    let (before, no_record) = (last_record(&cluster.name), why_no_record(&cluster.name));
+    let own = rounds.own_runs.clone().unwrap_or_else(|| Arc::new(OwnRuns::read(context)));
+    let (own_runs, intended) = (own.of(cluster), Intended::new(settings));
     let preview = Preview::new(context, settings, matches!(mode, Mode::Once | Mode::Deep));
-    let (healthy, is_healthy) = watch::channel(None);
-    let progress = |evidence: &Evidence, health: &Health, awaited: &[String]| {
-        preview.show(evidence, health, awaited);
-        healthy.send_replace(Some(health.verdict == ClusterVerdict::Healthy));
-    };
     let recent = rounds.inspected.take().filter(|(at, _)| at.elapsed() < INSPECT_EVERY);
     let request = Request {
         inventory: settings.knows_hosts,
-        no_hosts: (!asked).then_some("--all"),
+        no_hosts: (mode == Mode::InFleet).then_some("--all"),
         inspected: recent.as_ref().map_or(&[][..], |(_, hosts)| hosts),
-        deep: mode == Mode::Deep,
+        hashing: hashing(mode, recent.is_some()),
         try_write: rounds.try_write,
         metrics: true,
         accept: mode == Mode::Accepting,
         before: before.as_ref(),
-        is_explained: &is_explained,
-        progress: Some(&progress),
+        runs: Some(&own_runs),
+        is_explained: &|seen, before, lost| intended.covers(seen, before, lost),
+        progress: Some(&|evidence, health, awaited| preview.show(evidence, health, awaited)),
         ..Request::new(bound, Depth::Thorough)
     };
-    let (Examined { mut evidence, mut health, mut hosts, record }, mut left, early, old_copies) = tokio::join!(
+    // With `-v`, further queries look for old data and for freezes by other tools.
+    let is_searched = context.ui.manner.verbose > 0 && mode != Mode::InFleet && settings.knows_hosts;
+    let searched: Vec<&Host> = cluster.hosts.iter().filter(|_| is_searched && transport.reaches_hosts()).collect();
+    let (Examined { mut evidence, mut health, mut hosts, record, runs }, left, old_copies) = tokio::join!(
         preview.during(examine::examine(cluster, transport, request), transport),
-        leftovers::ask(&suspects, transport, bound),
-        leftovers_unless_healthy(&others, transport, bound, is_healthy),
-        old_copies::ask(
-            if verbose && transport.reaches_hosts() { &suspects[..] } else { &[] },
-            transport,
-            bound,
-            false
-        )
+        leftovers::ask(&searched, transport, bound),
+        old_copies::ask(&searched, transport, bound, false)
     );
+    let left = if left.is_empty() { leftovers::of_answers(&hosts) } else { left };
     if mode == Mode::Accepting {
-        report_acceptance(context, settings, &evidence);
+        super::accept::finish(context, settings, &evidence, record.as_ref());
+        rounds.library = LibraryReading::default();
+        rounds.library.look(settings);
     }
     if let Some(record) = &record {
         remembered::save(context, before.as_ref(), record);
     }
-    rounds.notes = super::trends::add(context, (&cluster.name, before.is_some()), &hosts, &mut evidence, &mut health);
-    if health.verdict != ClusterVerdict::Healthy {
-        left.extend(match early {
-            Some(early) => early,
-            None => leftovers::ask(&others, transport, remaining()).await,
-        });
-    } else if mode == Mode::Again {
-        hosts.retain(|(host, answer)| answer.is_ok() && !has_findings(&health, host));
+    rounds.is_first_check = before.is_none() && mode != Mode::Accepting;
+    rounds.notes =
+        super::trends::add(context, (&cluster.name, before.is_some()), (&hosts, &runs), &mut evidence, &mut health);
+    let unread = unread_runs(&hosts, &left);
+    if health.verdict == ClusterVerdict::Healthy && mode == Mode::Again {
+        hosts.retain(|(host, answer)| answer.is_ok() && !has_findings(&health, host) && is_idle(&left, host));
         rounds.inspected = Some((recent.map_or(started, |(at, _)| at), hosts));
     }
     health.add(old_copies::problems(&old_copies));
-    if before.is_none() && mode != Mode::Accepting {
+    if rounds.is_first_check {
         health.report.add([CheckResult::of_cluster(Check::DataLoss, Outcome::NotChecked(no_record))]);
     }
-    add_backups(context, settings, &evidence, &mut health, &mut rounds.library, remaining()).await;
-    add_runs(context, settings, transport, (&evidence, &mut health), &left, asked).await;
-    let errors = left.iter().filter_map(|(host, found)| Some((host, found.as_ref().err()?)));
-    let errors = errors.chain(old_copies.iter().filter_map(|(host, found)| Some((host, found.as_ref().err()?))));
-    health.report.add(errors.map(|(host, error)| search_gap(&evidence, host, host_gap(error, bound))));
-    let skipped = others.iter().chain(&suspects).filter(|host| left.iter().all(|(name, _)| *name != host.name));
-    let needs = || Gap::NotRequested(if transport.reaches_hosts() { "needs -v" } else { "--no-ssh" }.to_owned());
-    health.report.add(skipped.map(|host| search_gap(&evidence, &host.name, needs())));
+    let remaining = Span(bound.0.saturating_sub(started.elapsed()));
+    add_backups(context, settings, &evidence, &mut health, &mut rounds.library, remaining).await;
+    add_runs(context, settings, transport, (&evidence, &mut health), left, &runs).await;
+    let errors = old_copies.iter().filter_map(|(host, found)| Some((host, found.as_ref().err()?)));
+    let errors = errors.filter(|(host, _)| health.report.of(Check::Runs).all(|known| !known.hosts.contains(host)));
+    let errors: Vec<_> = errors.map(|(host, error)| search_gap(&evidence, host, host_gap(error, bound))).collect();
+    health
+        .report
+        .add(errors.into_iter().chain(unread.into_iter().map(|(host, gap)| search_gap(&evidence, &host, gap))));
+    let own_gap = own.gap.clone().filter(|_| mode != Mode::InFleet);
+    health.report.add(own_gap.map(|gap| CheckResult::of_cluster(Check::Runs, Outcome::NotChecked(gap))));
+    health.ignored = [&settings.ignored[..], &rounds.ignored].concat();
+    rounds.runs = runs;
     preview.end();
     (evidence, health)
+}
+
+/// `is_recent`: an earlier round of `--watch` has just made the routine checks.
+fn hashing(mode: Mode, is_recent: bool) -> Hashing {
+    match mode {
+        Mode::Deep => Hashing::Always,
+        Mode::Accepting => Hashing::InDoubt,
+        Mode::Again if is_recent => Hashing::InDoubt,
+        Mode::Once | Mode::Again | Mode::InFleet => Hashing::Routine,
+    }
+}
+
+/// Whether no run is at work on the host, so that its answer can be used again.
+fn is_idle(left: &[LeftOnHost], host: &str) -> bool {
+    leftovers::markers(left).iter().all(|(_, hosts)| !hosts.contains(&host))
+}
+
+/// The hosts that were inspected, but whose runs could not all be read.
+fn unread_runs(hosts: &[HostAnswer], left: &[LeftOnHost]) -> Vec<(String, Gap)> {
+    let inspected = left.iter().filter(|(host, _)| hosts.iter().any(|(name, answer)| name == host && answer.is_ok()));
+    let gap = |(host, left): &LeftOnHost| match left {
+        Ok(left) if left.unreadable_runs == 0 => None,
+        Ok(_) => Some((host.clone(), Gap::Unavailable("a record is damaged, or is from a newer etcdops".to_owned()))),
+        Err(error) => Some((host.clone(), Gap::Failed(error.message.clone()))),
+    };
+    inspected.filter_map(gap).collect()
 }
 
 /// Why there is no last known state to compare with. The next record replaces one that cannot be read.
@@ -151,37 +187,14 @@ fn has_findings(health: &Health, host: &str) -> bool {
     })
 }
 
-/// The hosts on which runs may have left something, and the other hosts. The search costs a second SSH round trip.
-fn hosts_by_suspicion(settings: &Settings, asked: bool, verbose: bool) -> (Vec<&Host>, Vec<&Host>) {
-    let cluster = &settings.cluster;
-    let mut visited = visited_hosts::hosts(&cluster.name);
-    visited.extend(unfenced::hosts(&cluster.name));
-    let hosts = cluster.hosts.iter().filter(|_| asked && settings.knows_hosts);
-    hosts.partition(|host| verbose || visited.contains(&host.name))
-}
-
-/// Searches the hosts for leftovers of runs as soon as the cluster turns out to be unhealthy or slow to respond.
-async fn leftovers_unless_healthy(
-    hosts: &[&Host],
-    transport: &dyn Transport,
-    bound: Span,
-    mut is_healthy: watch::Receiver<Option<bool>>,
-) -> Option<Vec<LeftOnHost>> {
-    let started = Instant::now();
-    let _ = tokio::time::timeout(LATE.min(bound.0 / 3), is_healthy.changed()).await;
-    if *is_healthy.borrow() == Some(true) {
-        return None;
-    }
-    let remaining = Span(bound.0.saturating_sub(started.elapsed()));
-    tokio::select! {
-        found = leftovers::ask(hosts, transport, remaining) => Some(found),
-        _ = is_healthy.wait_for(|healthy| *healthy == Some(true)) => None,
-    }
-}
-
 /// Replaces the placeholder that `examine` has for a check of this machine's records.
 fn begin(health: &mut Health, check: Check) {
-    health.report.results.retain(|result| result.check != check || !matches!(result.outcome, Outcome::NotChecked(_)));
+    let is_placeholder = |result: &CheckResult| {
+        result.check == check
+            && result.hosts.is_empty()
+            && matches!(result.outcome, Outcome::NotChecked(Gap::NotRequested(_)))
+    };
+    health.report.results.retain(|result| !is_placeholder(result));
     health.report.add([CheckResult::of_cluster(check, Outcome::Passed)]);
 }
 
@@ -197,6 +210,7 @@ async fn add_backups(
     health.add(library.problems(context, settings, &evidence.observed, remaining.0).await);
     if let Some(found) = &library.found {
         health.with_library(evidence, found);
+        health.newest_backup = library.newest;
     }
     health.rehearsed = Rehearsal::read(&folders::rehearsals(), &settings.cluster.name);
     if let Some(rehearsed) = &health.rehearsed {
@@ -219,37 +233,23 @@ async fn add_runs(
     settings: &Settings,
     transport: &dyn Transport,
     (evidence, health): (&Evidence, &mut Health),
-    left: &[LeftOnHost],
-    asked: bool,
+    mut left: Vec<LeftOnHost>,
+    runs: &KnownRuns,
 ) {
-    let name = &settings.cluster.name;
     begin(health, Check::Runs);
     if health.verdict != ClusterVerdict::Healthy {
-        health.add(leftovers::unanswered_host(left, &evidence.observed));
+        health.add(leftovers::unanswered_host(&left, &evidence.observed));
     }
-    visited_hosts::forget_clean(name, left);
-    let marked = marked_runs::find(context, left, transport).await;
-    health.add(leftovers::problems(left, &|run| marked_runs::commands(&marked, run)));
-    health.add(unfenced::problems(settings, &evidence.observed, left));
-    // The warning about a dead host covers its endpoint.
-    let dead = unfenced::hosts(name);
-    health.report.results.retain(|result| {
-        let is_stray = matches!(&result.outcome, Outcome::Failed(problem) if problem.code == Code::StrayEndpoint);
-        !(is_stray && result.hosts.iter().all(|host| dead.contains(host)))
-    });
-    failed_starts::replace_advice(context, name, health);
+    for (host, left) in &mut left {
+        if let Ok(left) = left {
+            // Not every kind of service can be disabled.
+            left.departed |= runs.has_departed(host);
+        }
+    }
+    let marked = marked_runs::find(context, &left, runs, transport).await;
+    health.add(leftovers::problems(&left, &|run| marked_runs::commands(&marked, run)));
+    unfenced::add(health, runs, (&settings.cluster, &evidence.observed), &left);
+    failed_starts::replace_advice(runs, context.now(), health);
     marked_runs::put_first(health, evidence, &marked);
-    if asked {
-        health.report.add(stopped_run::check(context, name, &marked));
-    }
-}
-
-fn report_acceptance(context: &Context, settings: &Settings, evidence: &Evidence) {
-    let ui = &context.ui;
-    let name = &settings.cluster.name;
-    if evidence.observed.is_identified() {
-        ui.say(&format!("Accepted the current state of {name}."));
-    } else {
-        ui.warn(&format!("cannot accept the state of {name}: no member reports the cluster ID and member list"));
-    }
+    health.add(stopped_run::problem(runs, &marked).into_iter().collect());
 }

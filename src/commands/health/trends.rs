@@ -1,9 +1,8 @@
 //! Keeps the counters of each check, and adds what has changed since the last one.
 
-use jiff::Timestamp;
-
 use crate::base::files::{create_private_dir, safe_name, write_cache};
 use crate::observe::Evidence;
+use crate::observe::known_runs::KnownRuns;
 use crate::procedures::health::examine::HostAnswer;
 use crate::procedures::health::notes::Note;
 use crate::procedures::health::trends::{Checkpoint, Reading, compare};
@@ -14,7 +13,7 @@ use crate::session::{Context, folders};
 pub(super) fn add(
     context: &Context,
     (cluster, is_known): (&str, bool),
-    hosts: &[HostAnswer],
+    (hosts, runs): (&[HostAnswer], &KnownRuns),
     evidence: &mut Evidence,
     health: &mut Health,
 ) -> Vec<Note> {
@@ -27,7 +26,8 @@ pub(super) fn add(
         hosts,
         now: context.now(),
         is_healthy: health.verdict == ClusterVerdict::Healthy,
-        was_planned: &|since| has_run(context, cluster, since),
+        // A scheduled backup neither restarts members nor moves leadership.
+        was_planned: &|since| runs.summaries().any(|run| run.locks_hosts && run.last >= since),
     };
     let trends = compare(&reading, before.as_ref());
     if trends.next.cluster_id.is_some()
@@ -41,16 +41,4 @@ pub(super) fn add(
     }
     health.add(trends.problems);
     trends.notes
-}
-
-/// Whether a run that may restart members or move leadership has been active since then. A scheduled backup does neither.
-fn has_run(context: &Context, cluster: &str, since: Timestamp) -> bool {
-    let store = context.runs();
-    let runs = store.list().unwrap_or_default();
-    let recent = runs.iter().filter(|run| {
-        let modified = std::fs::metadata(store.journal_of(run)).and_then(|journal| journal.modified());
-        modified.is_ok_and(|at| Timestamp::try_from(at).is_ok_and(|at| at >= since))
-    });
-    let mut plans = recent.filter_map(|run| store.load(run).ok()).map(|run| run.plan);
-    plans.any(|plan| plan.cluster.name == cluster && plan.runbook != "backup")
 }

@@ -70,7 +70,7 @@ pub(super) async fn resolve_on_seed(
     }
     let transport = secrets.connect(&hosts::with_hosts(draft, std::slice::from_ref(&seed.host))?)?;
     let peer_urls = unknown.iter().flat_map(|member| member.peer_urls.clone()).collect();
-    let query = op::InspectWithLinks { peer_urls, for_upgrade: false };
+    let query = op::InspectWithLinks { peer_urls, ..Default::default() };
     let links =
         ask_host(&seed.host, query, &transport, HOST_LOOK_BOUND).await.map(|seen| seen.peer_links).unwrap_or_default();
     let mut has_new = false;

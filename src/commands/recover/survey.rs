@@ -9,6 +9,7 @@ use crate::cluster::proxy::USE_MEMBERS;
 use crate::commands::backups::shelf_of;
 use crate::etcd_files::Shelf;
 use crate::host::misplaced::{SERVICE_MOVED, Wrong};
+use crate::observe::known_runs::KnownRuns;
 use crate::observe::record::LastKnown;
 use crate::procedures::health::leftovers::{self, LeftOnHost};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
@@ -18,6 +19,7 @@ use crate::procedures::recovery::menu::{self, BackupFound, Findings};
 use crate::session::calls::shelf;
 use crate::session::misplaced::{UnknownService, require_known};
 use crate::session::remembered::{self, last_record};
+use crate::session::shared_runs::OwnRuns;
 use crate::session::{Failure, marked_runs};
 use crate::ui::recover_view;
 
@@ -28,6 +30,7 @@ pub(super) struct Survey {
     pub(super) backups: Vec<BackupFound>,
     pub(super) record: Option<LastKnown>,
     left: Vec<LeftOnHost>,
+    runs: KnownRuns,
 }
 
 impl Survey {
@@ -47,10 +50,13 @@ impl Survey {
         if let Some(proxy) = found.evidence.observed.hidden_by_proxy() {
             return Err(Failure::refused(format!("cannot recover {}: {proxy}", cluster.name)).hint(USE_MEMBERS));
         }
+        let runs = OwnRuns::read(context).of(cluster).with_answers(cluster, &found.evidence.observed, &left);
+        remembered::catch_up(context, settings, &found.evidence.look_result(cluster, context.now()), &runs);
         let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
         let voters = found.evidence.recall(cluster, &members);
         let around = Circumstances { now: context.now(), inventory: settings.knows_hosts, voters };
-        found.evidence.lost = remembered::compare(context, settings, &found.evidence.observed, found.evidence.keys());
+        found.evidence.lost =
+            remembered::compare(context, settings, &found.evidence.look_result(cluster, context.now()), &runs);
         let health = verdict(&found.evidence, cluster, around);
         // An unreadable backup store does not rule out the other methods.
         let stored = shelf(transport, ADDING).await.unwrap_or_else(|error| {
@@ -61,7 +67,7 @@ impl Survey {
         let record = last_record(&cluster.name);
         let backups = BackupFound::of(&all, cluster, &found.known(record.as_ref()), context.now());
         ui.status(None);
-        Ok(Self { found, health, backups, record, left })
+        Ok(Self { found, health, backups, record, left, runs })
     }
 
     pub(super) fn past(&self) -> (&[BackupFound], Option<&LastKnown>) {
@@ -70,7 +76,9 @@ impl Survey {
 
     /// A run that has not ended blocks every other one.
     pub(super) async fn refuse_unfinished_run(&self, restorer: &Restorer<'_>) -> Result<(), Failure> {
-        marked_runs::refuse_if_unfinished(&marked_runs::find(restorer.context, &self.left, restorer.transport).await)
+        marked_runs::refuse_if_unfinished(
+            &marked_runs::find(restorer.context, &self.left, &self.runs, restorer.transport).await,
+        )
     }
 }
 

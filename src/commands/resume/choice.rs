@@ -1,14 +1,47 @@
 //! Finds the run that `resume` continues.
 
 use crate::base::id::RunId;
+use crate::engine::event::RunOutcome;
 use crate::engine::run::store::Stored;
 use crate::engine::run::{left, lock};
-use crate::session::{Context, Exit, Failure};
+use crate::observe::known_runs::KnownRun;
+use crate::session::adopt::{self, AdoptedRun};
+use crate::session::{Context, Exit, Failure, shared_runs};
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};
 
+/// The run to resume, and the host whose journal is used. The hosts are asked if this account has no such run.
+pub(super) async fn find(
+    context: &Context,
+    name: Option<&str>,
+    from: Option<String>,
+) -> Result<(AdoptedRun, Option<String>), Failure> {
+    let (name, from) = if from.is_some() {
+        (name.map(str::to_owned), from)
+    } else {
+        let missing = match find_own(context, name).await {
+            Ok(stored) => return Ok((AdoptedRun::own(stored), None)),
+            Err(missing) => missing,
+        };
+        let runs = shared_runs::of_selected(context).await;
+        let is_resumable =
+            |run: &&KnownRun| run.from.is_some() && run.summary.progress.ended != Some(RunOutcome::Refused);
+        let found = name.map_or_else(|| runs.open().find(is_resumable), |name| shared_runs::named(&runs, name));
+        let (name, from) = shared_runs::to_take_over(found.ok_or(missing)?)?;
+        (Some(name), from)
+    };
+    let host = from.as_deref().unwrap_or_default();
+    let (settings, transport) = context.connected().await?;
+    let run = match &name {
+        Some(name) => adopt::parse_full_name(name)?,
+        None => run_of_marker(host, &transport).await?,
+    };
+    let adopted = adopt::find_run(context, (&run, host), &settings.cluster, &transport).await?;
+    Ok((adopted.ok_or_else(|| no_record(&run, host))?, from))
+}
+
 /// The named run, or the newest unfinished one of the cluster that is chosen.
-pub(super) async fn find_own(context: &Context, prefix: Option<&str>) -> Result<Stored, Failure> {
+async fn find_own(context: &Context, prefix: Option<&str>) -> Result<Stored, Failure> {
     let store = context.runs();
     let wrong = |error: &dyn std::error::Error| {
         Failure::of(Exit::Usage, error).hint("if it was started on another machine: etcdops resume RUN --from HOST")
@@ -73,18 +106,18 @@ fn newest<'r>(open: &[&'r RunRow], chosen: Option<&str>) -> Result<&'r RunRow, F
 }
 
 /// The run whose marker is on the host.
-pub(super) async fn run_of_marker(host: &str, transport: &dyn Transport) -> Result<RunId, Failure> {
+async fn run_of_marker(host: &str, transport: &dyn Transport) -> Result<RunId, Failure> {
     let marker = lock::read(transport, host).await?;
     let run = marker.map(|marker| marker.run);
     run.ok_or_else(|| {
-        Failure::usage(format!("no unfinished run has locked {host}"))
-            .cause("nothing was changed")
-            .hint("to list the runs of this machine: etcdops runs list\nto resume a run that holds no lock: etcdops resume RUN --from HOST")
+        Failure::usage(format!("no unfinished run has locked {host}")).cause("nothing was changed").hint(
+            "to list the runs: etcdops runs list\nto resume a run that holds no lock: etcdops resume RUN --from HOST",
+        )
     })
 }
 
 /// There is nothing to resume, but its markers are still there.
-pub(super) fn no_record(run: &RunId, host: &str) -> Failure {
+fn no_record(run: &RunId, host: &str) -> Failure {
     Failure::usage(format!("no journal of run {run} found on this machine or on any reachable host"))
         .cause("it was killed before its first change, so nothing was changed")
         .hint(format!(

@@ -60,7 +60,9 @@ pub(super) async fn look_again(
 /// Refuses a run whose cluster has been replaced by something else than the run itself.
 fn of_another_cluster(stored: &Stored, expected: &Model, now: &Observed) -> Option<Failure> {
     let (planned, found) = (expected.cluster_id?, now.cluster_id?);
-    if planned == found || left::may_have_changed_cluster_id(&stored.plan, &stored.state) {
+    // The plan of such a run may describe either side of the split.
+    let fences_side = stored.plan.calls().any(|(_, call)| call.fences_side());
+    if planned == found || fences_side || left::may_have_changed_cluster_id(&stored.plan, &stored.state) {
         return None;
     }
     let run = &stored.id;

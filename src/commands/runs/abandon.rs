@@ -9,7 +9,6 @@ use futures_util::future::join_all;
 use self::restart::Restarts;
 use super::markers::clear_markers;
 use super::{changed_settings, find};
-use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
@@ -19,21 +18,28 @@ use crate::engine::event::{Event, EventKind};
 use crate::engine::plan::types::CALL_BOUND;
 use crate::engine::run::consent::{Question, QuestionKind};
 use crate::engine::run::journal::{FileJournal, Journal, Record};
+use crate::engine::run::state::State;
 use crate::engine::run::store::Stored;
-use crate::engine::run::{left, lock, operator};
+use crate::engine::run::{left, lock, operator, summary};
 use crate::observe::{Depth, observe};
-use crate::op::{self, Unwatched};
+use crate::op;
 use crate::procedures::health::leftovers;
 use crate::session::adopt::{self, AdoptedRun};
-use crate::session::calls::on_host;
 use crate::session::confirm::confirm;
 use crate::session::manual::{Units, manual};
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, shared_runs};
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunStanding};
 
 pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, yes: bool) -> Result<Exit, Failure> {
+    let (name, from) = if from.is_none() && context.runs().find(run).is_err() {
+        let runs = shared_runs::of_selected(context).await;
+        shared_runs::named(&runs, run).map_or_else(|| Ok((run.to_owned(), None)), shared_runs::to_take_over)?
+    } else {
+        (run.to_owned(), from.map(str::to_owned))
+    };
+    let (run, from) = (name.as_str(), from.as_deref());
     let run = match from {
         None => AdoptedRun::own(find(&context.runs(), Some(run)).map_err(|failure| {
             failure.hint("if it was started on another machine: etcdops runs abandon RUN --from HOST")
@@ -152,7 +158,12 @@ async fn give_up(
         let wrong = |error| Failure::of(Exit::Refused, &error);
         let record = Record::of(event).map_err(wrong)?;
         journal.append(&record).map_err(wrong)?;
-        copy_to_hosts(&stored.plan.cluster, &stored.id, &record, transport).await;
+        let state = State::of(&stored.plan, stored.events.iter().chain([&*record]));
+        let (run, text, summary) =
+            (stored.id.clone(), format!("{}\n", record.line()), summary::of(&stored.plan, &state));
+        let op =
+            op::AppendJournal { run, life: None, held: false, from_seq: record.seq, text, summary: summary.into() };
+        shared_runs::copy_to_hosts(&stored.plan, op, &[], transport).await;
     }
     let cluster = &stored.plan.cluster;
     let all: Vec<&Host> = cluster.hosts.iter().collect();
@@ -226,21 +237,6 @@ fn unfinished_member(member: &Member, cluster: &ClusterConfig) -> Option<(String
         format!("the new member {id}{place} {what}"),
         format!("to finish adding it: {first}\nto remove it: etcdops remove-member {id}"),
     ))
-}
-
-/// Appends the end to the hosts' copies of the record, for other bastions. A host that cannot be reached keeps its old copy.
-async fn copy_to_hosts(cluster: &ClusterConfig, run: &RunId, record: &Record, transport: &dyn Transport) {
-    let copies = cluster.hosts.iter().map(async |host| {
-        let op = op::AppendJournal {
-            run: run.clone(),
-            life: None,
-            held: false,
-            from_seq: record.seq,
-            text: format!("{}\n", record.line()),
-        };
-        transport.perform(&on_host(&host.name, op, CALL_BOUND), &Unwatched).await
-    });
-    let _best_effort = join_all(copies).await;
 }
 
 /// Reports the hosts that the run has fenced: etcd stays stopped there, also at the next boot.

@@ -221,7 +221,9 @@ fn no_backup(cache: &ExpressionCache<'_>) -> Refusal {
         let damage = kept.manifest.damage.as_ref()?;
         Some(format!("\n{} is damaged: {damage}", kept.manifest.name))
     });
-    Refusal { hint: Some(hint.to_owned()), ..Refusal::usage(format!("{why}{}", damaged.unwrap_or_default())) }
+    let mut refusal = Refusal::usage(format!("{why}{}", damaged.unwrap_or_default()));
+    refusal.detail.lacks_backup = true;
+    Refusal { hint: Some(hint.to_owned()), ..refusal }
 }
 
 fn known_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {

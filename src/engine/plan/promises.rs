@@ -129,10 +129,12 @@ impl Promises {
             Data::Swapped => false,
         };
         let starts = |at: &usize| plan.steps[*at].calls.iter().any(PlannedCall::starts_member);
+        // What was seen before such a plan may be the side that it fences, so there is nothing to compare with.
+        let is_comparable = plan.locks_hosts() && !plan.calls().any(|(_, call)| call.fences_side());
         Self {
             data,
             are_enforced: is_built_in(&plan.runbook) || plan.summary.enforce,
-            checkpoints: if plan.locks_hosts() { checkpoints(plan, replacement.unwrap_or(0)) } else { Vec::new() },
+            checkpoints: if is_comparable { checkpoints(plan, replacement.unwrap_or(0)) } else { Vec::new() },
             replacement,
             cold_start: (replacement.unwrap_or(0)..plan.steps.len()).find(starts).filter(|_| !is_described),
         }

@@ -38,7 +38,7 @@ pub fn simulate(
         action.effect(site, &mut after).map_err(Impossible::Effect)?;
     }
     let during = worst_moment(model, &after, calls, at_once);
-    if !model.has_quorum() || (after.has_quorum() && during.has_quorum()) {
+    if !model.has_quorum() || after.is_served_elsewhere() || after.has_quorum() && during.has_quorum() {
         return Ok(Simulated { after, outage: None });
     }
     let lost = if after.has_quorum() { &during } else { &after };

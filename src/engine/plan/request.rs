@@ -66,6 +66,8 @@ pub struct Detail {
     pub loses_quorum: bool,
     /// The other refusals of the plan follow from this one.
     pub causes_others: bool,
+    /// The backup store has no backup to restore.
+    pub lacks_backup: bool,
     /// A condition was not checked because these hosts did not respond.
     pub silent_hosts: Vec<String>,
     /// The title that the plan would have had. It is empty if the parameters are invalid.

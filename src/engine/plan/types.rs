@@ -220,6 +220,13 @@ impl Plan {
     }
 }
 
+impl PlannedCall {
+    /// Whether it fences one side of a split cluster. The plan's model may describe either side.
+    pub fn fences_side(&self) -> bool {
+        self.action.name == "side.fence"
+    }
+}
+
 impl PlannedStep {
     /// Whether this step takes the hold of that group.
     fn takes(&self, group: &str) -> bool {

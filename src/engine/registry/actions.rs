@@ -31,6 +31,7 @@ use crate::step::kind::ActionKind;
 /// The actions, in the order of the reference.
 pub static ACTIONS: &[ActionKind] = &[
     service_stop::KIND,
+    steps::side_fence::KIND,
     service_start::KIND,
     service_restart::KIND,
     service_inspect::KIND,

@@ -5,6 +5,7 @@ mod recent;
 mod recheck;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures_util::StreamExt;
 
@@ -21,11 +22,11 @@ pub use self::recheck::undone_services;
 use super::attempt::{Attempt, later};
 use super::consent::Consent;
 use super::interrupt::Interrupt;
-use super::left;
 use super::lock::{self, LockLost, Locked};
 use super::next::{Next, next};
 use super::recorder::Recorder;
 use super::verify::Outage;
+use super::{left, summary};
 
 /// Carries out one consented plan.
 pub struct Driver<'a, 'r> {
@@ -256,6 +257,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             let part = missing.entry(host.clone()).or_insert_with(|| (from_seq, String::new()));
             part.1.push_str(&text);
         }
+        let summary = Arc::new(self.recorder.with_state(|state| summary::of(self.plan, state)));
         let copies = missing.iter().map(|(host, (from_seq, text))| {
             let op = op::AppendJournal {
                 run: self.plan.run.clone(),
@@ -263,6 +265,7 @@ impl<'a, 'r> Driver<'a, 'r> {
                 held: change,
                 from_seq: *from_seq,
                 text: text.clone(),
+                summary: Arc::clone(&summary),
             };
             lock::call_host(self.transport, host, op.into())
         });

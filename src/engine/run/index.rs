@@ -1,15 +1,14 @@
-//! A cache of the list entries of finished runs, so that their journals need not be read again. It can be deleted at any time.
+//! A cache of the summaries of finished runs, so that their journals need not be read again. It can be deleted at any time.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::base::files;
 use crate::base::id::RunId;
+use crate::cluster::runs::summary::RunSummary;
 
 const FILE: &str = "index.json";
 
@@ -32,9 +31,7 @@ impl Stamp {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct FinishedRun {
     pub(super) stamp: Stamp,
-    pub(super) began: Timestamp,
-    /// The entry in the list.
-    pub(super) row: Value,
+    pub(super) summary: RunSummary,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

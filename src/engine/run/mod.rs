@@ -22,5 +22,6 @@ pub mod recorder;
 mod reverted;
 pub mod state;
 pub mod store;
+pub mod summary;
 mod transition;
 mod verify;

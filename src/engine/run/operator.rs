@@ -14,9 +14,17 @@ pub fn here() -> Operator {
     Operator { who: format!("{user}@{host}"), machine: machine(), pid, pid_started: started(pid).unwrap_or(0) }
 }
 
-/// Whether the process of a run still runs; `None`: it ran on another machine.
+/// Whether the process of a run still runs. `None`: it ran on another machine, or this account cannot see it.
 pub fn lives(operator: &Operator) -> Option<bool> {
-    (operator.machine == machine()).then(|| started(operator.pid) == Some(operator.pid_started))
+    let is_visible = operator.machine == machine() && !is_hidden(operator.pid);
+    is_visible.then(|| started(operator.pid) == Some(operator.pid_started))
+}
+
+/// Whether the process belongs to another user, and `hidepid` hides it.
+fn is_hidden(pid: u32) -> bool {
+    let exists = |pid| rustix::process::test_kill_process(pid) == Err(rustix::io::Errno::PERM);
+    let number = i32::try_from(pid).ok().and_then(rustix::process::Pid::from_raw);
+    number.is_some_and(exists) && fs::read(format!("/proc/{pid}/stat")).is_err()
 }
 
 /// The name in `/etc/passwd`, or the number.

@@ -4,13 +4,14 @@ use futures_util::future::join_all;
 
 use super::driver::Ending;
 use super::lock::{self, LockError};
+use super::operator;
 use super::recorder::Recorder;
 use super::store::{Store, Stored};
-use super::{left, operator};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::quote::quote;
-use crate::engine::event::RunOutcome;
+use crate::cluster::runs::summary::RunSummary;
+use crate::engine::event::{Event, EventKind, RunOutcome};
 use crate::op::host::Marker;
 use crate::op::{self};
 use crate::transport::{Transport, ask_host};
@@ -51,17 +52,25 @@ pub struct OtherRun {
 impl OtherRun {
     /// From its record on this machine.
     pub fn recorded(stored: &Stored) -> Self {
-        Self { run: stored.id.clone(), progress: progress(stored), from: None }
+        Self::summarized(&stored.summary(), None)
+    }
+
+    /// From its summary. `from`: the host that has it, unless it is from the record on this machine.
+    pub fn summarized(summary: &RunSummary, from: Option<String>) -> Self {
+        Self { run: summary.run.clone(), progress: progress(summary), from }
     }
 
     /// `own`: its record on this machine, if there is one. `hosts`: where copies are searched, the host with the marker first.
     pub async fn find(marker: &Marker, own: Option<Stored>, hosts: &[&str], transport: &dyn Transport) -> Self {
         let run = marker.run.clone();
-        // Another machine may have continued the run: then the record here is out of date.
-        let is_current = |stored: &Stored| {
-            let by = stored.state.operator.as_ref();
-            by.is_some_and(|by| by.machine == marker.machine)
+        // Another account or machine may have continued the run: then the record here is out of date.
+        let has_set_marker = |event: &Event| match &event.kind {
+            EventKind::Created { operator, .. } | EventKind::Resumed { operator, .. } => {
+                operator.life() == marker.life()
+            }
+            _ => false,
         };
+        let is_current = |stored: &Stored| stored.events.iter().any(has_set_marker);
         if let Some(stored) = own.as_ref().filter(|stored| is_current(stored)) {
             return Self::recorded(stored);
         }
@@ -70,7 +79,7 @@ impl OtherRun {
         let longest = found.iter().max_by_key(|(_, stored)| stored.state.last_seq);
         let (progress, from) = match (found.first(), longest) {
             // The copies may lack the last records.
-            (Some((host, _)), Some((_, stored))) => match progress(stored) {
+            (Some((host, _)), Some((_, stored))) => match progress(&stored.summary()) {
                 RunProgress::Over if !stored.state.has_ended() => (RunProgress::Elsewhere, Some(*host)),
                 progress => (progress, Some(*host)),
             },
@@ -122,11 +131,11 @@ impl OtherRun {
     }
 }
 
-fn progress(stored: &Stored) -> RunProgress {
-    let (plan, state) = (&stored.plan, &stored.state);
-    let mut holds = left::unfinished(plan, state);
-    if !state.has_ended() {
-        match state.operator.as_ref().and_then(operator::lives) {
+fn progress(summary: &RunSummary) -> RunProgress {
+    let state = &summary.progress;
+    let mut holds = state.holds.clone();
+    if state.ended.is_none() && !state.abandoned {
+        match operator::lives(&summary.operator) {
             Some(true) => return RunProgress::UnderWay,
             None => return RunProgress::Elsewhere,
             Some(false) if state.changes_began && holds.is_empty() => {
@@ -136,8 +145,7 @@ fn progress(stored: &Stored) -> RunProgress {
         }
     }
     // A reverted stop can be resumed, but that must not be recommended: it would cost the quorum again.
-    let is_settled = state.ended == Some(RunOutcome::Done) || state.has_reverted_stop();
-    let is_over = state.abandoned || !state.changes_began || is_settled;
+    let is_over = summary.is_closed() || !state.changes_began || state.reverted_stop;
     match (holds.is_empty(), is_over) {
         (false, _) => RunProgress::Unfinished(holds),
         (true, true) => RunProgress::Over,

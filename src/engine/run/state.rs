@@ -105,6 +105,8 @@ fn needs_stopped(plan: &Plan, state: &State, (stop, stopped): StepCall<'_>) -> b
 #[derive(Clone, Debug, Default)]
 pub struct State {
     pub last_seq: u64,
+    /// The times of the first and the last record.
+    pub span: Option<(jiff::Timestamp, jiff::Timestamp)>,
     pub operator: Option<Operator>,
     /// Hosts with a marker set by a process of this run.
     pub locked: BTreeSet<String>,
@@ -155,6 +157,7 @@ impl State {
             return;
         }
         self.last_seq = event.seq;
+        self.span = Some((self.span.map_or(event.at, |(first, _)| first), event.at));
         self.phase = self.phase.after(&event.kind);
         match &event.kind {
             EventKind::Created { operator, .. } => self.operator = Some(operator.clone()),

@@ -5,12 +5,10 @@ use std::fs::TryLockError;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-
 use crate::base::files::{self, FileError};
 use crate::base::id::{self, RunId, RunIdError};
 use crate::base::ownership::{self, Kind};
+use crate::cluster::runs::summary::RunSummary;
 use crate::engine::event::{Event, EventKind};
 use crate::engine::plan::types::Plan;
 
@@ -59,6 +57,15 @@ pub struct Stored {
     /// Length of the record that was read.
     pub bytes: u64,
 }
+
+impl Stored {
+    pub fn summary(&self) -> RunSummary {
+        super::summary::of(&self.plan, &self.state)
+    }
+}
+
+/// A run with its summary, or with the reason why its journal cannot be read.
+pub type Listed = (RunId, Result<RunSummary, StoreError>);
 
 impl Store {
     pub fn new(folder: PathBuf) -> Self {
@@ -111,7 +118,7 @@ impl Store {
         let runs = entries.filter_map(Result::ok).filter_map(|entry| entry.file_name().to_str()?.parse::<RunId>().ok());
         let began = |run: &RunId| {
             let stamp = Stamp::of(&self.journal_of(run))?;
-            index.get(run, stamp).map_or_else(|| self.began(run), |known| Some(known.began))
+            index.get(run, stamp).map_or_else(|| self.began(run), |known| Some(known.summary.began))
         };
         // Names do not give this order: they contain the minute in which the plan was made, and it may be carried out much later.
         let mut runs: Vec<(jiff::Timestamp, RunId)> = runs.filter_map(|run| Some((began(&run)?, run))).collect();
@@ -130,32 +137,28 @@ impl Store {
         whole.then(|| at.and_then(|at| at.parse().ok()).unwrap_or(jiff::Timestamp::MIN))
     }
 
-    /// The list entry of each run, newest first. Entries of runs that are `over` are saved, so that their journals are not read again.
-    pub fn rows<T: Serialize + DeserializeOwned>(
-        &self,
-        row: impl Fn(&RunId, Result<Stored, StoreError>) -> T,
-        over: impl Fn(&T) -> bool,
-    ) -> Result<Vec<(RunId, T)>, StoreError> {
+    /// The summary of each run, newest first, or why its journal cannot be read. Summaries of runs that have ended are cached.
+    pub fn summaries(&self) -> Result<Vec<Listed>, StoreError> {
         let mut index = Index::open(&self.folder);
-        let mut rows = Vec::new();
+        let mut listed = Vec::new();
         for run in self.listed(&index)? {
             let stamp = Stamp::of(&self.journal_of(&run));
-            let known = stamp.and_then(|stamp| index.get(&run, stamp));
-            if let Some(known) = known.and_then(|known| serde_json::from_value(known.row.clone()).ok()) {
-                rows.push((run, known));
+            if let Some(known) = stamp.and_then(|stamp| index.get(&run, stamp)) {
+                let summary = known.summary.clone();
+                listed.push((run, Ok(summary)));
                 continue;
             }
-            let found = row(&run, self.load(&run));
-            if let (true, Some(stamp), Some(began)) = (over(&found), stamp, self.began(&run))
-                && let Ok(row) = serde_json::to_value(&found)
+            let stored = self.load(&run);
+            if let (Ok(stored), Some(stamp)) = (&stored, stamp)
+                && stored.state.has_ended()
             {
-                index.put(&run, FinishedRun { stamp, began, row });
+                index.put(&run, FinishedRun { stamp, summary: stored.summary() });
             }
-            rows.push((run, found));
+            listed.push((run, stored.map(|stored| stored.summary())));
         }
-        let there: BTreeSet<&RunId> = rows.iter().map(|(run, _)| run).collect();
+        let there: BTreeSet<&RunId> = listed.iter().map(|(run, _)| run).collect();
         index.close(&self.folder, |run| there.contains(run));
-        Ok(rows)
+        Ok(listed)
     }
 
     /// Removes the record of a run that is over. `false`: a process has it open, or its folder contains something else.

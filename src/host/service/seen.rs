@@ -123,6 +123,8 @@ pub struct ServiceSeen {
     pub api_server_endpoints: Vec<String>,
     /// New connections from this host to other members. Only `InspectWithLinks` tests them.
     pub peer_links: Vec<super::PeerLinkSeen>,
+    /// What runs have left on the host, or why that cannot be read. Only `InspectWithLinks` reads it, on request.
+    pub leftovers: Option<Result<Arc<super::LeftoversSeen>, String>>,
 }
 
 /// The space on a file system.

@@ -3,11 +3,11 @@
 use super::{Reports, belongs, is_mute, is_not_ready, leader};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
-use crate::cluster::observed::{Observed, Symptom};
+use crate::cluster::observed::{Observed, PermanentKeys, Symptom};
 use crate::cluster::proxy::Proxy;
 use crate::observe::answers::{Answers, EndpointAnswers};
 use crate::observe::views::{MemberListVersion, label, views};
-use crate::observe::{Evidence, separate};
+use crate::observe::{Evidence, separate, sides};
 use crate::op::{EtcdAnswer, Fault, HttpAnswer};
 
 pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
@@ -53,6 +53,8 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
             member_list_known,
             members: rows,
             proxies: proxies.collect(),
+            sides: sides::find(cluster, &endpoints),
+            permanent_keys: reports.permanent_keys(),
             ..Observed::default()
         },
         login_failure: login_failure(&endpoints),
@@ -66,7 +68,7 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
         read_denied: endpoints
             .iter()
             .any(|endpoint| matches!(&endpoint.read, Some(Err(error)) if error.fault == Fault::Auth)),
-        v2_data: v2_answers.find_map(has_v2_keys),
+        v2_data: v2_answers.find_map(HttpAnswer::has_v2_keys),
         alarms: reports.alarms(),
         counts: counts.collect(),
         metrics: endpoints.iter().filter_map(|place| Some((place.url.clone(), place.all_metrics.clone()?))).collect(),
@@ -107,6 +109,15 @@ fn other_views(
 }
 
 impl Reports<'_> {
+    fn permanent_keys(&self) -> Option<PermanentKeys> {
+        let is_ours = |(place, endpoint): &(usize, &EndpointAnswers)| {
+            !self.separate.contains_key(place)
+                && endpoint.status_ok().is_some_and(|status| belongs(status, self.cluster_id))
+        };
+        let mut ours = self.endpoints.iter().enumerate().filter(is_ours);
+        ours.find_map(|(_, endpoint)| Some(endpoint.leased?.permanent(endpoint.keys?.keys)))
+    }
+
     /// The newest revision that a read through the quorum gave.
     fn read_revision(&self) -> Option<u64> {
         let of_ours = self.endpoints.iter().enumerate().filter(|(place, _)| !self.separate.contains_key(place));
@@ -120,14 +131,4 @@ impl Reports<'_> {
         });
         read.max()
     }
-}
-
-/// Whether `/v2/keys/` lists any key.
-fn has_v2_keys(answer: &HttpAnswer) -> Option<bool> {
-    if answer.status != 200 {
-        return None;
-    }
-    let body: serde_json::Value = serde_json::from_str(&answer.body).ok()?;
-    let nodes = body.get("node")?.get("nodes").and_then(serde_json::Value::as_array);
-    Some(nodes.is_some_and(|nodes| !nodes.is_empty()))
 }

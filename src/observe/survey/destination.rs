@@ -20,6 +20,7 @@ impl<'a> Survey<'a> {
             EndpointQuestion::Live => client("/livez"),
             EndpointQuestion::Ready => client("/health?exclude=NOSPACE&exclude=CORRUPT"),
             EndpointQuestion::Keys => etcd(EtcdOp::CountKeys { revision: 0 }),
+            EndpointQuestion::Leases => etcd(EtcdOp::CountLeasedKeys),
             EndpointQuestion::OldKeys => client("/v2/keys/"),
             EndpointQuestion::Quota => client("/metrics"),
             EndpointQuestion::PeerVersion => peer("/version"),

@@ -44,6 +44,14 @@ impl Survey<'_> {
         members.all(|member| self.cluster.host_of_member(member).is_some())
     }
 
+    /// Whether reads have succeeded only under other leaders than that of this endpoint. It may serve a second cluster.
+    fn names_other_leader(&self, place: &EndpointAnswers) -> bool {
+        let leader = |place: &EndpointAnswers| place.status_ok()?.leader;
+        let proved = self.answers.endpoints.iter().filter(|other| other.proves_quorum());
+        let leaders: Vec<Id> = proved.filter_map(leader).collect();
+        !leaders.is_empty() && leader(place).is_some_and(|own| !leaders.contains(&own))
+    }
+
     /// Whether the answer to a question is no longer waited for.
     fn is_needless(&self, endpoint: usize, question: EndpointQuestion, proved: bool) -> bool {
         let place = &self.answers.endpoints[endpoint];
@@ -62,12 +70,14 @@ impl Survey<'_> {
         // A host of the inventory without a member is not waited for.
         let stranger =
             self.depth == Depth::Brief && proved && self.member(endpoint).is_none() && self.outnumbers_others();
-        let spare = (!place.configured && place.expected.is_none() || stranger) && !self.known.is_empty();
+        let spare = (!place.configured && place.expected.is_none() || stranger)
+            && !self.known.is_empty()
+            && !self.names_other_leader(place);
         match question {
             EndpointQuestion::Status if spare && self.hosts_are_known() => true,
             EndpointQuestion::Members | EndpointQuestion::Read if spare => true,
             EndpointQuestion::Read => {
-                let enough = proved && self.depth == Depth::Brief;
+                let enough = proved && self.depth == Depth::Brief && !self.names_other_leader(place);
                 enough && !matches!(place.status_error(), Some(error) if error.fault == Fault::Auth)
                     || place.status_error().is_some_and(|error| error.fault != Fault::Auth)
             }

@@ -83,8 +83,13 @@ impl Survey<'_> {
                 || is_first && status.db_size > ASK_QUOTA_ABOVE);
         let is_small = status.db_size_in_use.unwrap_or(status.db_size) <= COUNTED_EVERYWHERE;
         let answering = places.iter().filter(|place| place.status_ok().is_some());
-        if is_small || answering.count() == 1 {
+        let counts_keys = is_small || answering.count() == 1;
+        let counts_leases = has_leader && self.leases_asked.insert(status.cluster_id);
+        if counts_keys || counts_leases {
             self.ask(endpoint, EndpointQuestion::Keys, self.short_timeout());
+        }
+        if counts_leases {
+            self.ask(endpoint, EndpointQuestion::Leases, self.short_timeout());
         }
         if has_old_api && self.asks_old_keys {
             self.ask_old_keys(endpoint);

@@ -1,10 +1,13 @@
-//! Adds to the host's copy of the journal, for `resume --from`. Refused if the marker is not this process's.
+//! Adds to the host's copy of the journal, and replaces the run's summary there. Refused if the marker is not this process's.
+
+use std::sync::Arc;
 
 use super::marker::in_marker;
 use super::script::{RECORD, Script};
 use super::{Life, Op};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
+use crate::cluster::runs::summary::RunSummary;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct AppendJournal {
@@ -15,6 +18,8 @@ pub struct AppendJournal {
     pub from_seq: u64,
     /// Records without secrets.
     pub text: String,
+    /// The run after these records.
+    pub summary: Arc<RunSummary>,
 }
 
 impl Op for AppendJournal {
@@ -31,7 +36,8 @@ impl Op for AppendJournal {
 
     fn input(&self) -> Result<Option<String>, String> {
         let end = if self.text.is_empty() || self.text.ends_with('\n') { "" } else { "\n" };
-        Ok(Some(format!("{}{end}", self.text)))
+        let summary = serde_json::to_string(&*self.summary).map_err(|error| error.to_string())?;
+        Ok(Some(format!("{summary}\n{}{end}", self.text)))
     }
 
     fn run(&self) -> Option<&RunId> {

@@ -240,4 +240,5 @@ $(cat "$f")"; }
   done
   for f in "$ours"/*.lease; do [ ! -e "$f" ] || { n=${f##*/}; put lease "${n%.lease} $(cat "$f")"; }; done
   ! again_armed || put starts_again yes
+  [ "${with_leftovers:-}" != yes ] || all_leftovers own | pute leftovers
 }

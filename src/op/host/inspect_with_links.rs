@@ -13,12 +13,14 @@ use crate::host::settings::tls::tls_file;
 /// With less time than this, a peer that does not respond gets no second attempt.
 const TIME_FOR_RETRY: Duration = Duration::from_secs(8);
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct InspectWithLinks {
     /// Nothing is tested unless etcd is running on the host.
     pub peer_urls: Vec<String>,
     /// Also search the WAL, as `InspectForUpgrade` does.
     pub for_upgrade: bool,
+    /// Also read what runs have left on the host.
+    pub leftovers: bool,
 }
 
 impl Op for InspectWithLinks {
@@ -110,7 +112,7 @@ mod tests {
         let settings = [("peer-cert-file".to_owned(), setting)].into();
         let service = ServiceSeen { main_pid: Some(7), settings, ..ServiceSeen::default() };
         let records = Frame::parse(format!("peer_links:{}\n{lines}\nend x 0\n", lines.len()).as_bytes(), "x").unwrap();
-        let op = InspectWithLinks { peer_urls: urls.iter().map(ToString::to_string).collect(), for_upgrade: false };
+        let op = InspectWithLinks { peer_urls: urls.iter().map(ToString::to_string).collect(), ..Default::default() };
         op.links(&records, &service).into_iter().map(|link| link.reply).collect()
     }
 

@@ -1,16 +1,43 @@
-//! Looks for what etcdops has left on the host: leases, fences, freezes.
-
-use std::collections::BTreeMap;
+//! Reads what runs have left on the host: leases, fences, freezes, the marker and the summaries of runs.
 
 use super::script::{COMMAND, Script};
-use super::{Marker, Op, Query};
+use super::{LeftoversSeen, Op, Query};
 use super::{ReadMarker, freeze_check, read_marker};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
+use crate::cluster::runs::summary::RunSummary;
 use crate::host::service::{leases, manager};
 
+/// The shell functions, apart from those of the host's service.
+const FUNCTIONS: [&str; 4] = [COMMAND, read_marker::FUNCTIONS, freeze_check::FUNCTIONS, include_str!("leftovers.sh")];
+
 #[derive(Clone, Debug, PartialEq)]
-pub struct Leftovers;
+pub struct Leftovers {
+    /// Also report a freeze that no run has made. This runs the inventory's check on every host.
+    pub any_freeze: bool,
+}
+
+impl Leftovers {
+    /// Adds this query to the script of an inspection. The inventory's check then runs only if a run has frozen the host.
+    pub fn extend(host: &Host, mut inspect: Script) -> Script {
+        inspect.functions.extend(FUNCTIONS);
+        inspect.flag("with_leftovers", true).maybe("freeze_check", check_command(host))
+    }
+
+    /// The answer inside the records of such an inspection.
+    pub fn within(records: &Frame) -> Result<LeftoversSeen, String> {
+        let inner = [records.bytes("leftovers").unwrap_or_default(), b"\nend leftovers 0\n"].concat();
+        let inner = Frame::parse(&inner, "leftovers").map_err(|error| error.to_string())?;
+        if !inner.yes("complete") {
+            return Err(inner.filled("message").unwrap_or_else(|| "the host reported no result".to_owned()));
+        }
+        Self::read(&inner)
+    }
+}
+
+fn check_command(host: &Host) -> Option<&String> {
+    host.freeze.as_ref()?.check.as_ref()
+}
 
 impl Op for Leftovers {
     fn what(&self) -> String {
@@ -18,14 +45,9 @@ impl Op for Leftovers {
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        let check = host.freeze.as_ref().and_then(|freeze| freeze.check.as_ref());
-        let call = if check.is_some() {
-            "op_leftovers\nop_read_marker\nop_freeze_check"
-        } else {
-            "op_leftovers\nop_read_marker"
-        };
-        let functions = [manager(host).script(), COMMAND, read_marker::FUNCTIONS, freeze_check::FUNCTIONS];
-        Ok(Script::new(&functions, call).maybe("command", check))
+        let functions = [&[manager(host).script()][..], &FUNCTIONS].concat();
+        let call = if self.any_freeze { "all_leftovers any" } else { "all_leftovers own" };
+        Ok(Script::new(&functions, call).maybe("freeze_check", check_command(host)))
     }
 }
 
@@ -34,6 +56,8 @@ impl Query for Leftovers {
 
     fn read(records: &Frame) -> Result<LeftoversSeen, String> {
         let (leases, leases_given_up) = leases(records);
+        let lines = records.text("summaries").unwrap_or_default();
+        let summaries: Vec<_> = lines.lines().filter(|line| !line.is_empty()).map(RunSummary::parse).collect();
         Ok(LeftoversSeen {
             fenced: records.yes("fenced"),
             departed: records.yes("departed"),
@@ -43,23 +67,8 @@ impl Query for Leftovers {
             leases_given_up,
             overrides: records.all("override"),
             marker: ReadMarker::read(records)?,
+            unreadable_runs: summaries.iter().filter(|summary| summary.is_none()).count(),
+            runs: summaries.into_iter().flatten().collect(),
         })
     }
-}
-
-/// Files of etcdops on a host.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LeftoversSeen {
-    pub fenced: bool,
-    /// It is fenced and disabled, like a host that was removed from the cluster: nothing is left to do.
-    pub departed: bool,
-    pub frozen: Option<bool>,
-    /// Lease name → expiry, RFC 3339.
-    pub leases: BTreeMap<String, String>,
-    /// Leases that the host gave up: name → time, RFC 3339.
-    pub leases_given_up: BTreeMap<String, String>,
-    pub overrides: Vec<String>,
-    /// The drop-in is in place that lets systemd wait for etcd's start without limit.
-    pub no_start_limit: bool,
-    pub marker: Option<Marker>,
 }

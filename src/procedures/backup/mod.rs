@@ -6,6 +6,7 @@
 //!   `backup.verify`, `keys.compare`, `keys.restore`
 //! - Conditions: `backup`, `encryption_key`, `service_address`, `terminating`
 
+pub mod accepted;
 pub mod checks;
 pub mod choice;
 pub mod naming;

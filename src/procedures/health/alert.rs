@@ -9,6 +9,8 @@ pub enum Alert {
     SplitInto(usize),
     /// These hosts or endpoints serve a separate cluster.
     SplitOff(Vec<String>),
+    /// Several leaders serve under one cluster ID.
+    Forked,
     ClusterChanged,
     DataLost,
     MembersLost,
@@ -23,7 +25,7 @@ impl Alert {
         match self {
             Self::RefusesWrites(reason) => format!("refuses all writes ({reason})"),
             Self::SplitInto(clusters) => format!("is split into {clusters} clusters"),
-            Self::SplitOff(_) => "is split".to_owned(),
+            Self::SplitOff(_) | Self::Forked => "is split".to_owned(),
             Self::ClusterChanged => "has a different cluster ID".to_owned(),
             Self::DataLost => "has lost data".to_owned(),
             Self::MembersLost => "has lost members".to_owned(),
@@ -39,6 +41,7 @@ impl Alert {
             Self::RefusesWrites(reason) => format!("refuses all writes: {reason}"),
             Self::SplitInto(clusters) => format!("split into {clusters} clusters of one"),
             Self::SplitOff(places) => format!("split: {} on its own", places.join(", ")),
+            Self::Forked => "split: more than one leader".to_owned(),
             Self::ClusterChanged => "not the cluster that it was".to_owned(),
             Self::DataLost => "data lost".to_owned(),
             Self::MembersLost => "members lost".to_owned(),

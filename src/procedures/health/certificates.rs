@@ -1,5 +1,7 @@
 //! Checks the certificate files on the hosts. Open connections hide a fault in them until a member restarts.
 
+use std::collections::BTreeMap;
+
 use jiff::{SignedDuration, Timestamp};
 
 use super::next_start::{UnitOnHost, own_units, results};
@@ -38,6 +40,21 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitO
         found.extend(problems.map(result));
     }
     found
+}
+
+/// For the endpoint of each member, the first expiry among the certificate that it serves, its CA, and the files on its host.
+pub(super) fn ends(observed: &Observed, hosts: &[UnitOnHost]) -> BTreeMap<String, Timestamp> {
+    let first = |seen: &MemberSeen| {
+        let mut ends: Vec<Timestamp> = seen.certificate_not_after.into_iter().collect();
+        ends.extend(seen.trusted_ca.as_ref().map(|ca| ca.not_after));
+        if let Some((host, service)) = hosts.iter().find(|(host, _)| seen.host.as_ref() == Some(host)) {
+            ends.extend(Peer { host, service, seen }.file_ends().map(|(end, ..)| end));
+            let of_api_server = service.client_certificates().into_iter().filter(|one| one.is_of_api_server);
+            ends.extend(of_api_server.map(|one| one.certificate.not_after));
+        }
+        Some((seen.endpoint.clone(), ends.into_iter().min()?))
+    };
+    observed.members.iter().filter_map(first).collect()
 }
 
 struct Peer<'a> {
@@ -104,18 +121,23 @@ impl Peer<'_> {
         })
     }
 
-    /// The file that expires first, by the host's clock, unless the check of the client port reports it.
-    fn validity(&self) -> Option<Problem> {
-        let now = self.now()?;
+    /// The expiry and the path of each certificate file that etcd uses, and whether it has a CA.
+    fn file_ends(&self) -> impl Iterator<Item = (Timestamp, &str, bool)> {
         let used = tls_files(&self.service.config).filter(|(key, _)| self.uses_peer_tls() || !key.starts_with("peer-"));
-        let files = used.filter(|(key, _)| !key.ends_with("key-file")).filter_map(|(key, path)| {
+        used.filter(|(key, _)| !key.ends_with("key-file")).filter_map(|(key, path)| {
             let is_ca = key.ends_with("ca-file");
             // An expired CA may be next to its successor, and a certificate may be followed by its issuers.
             let certificates = Certificate::all(self.certificates(path)?).into_iter();
             let relevant = certificates.take(if is_ca { usize::MAX } else { 1 }).max_by_key(|one| one.not_after)?;
             Some((relevant.not_after, path, is_ca))
-        });
-        let (end, path, is_ca) = files.filter(|(end, ..)| Some(*end) != self.seen.certificate_not_after).min()?;
+        })
+    }
+
+    /// The file that expires first, by the host's clock, unless the check of the client port reports it.
+    fn validity(&self) -> Option<Problem> {
+        let now = self.now()?;
+        let (end, path, is_ca) =
+            self.file_ends().filter(|(end, ..)| Some(*end) != self.seen.certificate_not_after).min()?;
         let (code, verb) = match end.duration_since(now) {
             left if left.is_negative() => (Code::CertificateExpired, "expired"),
             left if left <= SOON => (Code::CertificateExpiring, "expires"),

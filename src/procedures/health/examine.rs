@@ -17,7 +17,9 @@ use self::member_list::MemberListTap;
 use super::problems::lost_host::spares;
 use super::risk;
 use super::verdict::{Circumstances, Health, verdict};
-use super::{addresses, certificates, compaction, data_disks, data_files, next_start, package_defaults, peer_links};
+use super::{
+    addresses, certificates, compaction, data_disks, data_files, leftovers, next_start, package_defaults, peer_links,
+};
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -25,7 +27,8 @@ use crate::cluster::observed::Standing;
 use crate::findings::Gap;
 use crate::host::service::ServiceSeen;
 use crate::host::settings::quota;
-use crate::observe::compare::compare;
+use crate::observe::compare::{Hashing, compare};
+use crate::observe::known_runs::KnownRuns;
 use crate::observe::losses::LookResult;
 use crate::observe::record::{Explains, LastKnown};
 use crate::observe::streams::{self, Logs, Stream};
@@ -54,8 +57,7 @@ pub struct Request<'a> {
     pub dead: &'a [String],
     /// Recent answers of hosts, which are used instead of a new inspection.
     pub inspected: &'a [HostAnswer],
-    /// Compare the members' hashes even if nothing suggests a difference.
-    pub deep: bool,
+    pub hashing: Hashing,
     /// The operator accepts the current state as correct.
     pub accept: bool,
     /// Send one Raft proposal that changes no data.
@@ -64,7 +66,9 @@ pub struct Request<'a> {
     pub metrics: bool,
     /// The last known state of the cluster.
     pub before: Option<&'a LastKnown>,
-    /// Whether a run explains a loss since that state.
+    /// The runs of this account. With them, the hosts are also asked for their runs and for what those have left.
+    pub runs: Option<&'a KnownRuns>,
+    /// Whether a loss since that state is intended, although no run explains it.
     pub is_explained: Explains<'a>,
     /// Called once etcd has been queried, and again whenever a host responds.
     pub progress: Option<Progress<'a>>,
@@ -80,11 +84,12 @@ impl Request<'_> {
             no_hosts: None,
             dead: &[],
             inspected: &[],
-            deep: false,
+            hashing: Hashing::InDoubt,
             try_write: false,
             metrics: false,
             accept: false,
             before: None,
+            runs: None,
             is_explained: &|_, _, _| false,
             progress: None,
         }
@@ -101,6 +106,8 @@ pub struct Examined {
     pub hosts: Vec<HostAnswer>,
     /// The new last known state, which the caller may save. `None`: no member reported the member list.
     pub record: Option<LastKnown>,
+    /// The runs of the request, and those that the hosts have.
+    pub runs: KnownRuns,
 }
 
 /// What etcd itself reports.
@@ -108,6 +115,26 @@ struct EtcdState {
     evidence: Evidence,
     record: Option<LastKnown>,
     around: Circumstances,
+}
+
+impl EtcdState {
+    /// Compares the cluster with its last known state again, with the runs that the hosts have reported.
+    fn explain(&mut self, cluster: &ClusterConfig, request: Request<'_>, answers: &[HostAnswer]) -> KnownRuns {
+        let Some(own) = request.runs else { return KnownRuns::default() };
+        let (evidence, now) = (&mut self.evidence, self.around.now);
+        let runs = own.with_answers(cluster, &evidence.observed, &leftovers::of_answers(answers));
+        let Some(first) = self.record.as_mut().filter(|record| !record.findings.is_empty()) else { return runs };
+        let again = runs.record_after(request.before, &evidence.look_result(cluster, now), request.is_explained);
+        if let Some(mut record) = again.filter(|record| record.findings.len() < first.findings.len()) {
+            record.hashes.difference.clone_from(&first.hashes.difference);
+            if let Some(found) = &evidence.compared {
+                record.hashes.update(found, &evidence.observed, now);
+            }
+            evidence.apply_record(&record, cluster, now);
+            *first = record;
+        }
+        runs
+    }
 }
 
 /// Examines the cluster within the time limit. Boxed, so that the future is not compiled again for each caller.
@@ -132,7 +159,7 @@ pub fn examine<'a>(
             Ok(members) = first_list => members,
             () = transport.pause(MEMBER_LIST_WAIT.min(request.limit.0 / 5)) => last_known(),
         };
-        let state = if let Some(state) = finished {
+        let mut state = if let Some(state) = finished {
             state
         } else if request.depth == Depth::Brief {
             // Connections to a member that is down would delay every host, so first find out which members are up.
@@ -146,7 +173,9 @@ pub fn examine<'a>(
         inspection.start(if listed.is_empty() { &members } else { &listed });
         loop {
             if let Some(progress) = request.progress {
-                let (evidence, health) = judge(cluster, &state, &inspection.answers(), &[]);
+                let answers = inspection.answers();
+                state.explain(cluster, request, &answers);
+                let (evidence, health) = judge(cluster, &state, &answers, &[]);
                 progress(&evidence, &health, &inspection.awaited());
             }
             if !inspection.advance(&state.evidence).await {
@@ -162,8 +191,9 @@ pub fn examine<'a>(
         } else {
             Vec::new()
         };
+        let runs = state.explain(cluster, request, &hosts);
         let (evidence, health) = judge(cluster, &state, &hosts, &streams);
-        Examined { evidence, health, hosts, record: state.record }
+        Examined { evidence, health, hosts, record: state.record, runs }
     })
 }
 
@@ -178,12 +208,12 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
     }
     let voters = evidence.recall(cluster, request.before.map_or(&[][..], |record| &record.members));
     let seen = LookResult { cluster, observed: &evidence.observed, keys: evidence.keys(), now: transport.now() };
-    let mut record = if request.accept && seen.observed.is_identified() {
+    let mut record = if request.accept && seen.observed.is_identified() && !seen.observed.is_forked() {
         Some(LastKnown::accepted(request.before, &seen))
     } else {
-        LastKnown::after(request.before, &seen, request.is_explained)
+        request.runs.unwrap_or(&KnownRuns::default()).record_after(request.before, &seen, request.is_explained)
     };
-    compare(&mut evidence, &mut record, cluster, transport, (remaining(), request.deep)).await;
+    compare(&mut evidence, &mut record, cluster, transport, (remaining(), request.hashing)).await;
     let around = Circumstances { now: transport.now(), inventory: request.inventory, voters };
     EtcdState { evidence, record, around }
 }
@@ -203,6 +233,7 @@ fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer], str
     health.report.add(next_start::check(cluster, observed, &hosts));
     health.report.add(data_files::check(cluster, observed, &hosts));
     health.report.add(certificates::check(cluster, observed, &hosts));
+    health.certificate_ends = certificates::ends(observed, &hosts);
     health.report.add(data_disks::check(cluster, observed, &hosts));
     health.report.add(addresses::check(cluster, observed, &hosts, &links));
     health.report.links = links;

@@ -1,32 +1,40 @@
 //! Leftovers of runs on hosts: fences, freezes, overrides, markers. Each with the command that removes it.
 
+use super::examine::HostAnswer;
 use super::problems::and_list;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
 use crate::cluster::observed::{Observed, Standing};
+use crate::findings::Gap;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::observe::ask_hosts;
 use crate::op::host::upgrade::OFTEN;
 use crate::op::host::{LeftoversSeen, Marker};
-use crate::op::{self, CallError};
-
+use crate::op::{self, CallError, Fault};
 use crate::transport::Transport;
 
-/// A host, and its leftovers.
-pub type LeftOnHost = (String, Result<LeftoversSeen, CallError>);
+pub use crate::observe::known_runs::LeftOnHost;
 
 /// Asks these hosts in parallel, each within `bound`. Asks none if the transport does not reach hosts.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span) -> Vec<LeftOnHost> {
     let hosts = if transport.reaches_hosts() { hosts } else { &[] };
-    ask_hosts(hosts, op::Leftovers, transport, bound).await
+    ask_hosts(hosts, op::Leftovers { any_freeze: true }, transport, bound).await
 }
 
-/// Whether no leftovers were found. The fence of a host that has left the cluster is to stay.
-pub fn is_clean(left: &LeftoversSeen) -> bool {
-    let (frozen, departed) = (left.frozen.filter(|frozen| !frozen), left.departed);
-    *left == LeftoversSeen { frozen, departed, fenced: departed, ..LeftoversSeen::default() }
+/// The leftovers that an examination has read. A host that was not asked is left out.
+pub fn of_answers(answers: &[HostAnswer]) -> Vec<LeftOnHost> {
+    let left = |(host, answer): &HostAnswer| {
+        let failed = |why: &String| CallError::new(Fault::Refused, "look for what was left behind", host, why.clone());
+        let left = match answer {
+            Ok(service) => service.leftovers.as_ref()?.as_deref().cloned().map_err(failed),
+            Err(Gap::Failed(why)) => Err(failed(why)),
+            Err(Gap::NotRequested(_) | Gap::Unavailable(_)) => return None,
+        };
+        Some((host.clone(), left))
+    };
+    answers.iter().filter_map(left).collect()
 }
 
 /// The markers of runs, each with the hosts that have it.
@@ -153,7 +161,6 @@ mod tests {
     use super::*;
     use crate::cluster::observed::MemberSeen;
     use crate::observe::sample::{assert_contains, member};
-    use crate::op::Fault;
 
     fn texts(left: LeftoversSeen) -> Vec<String> {
         problems(&[("etcd-1".to_owned(), Ok(left))], &|run| etcdops("resume").arg(run.to_string()).into())
@@ -185,7 +192,6 @@ mod tests {
             no_start_limit: true,
             ..LeftoversSeen::default()
         };
-        assert!(!is_clean(&left));
         assert_eq!(
             texts(left),
             [
@@ -205,7 +211,6 @@ mod tests {
             leases_given_up: BTreeMap::from([("debug-log".to_owned(), "2026-11-20T19:30:30Z".to_owned())]),
             ..LeftoversSeen::default()
         };
-        assert!(!is_clean(&left));
         assert_eq!(
             texts(left),
             [
@@ -262,9 +267,8 @@ mod tests {
     #[test]
     fn a_host_that_is_not_frozen_is_clean() {
         let left = LeftoversSeen { frozen: Some(false), ..LeftoversSeen::default() };
-        assert!(is_clean(&left));
         assert!(texts(left.clone()).is_empty());
         let removed = LeftoversSeen { fenced: true, departed: true, ..left };
-        assert!(is_clean(&removed) && texts(removed).is_empty(), "remove-member leaves the fence in place");
+        assert!(texts(removed).is_empty(), "remove-member leaves the fence in place");
     }
 }

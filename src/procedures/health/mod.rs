@@ -25,5 +25,6 @@ mod settings_drift;
 pub mod summary;
 pub mod trends;
 pub mod unchecked;
+pub mod unfenced;
 pub mod verdict;
 pub mod writes;

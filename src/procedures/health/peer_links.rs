@@ -96,6 +96,8 @@ pub fn drop_symptoms(observed: &Observed, report: &mut Report) {
     report.results.retain(|result| {
         let explained = match code(result) {
             Some(Code::MemberUnhealthy) => &cut_off,
+            // The sides of a split are not meant to reach each other.
+            Some(Code::PeerLinkDown) if observed.is_forked() => return false,
             Some(Code::PeerLinkDown) => &wrong_url,
             Some(Code::MemberIsolated) => &wrong_certificate,
             _ => return true,

@@ -1,5 +1,7 @@
 //! The conclusion from all observations.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -21,7 +23,7 @@ use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::step::explain::explain;
 
 /// The state of the cluster as a whole.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClusterVerdict {
     /// Everything works; there may be warnings.
@@ -31,6 +33,7 @@ pub enum ClusterVerdict {
     /// No linearizable read was answered, and the members that answer have no quorum. Others that are out of reach may have one.
     NoQuorum,
     /// No member could be queried, the login failed, or there is a leader but no read succeeds.
+    #[default]
     Unknown,
 }
 
@@ -56,7 +59,7 @@ pub struct Quorum {
 }
 
 /// Verdict, quorum and all problems, the most severe first.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Health {
     pub verdict: ClusterVerdict,
     pub quorum: Quorum,
@@ -67,6 +70,12 @@ pub struct Health {
     pub report: Report,
     /// The last rehearsal of a recovery, if there was one.
     pub rehearsed: Option<Rehearsal>,
+    /// The codes of problems that raise no alert. The report, the verdict and the guards of plans still have them.
+    pub ignored: Vec<Code>,
+    /// When the newest verified backup was taken.
+    pub newest_backup: Option<Timestamp>,
+    /// For the endpoint of each member, when the first of its certificates expires.
+    pub certificate_ends: BTreeMap<String, Timestamp>,
 }
 
 impl Health {
@@ -98,9 +107,18 @@ impl Health {
         }
     }
 
-    /// The problems in the report, the most severe first.
+    /// The problems that are not ignored, the most severe first.
+    pub fn alerting(&self) -> impl Iterator<Item = &Problem> + Clone {
+        self.report.problems().filter(|problem| !self.ignored.contains(&problem.code))
+    }
+
+    /// The same as a list.
     pub fn problems(&self) -> Vec<Problem> {
-        self.report.problems().cloned().collect()
+        self.alerting().cloned().collect()
+    }
+
+    pub fn ignored_problems(&self) -> Vec<&Problem> {
+        self.report.problems().filter(|problem| self.ignored.contains(&problem.code)).collect()
     }
 
     /// The problems in the report, for changing their hints.
@@ -114,6 +132,12 @@ impl Health {
     /// Adds problems of the cluster as a whole.
     pub fn add(&mut self, problems: Vec<Problem>) {
         self.report.add(problems.into_iter().map(|problem| CheckResult::failed(Vec::new(), problem)));
+    }
+
+    /// Adds a critical problem whose cure comes before all others.
+    pub fn add_first(&mut self, problem: Problem) {
+        self.report.results.insert(0, CheckResult::failed(Vec::new(), problem));
+        self.report.add([]);
     }
 
     /// Completes hints with the names of backups in the library.
@@ -148,7 +172,7 @@ pub fn verdict(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstanc
     let verdict = if is_unknown { ClusterVerdict::Unknown } else { verdict };
     let quorum = Quorum { tolerates: if is_unknown { 0 } else { quorum.tolerates }, ..quorum };
     let writes = writes(evidence, verdict);
-    Health { verdict, quorum, alert: alert(evidence, verdict, &writes), writes, report, rehearsed: None }
+    Health { verdict, quorum, alert: alert(evidence, verdict, &writes), writes, report, ..Health::default() }
 }
 
 /// Replaces what the members report about denied access with its one cause.

@@ -41,7 +41,7 @@ impl Condition for Reached {
         if sources.is_empty() {
             return Ok("no other member is up".to_owned());
         }
-        let query = op::InspectWithLinks { peer_urls: peer_urls(target).to_vec(), for_upgrade: false };
+        let query = op::InspectWithLinks { peer_urls: peer_urls(target).to_vec(), ..Default::default() };
         let inspect = |host: &String| Some((host.clone(), seen.ask(host, query.clone()).ok()?.clone()));
         let mut hosts: Vec<_> = sources.iter().filter_map(|source| inspect(source.host.as_ref()?)).collect();
         hosts.extend(seen.service(on).ok().map(|service| (on.clone(), service.clone())));

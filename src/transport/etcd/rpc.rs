@@ -52,6 +52,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer,
             let options = GetOptions::new().with_all_keys().with_count_only().with_serializable();
             convert::count(&client.get(vec![], Some(options.with_revision(signed(*revision)))).await?)
         }
+        EtcdOp::CountLeasedKeys => Box::pin(super::leases::count(client)).await?,
         EtcdOp::ListKeys { from, below, revision, limit } => {
             Box::pin(keys::list(client, from, below, *revision, *limit)).await?
         }

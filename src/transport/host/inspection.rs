@@ -1,6 +1,7 @@
 //! Inspects the service on one host, and shares the result between queries that run at the same time.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -71,7 +72,7 @@ impl HostCall<'_> {
             inspect_service::IDENTIFY,
             boot::FUNCTIONS,
         ];
-        let mut peer_links = Vec::new();
+        let (mut peer_links, mut leftovers) = (Vec::new(), None);
         loop {
             let known = lock(&self.state.programs).clone();
             let inspect = Script::new(&functions, "op_inspect")
@@ -82,6 +83,7 @@ impl HostCall<'_> {
                 .with("programs_then", known.files)
                 .with("versions_then", known.versions);
             let inspect = match links {
+                Some(op) if op.leftovers => op::Leftovers::extend(host, op.extend(inspect, self.left())),
                 Some(op) => op.extend(inspect, self.left()),
                 None => inspect,
             };
@@ -90,11 +92,12 @@ impl HostCall<'_> {
             let seen = inspect::read(host, &frame);
             if let Some(op) = links.take() {
                 peer_links = op.links(&frame, &seen);
+                leftovers = op.leftovers.then(|| op::Leftovers::within(&frame).map(Arc::new));
             }
             // A folder that the script could not guess is inspected in a second round.
             let missed: Vec<String> = inspect::folders_not_seen(host, &seen, &frame, &dirs);
             if missed.is_empty() {
-                let mut seen = ServiceSeen { peer_links, ..seen };
+                let mut seen = ServiceSeen { peer_links, leftovers, ..seen };
                 seen.ground.needs.rejected_flags = self.rejected_flags(inspect::new_flags(&seen, &frame)).await?;
                 return Ok(seen);
             }

@@ -20,7 +20,7 @@ pub fn read_all(output: &[u8]) {
         op::ReadMarker.into(),
         op::Log { since: None, lines: 10, contains: None }.into(),
         op::Detached { tag: Tag::of(&run, "x", None, 1) }.into(),
-        op::Leftovers.into(),
+        op::Leftovers { any_freeze: true }.into(),
         op::OldData { data_dir: path(), wal_dir: None }.into(),
         op::OldCopies { whole: false }.into(),
         op::ReadJournal { run }.into(),

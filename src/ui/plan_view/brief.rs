@@ -6,6 +6,7 @@ use crate::ui::text::one_line;
 /// A description of each action that changes something. For the missing ones, the text in the runbook is used.
 const WORDS: &[(&str, &str)] = &[
     ("service.stop", "stop etcd"),
+    ("side.fence", "stop and fence etcd"),
     ("service.start", "start etcd"),
     ("service.restart", "restart etcd"),
     ("service.override", "change temporary settings"),

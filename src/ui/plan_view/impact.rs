@@ -95,6 +95,9 @@ fn quorum(now: &Model, open: &[OpenStep<'_>], paint: Paint) -> Option<String> {
     if now.voter_count() == 0 {
         return (last.voter_count() > 0).then(|| shown(last, "afterwards"));
     }
+    if last.is_served_elsewhere() {
+        return Some("the other side keeps serving".to_owned());
+    }
     // `None`, for no quorum, sorts first.
     let lowest = moments.iter().min_by_key(|model| model.tolerates());
     let dip = lowest.filter(|lowest| lowest.tolerates() < now.tolerates().min(last.tolerates()));

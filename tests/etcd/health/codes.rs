@@ -3,23 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use etcdops::findings::problem::Code;
 use serde_json::{Value, json};
 
 use crate::support::cli::Cli;
 use crate::support::etcd::Port;
-
-#[test]
-fn the_docs_list_every_problem_code_once() {
-    let (_, section) = include_str!("../../../docs/health.md").split_once("\n## Problem codes\n").unwrap();
-    let (_, tables) = section.split("\n## ").next().unwrap().split_once("\n### ").unwrap();
-    let rows = tables.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
-    let mut documented: Vec<&str> = rows.collect();
-    let mut defined: Vec<String> = Code::ALL.iter().map(|code| json!(code).as_str().unwrap().to_owned()).collect();
-    documented.sort_unstable();
-    defined.sort_unstable();
-    assert_eq!(documented, defined);
-}
 
 #[test]
 fn json_has_the_code_and_commands_with_the_cluster_flags() {

@@ -121,6 +121,7 @@ async fn what_could_not_be_learned_is_null() {
             "writes",
             "members",
             "problems",
+            "ignored",
             "rehearsed",
             "tolerance_verified",
             "checks"

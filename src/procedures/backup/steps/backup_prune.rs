@@ -11,7 +11,7 @@ use crate::op::{Call, LibraryOp, Observations, To};
 use crate::procedures::backup::retention;
 use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
 
-/// Deletes expired snapshots. It keeps the newest verified backup and the one that a recovery would select.
+/// Deletes expired snapshots. It keeps the newest verified backup, the one that a recovery would select, and those in use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupPrune {
@@ -79,7 +79,7 @@ impl BackupPrune {
     fn expired(&self, site: &Site<'_>, seen: &Observations) -> Vec<String> {
         let Ok(store) = seen.library() else { return Vec::new() };
         let mut names = expired_in(store, site.run, &site.cluster.backups.keep);
-        names.retain(|name| self.may_delete(name));
+        names.retain(|name| self.may_delete(name) && store.find(name).is_some_and(|kept| !kept.is_in_use));
         names
     }
 }

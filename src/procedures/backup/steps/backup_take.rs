@@ -4,13 +4,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
 use crate::base::size::bytes;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::cluster::version::Version;
 use crate::etcd_files::{Agreement, Manifest, StoredBackup};
 use crate::findings::Change;
 use crate::findings::login::login_hint;
 use crate::op::library::TakeSnapshot;
-use crate::op::{Call, CallError, Fault, LibraryOp, Observations, To};
+use crate::op::{Call, CallError, Fault, HttpRequest, LibraryOp, Look, Observation, Observations, To};
 use crate::procedures::backup::naming::name;
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
@@ -27,6 +29,9 @@ pub struct BackupTake {
     /// Mark the backup as suspect. A plan sets this itself if `health` reports lost data or a split cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suspect: bool,
+    /// The member (host, name or hex ID) to take the snapshot from, whatever data it has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
 }
 
 pub const KIND: ActionKind =
@@ -52,6 +57,7 @@ pub(super) fn output(kept: &StoredBackup) -> Value {
         "revision": manifest.content.revision,
         "keys": manifest.content.keys,
         "warning": alarm_warning(manifest),
+        "suspect": manifest.is_suspect(),
         SAYS: format!(
             "{}: {}, revision {}, keys {}{}",
             manifest.name,
@@ -79,9 +85,28 @@ pub(super) fn alarm_note(manifest: &Manifest) -> String {
     }
 }
 
+/// The warning if the cluster has keys of the v2 API. etcd 3.6 has removed that API.
+fn v2_warning(observed: &Observed, seen: &Observations) -> Option<String> {
+    let member = candidates(observed).into_iter().find(|seen| seen.version < Some(Version::new(3, 6, 0)))?;
+    let answer = seen.http(HttpRequest::get(&member.endpoint, "/v2/keys/")).ok()?;
+    let offline = etcdops("backup").args(["--offline", member.host.as_deref().unwrap_or("HOST")]);
+    answer.has_v2_keys()?.then(|| format!("The backup lacks the cluster's v2 data. To include it: {offline}"))
+}
+
+impl BackupTake {
+    fn candidates<'o>(&self, observed: &'o Observed) -> Vec<&'o MemberSeen> {
+        let mut found = candidates(observed);
+        if let Some(word) = &self.member {
+            let named = observation::member(observed, word).ok().flatten();
+            found.retain(|seen| Some(*seen) == named);
+        }
+        found
+    }
+}
+
 impl Action for BackupTake {
     fn describe(&self, _site: &Site<'_>) -> String {
-        "save a snapshot of a healthy member in the backup store".to_owned()
+        format!("save a snapshot of {} in the backup store", self.member.as_deref().unwrap_or("a healthy member"))
     }
 
     fn needs_root_role(&self, _observed: &Observed) -> bool {
@@ -91,10 +116,14 @@ impl Action for BackupTake {
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (kept, observed) = (seen.backup(&name(site, self.purpose.as_deref())), seen.cluster());
         if let Some(kept) = kept? {
-            return Ok(output(kept));
+            let mut output = output(kept);
+            if output["warning"].is_null() {
+                output["warning"] = json!(observed.ok().and_then(|observed| v2_warning(observed, seen)));
+            }
+            return Ok(output);
         }
         let observed = observed?;
-        if candidates(observed).is_empty() {
+        if self.candidates(observed).is_empty() {
             let each: Vec<String> = observed.members.iter().map(observation::name).collect();
             return unknown(format!("no member is healthy enough for a snapshot: {}", each.join(", ")));
         }
@@ -106,7 +135,7 @@ impl Action for BackupTake {
         let majority = Majority::of(seen);
         let agreement = |seen: &MemberSeen| Some(majority.as_ref()?.agreement(seen.member.as_ref()?.id));
         let agrees = |seen: &&MemberSeen| agreement(seen) == Some(Agreement::Majority);
-        let mut candidates = candidates(observed);
+        let mut candidates = self.candidates(observed);
         if candidates.iter().any(agrees) {
             candidates.retain(agrees);
         }
@@ -130,6 +159,10 @@ impl Action for BackupTake {
 
     /// A cold copy needs no quorum.
     fn instead(&self, seen: &Observations) -> Option<String> {
+        // It would go to the same backup store.
+        if seen.all().any(|(look, found)| matches!((look, found), (Look::Library(_), Observation::Blind(_)))) {
+            return Some("check the backup store: etcdops backups list".to_owned());
+        }
         let members = &seen.cluster().ok()?.members;
         let mut there = members.iter().filter(|seen| seen.standing != Standing::Unreachable);
         let host = there.find_map(|seen| seen.host.as_deref()).unwrap_or("HOST");

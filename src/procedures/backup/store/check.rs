@@ -5,7 +5,7 @@ use std::path::Path;
 use super::boot::BootFailure;
 use super::shelf::MANIFEST;
 use super::take::{digest, read, to_json};
-use super::{Library, Plain, on_disk, shelf};
+use super::{Library, Plain, in_use, on_disk, shelf};
 use crate::base::clock;
 use crate::base::files::replace;
 use crate::base::id::RunId;
@@ -59,7 +59,12 @@ impl Library {
                 Some(Verified { at: now, run: run.cloned(), digest: Some(checked.compared), boot: proof });
         }
         // Damage is reported even if it cannot be recorded: this disk may be full or read-only.
-        match (failed, replace_manifest(&self.folder.join(name), &manifest)) {
+        let recorded = update_manifest(&self.folder, name, |stored| {
+            // Other processes may have changed these meanwhile.
+            let (source, restored_as) = (stored.source.clone(), stored.restored_as.clone());
+            *stored = Manifest { source, restored_as, ..manifest };
+        });
+        match (failed, recorded.map(drop)) {
             (Some(why), Ok(())) => Err(damaged_error(what, kept.path, why)),
             (Some(why), Err(error)) => {
                 let why = format!("{why} (which could not be recorded: {})", error.message);
@@ -88,7 +93,7 @@ impl Library {
         };
         if kept.manifest.damage.is_some() {
             // The caller learns of the damage in any case.
-            let _ = replace_manifest(&self.folder.join(name), &kept.manifest);
+            let _ = update_manifest(&self.folder, name, |stored| stored.damage.clone_from(&kept.manifest.damage));
         } else if kept.manifest.content.clients.is_none() && kept.manifest.is_restorable() {
             kept.manifest.content.clients = self.client_data(&kept).await;
         }
@@ -126,6 +131,16 @@ impl Library {
         }
     }
 
+    /// Clears the suspect mark of each backup for which `is_cleared` holds, and returns their names.
+    pub fn clear_suspect_marks(&self, is_cleared: impl Fn(&Manifest) -> bool) -> Result<Vec<String>, CallError> {
+        let mut names = Vec::new();
+        for kept in shelf::list(&self.folder)?.backups.into_iter().filter(|kept| is_cleared(&kept.manifest)) {
+            let cleared = update_manifest(&self.folder, &kept.manifest.name, |stored| stored.source.agreement = None)?;
+            names.extend(cleared.filter(|manifest| !manifest.is_suspect()).map(|manifest| manifest.name));
+        }
+        Ok(names)
+    }
+
     pub(super) fn kept(&self, name: &str, what: &str) -> Result<StoredBackup, CallError> {
         let found = shelf::find(&self.folder, name)?;
         found.ok_or_else(|| CallError::new(Fault::Missing, what, self.place(), "there is no such backup"))
@@ -148,19 +163,32 @@ const MOST_RESTORES: usize = 32;
 
 /// Records in a backup's manifest that its restore created this cluster, so that every machine with the backup store knows the lineage.
 pub fn note_restore(folder: &Path, name: &str, cluster: Id) -> Result<Option<Manifest>, CallError> {
-    let Some(StoredBackup { mut manifest, .. }) = shelf::find(folder, name)? else { return Ok(None) };
-    // A rehearsal links the backup into a store of its own, and must not change it.
-    if !manifest.restored_as.contains(&cluster) && !folder.join(name).is_symlink() {
-        manifest.restored_as.push(cluster);
-        manifest.restored_as.drain(..manifest.restored_as.len().saturating_sub(MOST_RESTORES));
-        replace_manifest(&folder.join(name), &manifest)?;
-    }
-    Ok(Some(manifest))
+    update_manifest(folder, name, |manifest| {
+        // A rehearsal links the backup into a store of its own, and must not change it.
+        if !manifest.restored_as.contains(&cluster) && !folder.join(name).is_symlink() {
+            manifest.restored_as.push(cluster);
+            manifest.restored_as.drain(..manifest.restored_as.len().saturating_sub(MOST_RESTORES));
+        }
+    })
 }
 
-/// Replaces the manifest, but not its owner: root may verify a backup of a user, who must be able to read it afterwards.
-fn replace_manifest(folder: &Path, manifest: &Manifest) -> Result<(), CallError> {
-    replace(&folder.join(MANIFEST), &to_json(manifest)).map_err(|error| on_disk("write the manifest", &error))
+/// Changes the manifest as it is stored now, and returns the result. `None`: the backup is gone.
+///
+/// The owner stays: root may verify a backup of a user, who must be able to read it afterwards.
+fn update_manifest(
+    store: &Path,
+    name: &str,
+    change: impl FnOnce(&mut Manifest),
+) -> Result<Option<Manifest>, CallError> {
+    let _lock = in_use::exclude_updates(store);
+    let Some(mut manifest) = shelf::stored_manifest(store, name)? else { return Ok(None) };
+    let before = manifest.clone();
+    change(&mut manifest);
+    if manifest != before {
+        let path = store.join(name).join(MANIFEST);
+        replace(&path, &to_json(&manifest)).map_err(|error| on_disk("write the manifest", &error))?;
+    }
+    Ok(Some(manifest))
 }
 
 /// The error of a backup that is certainly damaged.

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use super::intake::{check_digest, copy_into};
-use super::{Library, on_disk, publish, refused, shelf, unnamed_file};
+use super::{Library, in_use, on_disk, publish, refused, shelf, unnamed_file};
 use crate::base::draft::{self, FolderDraft};
 use crate::base::ownership::{self, Kind};
 use crate::etcd_files::StoredBackup;
@@ -72,19 +72,30 @@ impl Library {
         for name in names.iter().filter(|name| shelf::is_folder(name)) {
             match ownership::claim(&self.folder.join(name), Kind::Backup) {
                 Ok(owned) => backups.push((name, owned)),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                // Another process may have removed it while its manifest was read.
+                Err(_)
+                    if self
+                        .folder
+                        .join(name)
+                        .symlink_metadata()
+                        .is_err_and(|error| error.kind() == io::ErrorKind::NotFound) => {}
                 Err(error) => return Err(failed(name, &error)),
             }
         }
+        let mut used = None;
         for (name, mut owned) in backups {
+            let Ok(_lock) = in_use::exclude_others(owned.path()) else {
+                used = Some(failed(name, &io::Error::other("another etcdops process is using it")));
+                continue;
+            };
             // A new backup of this name may be in the making.
-            match owned.rename(&self.folder.join(format!(".{name}.old.part"))) {
+            match owned.rename(&self.folder.join(format!(".{name}{}", draft::DELETED))) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 moved => moved.map_err(|error| failed(name, &error))?,
             }
             draft::throw_away(&owned).map_err(|error| failed(name, &error))?;
         }
-        Ok(())
+        used.map_or(Ok(()), Err)
     }
 }
 

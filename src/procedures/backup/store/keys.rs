@@ -37,8 +37,10 @@ const READ: &str = "read keys";
 const MOST_AT_ONCE: usize = 128;
 /// The most names of keys that are reported.
 const NAMES: usize = 20;
+pub(super) use self::undo::DIRECTORY as UNDO_DIRECTORY;
+
 /// The names of the folders begin with this.
-const PREFIX: &str = ".keys-";
+pub(super) const PREFIX: &str = ".keys-";
 /// A list that was not used for so long belongs to an abandoned run. Undo records are kept as long.
 const OLD: Duration = Duration::from_hours(14 * 24);
 

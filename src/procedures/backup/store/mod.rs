@@ -1,7 +1,7 @@
 //! The backup library on this machine: `STORE/CLUSTER/BACKUP/` with the backup's file and its `manifest.json`.
 //!
 //! A new backup is made in a folder whose name begins with a dot. It gets its name by one rename when everything in it is on the disk:
-//! a visible backup is complete. Folders have mode 0700, files 0600.
+//! a visible backup is complete. Folders have mode 0700 and files 0600, unless a group shares the store.
 
 mod aws;
 mod boot;
@@ -14,6 +14,7 @@ mod disable_auth;
 mod encrypted;
 mod extract;
 mod fetch;
+mod in_use;
 mod intake;
 mod keys;
 mod leases;
@@ -23,6 +24,7 @@ mod preview;
 mod rewind;
 mod rewrite;
 mod salvage;
+mod sharing;
 mod shelf;
 mod take;
 mod tool;
@@ -66,6 +68,8 @@ pub struct Library {
     folder: PathBuf,
     /// The cluster's name in the inventory.
     cluster: String,
+    /// The Unix group that shares it.
+    group: Option<String>,
     encryption: Encrypt,
     decrypted: encrypted::Decrypted,
     /// The folder of etcd's programs, if the inventory names one.
@@ -82,6 +86,7 @@ impl Library {
         Some(Self {
             folder: cluster.library()?,
             cluster: cluster.name.clone(),
+            group: cluster.backups.group.clone(),
             encryption: cluster.backups.encrypt.clone(),
             decrypted: encrypted::Decrypted::default(),
             tools: cluster.tools.clone(),
@@ -99,12 +104,34 @@ impl Library {
         bound: Duration,
         watch: &dyn Watch,
     ) -> Result<LibraryAnswer, CallError> {
+        let answer = self.carry_out(op, etcd, hosts, bound, watch).await;
+        if op.is_change() || matches!(op, LibraryOp::CompareKeys(_)) {
+            self.share_own_entries();
+        }
+        if let Ok(LibraryAnswer::Found(Some(kept))) = &answer {
+            in_use::hold(&self.folder.join(&kept.manifest.name));
+        }
+        answer
+    }
+
+    async fn carry_out(
+        &self,
+        op: &LibraryOp,
+        etcd: &Etcd,
+        hosts: Option<&Hosts>,
+        bound: Duration,
+        watch: &dyn Watch,
+    ) -> Result<LibraryAnswer, CallError> {
         let found = |kept| LibraryAnswer::Found(Some(Box::new(kept)));
         let done = |()| LibraryAnswer::Done;
         match op {
             LibraryOp::List => {
                 draft::sweep(&self.folder);
-                shelf::list(&self.folder).map(LibraryAnswer::Shelf)
+                let mut found = shelf::list(&self.folder)?;
+                for kept in found.backups.iter_mut().filter(|_| self.keep != Keep::default()) {
+                    kept.is_in_use = in_use::by_others(&self.folder.join(&kept.manifest.name));
+                }
+                Ok(LibraryAnswer::Shelf(found))
             }
             LibraryOp::Find { name } | LibraryOp::Check { name } => {
                 let mut found = match op {
@@ -152,7 +179,10 @@ impl Library {
     /// The hidden folder in which a backup is made.
     fn draft(&self, name: &str, what: &str) -> Result<FolderDraft, CallError> {
         draft::sweep(&self.folder);
-        FolderDraft::begin(&self.folder, name).map_err(|error| on_disk(what, &error))
+        let group = self.create(what)?;
+        FolderDraft::begin(&self.folder, name)
+            .map(|draft| draft.shared_with(group))
+            .map_err(|error| on_disk(what, &error))
     }
 
     /// The manifest of a new backup whose file has just been read.
@@ -209,7 +239,7 @@ fn stored_sha256(manifest: &Manifest) -> &str {
 
 /// The name of the library in errors.
 fn place(folder: &Path) -> String {
-    format!("the library {}", folder.display())
+    format!("the backup store {}", folder.display())
 }
 
 fn on_disk(what: &str, error: &FileError) -> CallError {

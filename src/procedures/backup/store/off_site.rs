@@ -6,12 +6,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use rustix::fs::OFlags;
 
 use super::bucket::{Listing, ObjectBucket};
 use super::take::digest;
 use super::{Library, disk_error, on_disk, publish, shelf, stored_sha256, unreadable};
 use crate::base::draft::FolderDraft;
-use crate::base::files::{create_private_dir, write_private};
+use crate::base::files::write_private;
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
 use crate::etcd_files::off_site::{Deletions, Failed, OffSiteCopies, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo};
@@ -20,9 +21,9 @@ use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 use crate::procedures::backup::off_site_retention::due;
 
 /// The record of copies, in the folder of the cluster.
-const RECORD: &str = ".copies.json";
+pub(super) const RECORD: &str = ".copies.json";
 /// The lock of a process that sends copies.
-const LOCK: &str = ".copies.lock";
+pub(super) const LOCK: &str = ".copies.lock";
 
 impl Library {
     /// The copies at each place. All places are asked in parallel.
@@ -42,7 +43,7 @@ impl Library {
     /// Sends the missing copies to each place, then removes those that its rules no longer keep. A place that fails does not stop the
     /// others. With `only`, no other copies are deleted.
     pub(super) async fn send(&self, only: Option<&Deletions>, watch: &dyn Watch) -> Result<(), CallError> {
-        create_private_dir(&self.folder).map_err(|error| on_disk("copy the backups", &error))?;
+        self.create("copy the backups")?;
         let _lock = self.lock(watch).await?;
         let mut failed = None;
         for place in &self.off_site {
@@ -64,7 +65,9 @@ impl Library {
         sent.places.retain(|to, _| self.off_site.iter().any(|place| place.to == *to));
         SENT_SCHEMA.clone_into(&mut sent.schema);
         let text = serde_json::to_vec_pretty(&sent).unwrap_or_default();
-        write_private(&self.folder.join(RECORD), &text).map_err(|error| on_disk("record the copies", &error))
+        write_private(&self.folder.join(RECORD), &text).map_err(|error| on_disk("record the copies", &error))?;
+        self.share_own_entries();
+        Ok(())
     }
 
     /// Records that a place has this backup. A machine that has lost its backup store knows of no copies otherwise.
@@ -245,8 +248,10 @@ impl Library {
     async fn lock(&self, watch: &dyn Watch) -> Result<File, CallError> {
         let path = self.folder.join(LOCK);
         let failed = |error: std::io::Error| disk_error("copy the backups", &path, &error);
-        let file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path);
+        let flags = OFlags::NOFOLLOW.bits().cast_signed();
+        let file = OpenOptions::new().create(true).append(true).mode(0o600).custom_flags(flags).open(&path);
         let file = file.map_err(failed)?;
+        self.share_own_entries();
         while let Err(error) = file.try_lock() {
             match error {
                 std::fs::TryLockError::WouldBlock => watch.line("waits for another etcdops that copies backups"),

@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 
 use super::place;
+use super::sharing::HOW_TO_SHARE;
 use crate::base::format;
 use crate::etcd_files::off_site::newest_first;
 use crate::etcd_files::{Manifest, Shelf, StoredBackup, manifest};
@@ -35,8 +36,11 @@ pub(super) fn is_folder(name: &str) -> bool {
 
 /// All backups, the newest first. A missing folder has none.
 pub fn list(folder: &Path) -> Result<Shelf, CallError> {
-    let failed =
-        |error: &io::Error| CallError::new(Fault::Refused, "list the backups", place(folder), error.to_string());
+    let failed = |error: &io::Error| {
+        let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
+        let why = if is_denied { format!("permission denied; {HOW_TO_SHARE}") } else { error.to_string() };
+        CallError::new(Fault::Refused, "list the backups", place(folder), why)
+    };
     let entries = match std::fs::read_dir(folder) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Shelf::default()),
@@ -65,10 +69,19 @@ pub(super) fn find(folder: &Path, name: &str) -> Result<Option<StoredBackup>, Ca
     if !is_name(name) {
         return Ok(None);
     }
-    read(folder, name).map_err(|why| {
-        let what = format!("read the manifest of backup {name}");
-        CallError::new(Fault::Garbage, what, place(folder), why)
-    })
+    read(folder, name).map_err(|why| unreadable(folder, name, why))
+}
+
+/// The manifest of a backup as its file has it.
+pub(super) fn stored_manifest(folder: &Path, name: &str) -> Result<Option<Manifest>, CallError> {
+    if !is_name(name) {
+        return Ok(None);
+    }
+    read_manifest(folder, name).map_err(|why| unreadable(folder, name, why))
+}
+
+fn unreadable(folder: &Path, name: &str, why: String) -> CallError {
+    CallError::new(Fault::Garbage, format!("read the manifest of backup {name}"), place(folder), why)
 }
 
 /// A backup that etcdops has made, outside of the library; `path`: its folder, or the file in it.
@@ -86,9 +99,8 @@ pub(super) fn outside(path: &Path) -> Result<Option<StoredBackup>, String> {
     }
 }
 
-fn read(folder: &Path, name: &str) -> Result<Option<StoredBackup>, String> {
-    let own = folder.join(name);
-    let path = own.join(MANIFEST);
+fn read_manifest(folder: &Path, name: &str) -> Result<Option<Manifest>, String> {
+    let path = folder.join(name).join(MANIFEST);
     let size = match std::fs::metadata(&path) {
         Ok(metadata) => metadata.len(),
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
@@ -99,9 +111,17 @@ fn read(folder: &Path, name: &str) -> Result<Option<StoredBackup>, String> {
     if size > LONGEST {
         return Err(format!("{} has {size} bytes: no manifest", path.display()));
     }
-    let text = std::fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let mut manifest = parse(&text, name, &path.display().to_string())?;
-    let path = own.join(&manifest.file);
+    match std::fs::read(&path) {
+        Ok(text) => parse(&text, name, &path.display().to_string()).map(Some),
+        // Another process has just removed the backup.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(format!("{}: {error}", path.display())),
+    }
+}
+
+fn read(folder: &Path, name: &str) -> Result<Option<StoredBackup>, String> {
+    let Some(mut manifest) = read_manifest(folder, name)? else { return Ok(None) };
+    let path = folder.join(name).join(&manifest.file);
     let size = manifest.stored_size();
     manifest.damage = manifest.damage.or_else(|| incomplete(&path, size));
     let path = path.display().to_string();

@@ -13,6 +13,7 @@ fn library(folder: &Path) -> Library {
     Library {
         folder: folder.to_owned(),
         cluster: "c".to_owned(),
+        group: None,
         encryption: Encrypt::default(),
         decrypted: encrypted::Decrypted::default(),
         tools: None,

@@ -34,7 +34,8 @@ pub(super) fn complete(
             Check::PeerLinks | Check::Configuration | Check::DataFiles | Check::Certificates | Check::DiskSpace => {
                 on_hosts(check, evidence, hosts, gaps)
             }
-            Check::Runs | Check::Backups => {
+            Check::Runs => runs(evidence, hosts, gaps),
+            Check::Backups => {
                 whole(Outcome::NotChecked(Gap::NotRequested("needs the records of this machine".to_owned())))
             }
         };
@@ -121,7 +122,13 @@ fn alarms(evidence: &Evidence) -> Outcome {
 
 fn hashes(evidence: &Evidence) -> Vec<CheckResult> {
     let Some(compared) = &evidence.compared else {
-        let gap = Gap::NotRequested("needs --deep".to_owned());
+        let gap = match &evidence.routine {
+            Some(Ok(equal)) => {
+                return equal.iter().map(|place| CheckResult::of_host(Check::Hashes, place, Outcome::Passed)).collect();
+            }
+            Some(Err(why)) => Gap::Unavailable((*why).to_owned()),
+            None => Gap::NotRequested("needs --deep".to_owned()),
+        };
         return vec![CheckResult::of_cluster(Check::Hashes, Outcome::NotChecked(gap))];
     };
     // Learners report no hash.
@@ -132,6 +139,18 @@ fn hashes(evidence: &Evidence) -> Vec<CheckResult> {
     let unknown = verified.unknown.iter();
     let gap = |why: &String| Outcome::NotChecked(Gap::Failed(why.clone()));
     passed.chain(unknown.map(|(place, why)| CheckResult::of_host(Check::Hashes, place, gap(why)))).collect()
+}
+
+/// The same for the runs on the hosts. If all hosts are skipped, the other checks say so once.
+fn runs(evidence: &Evidence, hosts: &[(String, ServiceSeen)], gaps: &[(&str, &Gap)]) -> Vec<CheckResult> {
+    let mut results = on_hosts(Check::Runs, evidence, hosts, gaps);
+    if let [CheckResult { hosts, outcome: Outcome::NotChecked(gap), .. }] = results.as_mut_slice()
+        && hosts.is_empty()
+    {
+        hosts.extend(gaps.iter().map(|(host, _)| (*host).to_owned()));
+        *gap = Gap::NotRequested(gap.reason().to_owned());
+    }
+    results
 }
 
 /// The gaps of a check on hosts. The check itself reports on the hosts that responded.

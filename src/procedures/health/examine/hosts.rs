@@ -50,10 +50,10 @@ async fn inspect(
     cluster: &ClusterConfig,
     members: &[Member],
     transport: &dyn Transport,
-    timeout: Span,
+    (timeout, leftovers): (Span, bool),
 ) -> Result<ServiceSeen, CallError> {
     let peer_urls = urls_from(cluster, members, host);
-    ask_host(host, op::InspectWithLinks { peer_urls, for_upgrade: true }, transport, timeout).await
+    ask_host(host, op::InspectWithLinks { peer_urls, for_upgrade: true, leftovers }, transport, timeout).await
 }
 
 /// The inspection of all hosts of a cluster.
@@ -102,11 +102,12 @@ impl<'a> Inspection<'a> {
         }
         self.peer_urls = Some(peer_urls);
         self.pending.clear();
+        let leftovers = self.request.runs.is_some();
         for &host in &self.wanted {
             self.answers.remove(host);
             let members = members.to_vec();
             self.pending.push(Box::pin(async move {
-                let answer = inspect(host, cluster, &members, transport, Span(remaining)).await;
+                let answer = inspect(host, cluster, &members, transport, (Span(remaining), leftovers)).await;
                 (host.to_owned(), answer.map_err(|error| host_gap(&error, limit)))
             }));
         }

@@ -20,7 +20,8 @@ pub(super) fn hosts(evidence: &Evidence, code: Code) -> Vec<String> {
         }
         Code::SplitBrain | Code::ForeignCluster | Code::UnconfiguredEtcd => {
             let separate = evidence.separate.iter();
-            separate.map(|found| found.host.clone().unwrap_or_else(|| found.endpoint.clone())).collect()
+            let forked = evidence.observed.forks().into_iter().flat_map(|side| side.places.clone());
+            separate.map(|found| found.host.clone().unwrap_or_else(|| found.endpoint.clone())).chain(forked).collect()
         }
         Code::DatabaseNearlyFull => members(&|seen| space::is_nearly_full(evidence, seen)),
         Code::MemberNotInInventory => members(&|seen| seen.host.is_none()),

@@ -52,7 +52,7 @@ fn may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
 }
 
 fn keys_may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
-    evidence.keys().zip(record.keys).is_some_and(|(now, before)| now >= before / 2)
+    evidence.look_result(&ClusterConfig::default(), jiff::Timestamp::UNIX_EPOCH).has_most_keys(record)
 }
 
 fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, finding: &UnexplainedLoss) -> Problem {
@@ -74,7 +74,7 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
         Lost::Revision { to } => critical(
             Code::RevisionDecreased,
             format!(
-                "The cluster has lost data. It was at revision {revision}{keys} on {at}, but at revision {to} on {}. It was wiped or rolled back, and no run on this machine did that.{}",
+                "The cluster has lost data. It was at revision {revision}{keys} on {at}, but at revision {to} on {}. It was wiped or rolled back, and no known etcdops run did that.{}",
                 finding.found,
                 still_there(evidence, finding)
             ),
@@ -107,16 +107,24 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
             Code::KeysLost,
             format!(
                 "{}. The cluster had {} keys at revision {revision} on {at}.",
-                match evidence.keys().unwrap_or_default() {
-                    0 => "All keys were deleted".to_owned(),
-                    left => format!("Nearly all keys were deleted ({left} left)"),
-                },
+                deleted_keys(evidence),
                 record.keys.unwrap_or_default()
             ),
             Hint::when("Save the deleted keys now, before the next compaction removes them", etcdops("history"))
                 .line(from_backup(None))
                 .line(accept()),
         ),
+    }
+}
+
+fn deleted_keys(evidence: &Evidence) -> String {
+    match (evidence.keys(), evidence.observed.permanent_keys) {
+        (None, _) => "Most keys were deleted".to_owned(),
+        (Some(0), _) => "All keys were deleted".to_owned(),
+        (Some(all), Some(permanent)) if permanent.at_most < all => {
+            format!("Nearly all keys without a lease were deleted ({} left)", permanent.at_most)
+        }
+        (Some(left), _) => format!("Nearly all keys were deleted ({left} left)"),
     }
 }
 
@@ -131,14 +139,14 @@ fn members_lost(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown
     if !is_alone(evidence) {
         return warning(
             Code::MembersRemoved,
-            format!("{removed} removed from the cluster after {}, by hand or from another machine.", record.at),
+            format!("{removed} removed from the cluster after {}, and not by a known etcdops run.", record.at),
             accept().line(Hint::when("To undo the removal", add)),
         );
     }
     critical(
         Code::MembersLost,
         format!(
-            "{removed} removed from the cluster after {}, but not from this machine. The remaining member may have been started with force-new-cluster.",
+            "{removed} removed from the cluster after {}, and not by a known etcdops run. The remaining member may have been started with force-new-cluster.",
             record.at
         ),
         Hint::text("Remove force-new-cluster from the configuration of the remaining member.").line(add).line(accept()),

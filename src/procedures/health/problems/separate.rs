@@ -2,21 +2,27 @@
 
 use super::{Evidence, and_list};
 use crate::base::counted::counted;
-use crate::base::hint::{Hint, etcdops};
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberSeen;
+use crate::cluster::side::ServingSide;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::separate::SeparateCluster;
+use crate::op::comparison::place_of;
 use crate::procedures::health::verdict::Alert;
 use crate::step::peer_links::configured_url;
 
 /// Whether a problem of this module is about this row.
 pub(super) fn is_reported(evidence: &Evidence, seen: &MemberSeen) -> bool {
     evidence.separate.iter().any(|separate| separate.endpoint == seen.endpoint)
+        || evidence.observed.forks().iter().any(|side| side.places.contains(&place_of(seen)))
 }
 
 /// For the headline, if clients see different data at different endpoints.
 pub(crate) fn alert(evidence: &Evidence) -> Option<Alert> {
+    if evidence.observed.is_forked() {
+        return Some(Alert::Forked);
+    }
     let twins = evidence.separate.iter().filter(|separate| separate.twin).count();
     if twins > 0 {
         return Some(Alert::SplitInto(twins + 1));
@@ -35,7 +41,32 @@ pub(super) fn all(evidence: &Evidence, cluster: &ClusterConfig) -> Vec<Problem> 
     let twins: Vec<&SeparateCluster> = evidence.separate.iter().filter(|separate| separate.twin).collect();
     let others = evidence.separate.iter().filter(|separate| !separate.twin);
     let twins = (!twins.is_empty()).then(|| split(evidence, cluster, &twins));
-    twins.into_iter().chain(others.map(alone)).collect()
+    fork(&evidence.observed.forks()).into_iter().chain(twins).chain(others.map(alone)).collect()
+}
+
+/// Several leaders under one cluster ID. Only the operator, or the record of a recovery, can say which side is right.
+fn fork(sides: &[&ServingSide]) -> Option<Problem> {
+    let is_forced = |side: &ServingSide| sides.iter().any(|other| side.has_dropped(other) && !other.has_dropped(side));
+    let mut sides = sides.to_vec();
+    sides.sort_by_key(|side| !is_forced(side));
+    let first = sides.first()?;
+    let each: Vec<String> =
+        sides.iter().map(|side| format!("{} at revision {}", and_list(&side.places), side.revision)).collect();
+    let mut text =
+        format!("The cluster is split into {} sides that each accept writes: {}.", sides.len(), each.join("; "));
+    if is_forced(first) {
+        text.push_str(" The first side has dropped the other members, as force-new-cluster does.");
+    }
+    let option = |kept: &&ServingSide| {
+        let others = sides.iter().filter(|side| *side != kept).flat_map(|side| &side.places);
+        Hint::when(format!("To keep {}", and_list(&kept.places)), fence(others))
+    };
+    Some(critical(Code::SplitBrain, text, sides.iter().map(option).reduce(Hint::line)?))
+}
+
+/// The command that fences one side.
+pub(crate) fn fence(hosts: impl IntoIterator<Item = impl AsRef<str>>) -> Command {
+    etcdops("stop").arg("--fence").args(hosts)
 }
 
 fn place(separate: &SeparateCluster) -> String {

@@ -28,7 +28,7 @@ pub(super) async fn cuts(
     }
     let members: Vec<Member> = running.iter().filter_map(|seen| seen.member.clone()).collect();
     let asked = running.iter().filter_map(|seen| seen.host.as_ref()).map(async |host| {
-        let inspect = InspectWithLinks { peer_urls: urls_from(cluster, &members, host), for_upgrade: false };
+        let inspect = InspectWithLinks { peer_urls: urls_from(cluster, &members, host), ..Default::default() };
         Some((host.clone(), ask_host(host, inspect, transport, timeout).await.ok()?))
     });
     let hosts: Vec<_> = join_all(asked).await.into_iter().flatten().collect();

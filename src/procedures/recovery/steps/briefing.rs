@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use super::remains::{HostRemains, Remains};
 use crate::base::counted::{counted, grouped};
 use crate::base::quote::quote;
-use crate::etcd_files::{ClientData, StoredBackup};
+use crate::cluster::observed::Remembered;
+use crate::etcd_files::{ClientData, Lineage, StoredBackup};
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
 use crate::step::api_server::replace_nodes;
@@ -62,8 +63,15 @@ impl<'a> Briefing<'a> {
     }
 
     /// The warnings for a backup that replaces all data.
-    pub(super) fn replaces_data(&mut self, backup: &StoredBackup) {
+    pub(super) fn replaces_data(&mut self, backup: &StoredBackup, known: &Remembered) {
         let cluster = self.site.cluster;
+        if let Some(store) = self.remains.library {
+            let lineage = Lineage::of(store, cluster, known);
+            for (reason, names) in store.newer_than(&backup.manifest, &lineage, self.site.run.reference_time()) {
+                let backups = if names.len() == 1 { "backup" } else { "backups" };
+                self.warn(format!("Skips the newer {backups} {} ({reason}).", names.join(", ")));
+            }
+        }
         if self.remains.model.has_quorum() {
             self.warn(format!("{} has quorum and is serving. All its data is replaced.", cluster.name));
         }

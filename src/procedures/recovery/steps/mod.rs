@@ -28,3 +28,4 @@ pub mod recovery_refresh_patroni;
 pub mod recovery_start;
 mod remains;
 mod revisions;
+pub mod side_fence;

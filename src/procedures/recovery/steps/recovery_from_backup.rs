@@ -248,7 +248,7 @@ impl Restoration<'_> {
     }
 
     fn warnings(&self, briefing: &mut Briefing<'_>) {
-        briefing.replaces_data(self.backup);
+        briefing.replaces_data(self.backup, &self.wanted.known);
         // `--from-copy` applies the log, and its loss counts what remains.
         if self.revisions.in_logs > 0 && self.wanted.copy_of.is_none() {
             let count = counted(self.revisions.in_logs, "revision", "revisions");

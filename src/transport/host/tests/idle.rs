@@ -47,6 +47,7 @@ async fn unread_input_is_not_run_as_the_next_script() {
         held: true,
         from_seq: 1,
         text: tempting(&world),
+        summary: crate::cluster::runs::summary::tests::sample(1, "restart").into(),
     };
     let error = world.ask(append.into()).await.unwrap_err();
     assert!(error.message.contains("o'hara"), "{error}");

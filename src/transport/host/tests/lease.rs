@@ -119,7 +119,7 @@ async fn a_host_records_that_it_gave_a_lease_up_after_six_hours() {
     write(world.path("state/debug-log.lease.sh"), lease(&world, Version::new(3, 4, 23), 0));
     write(world.path("state/debug-log.lease"), "2026-11-20T13:30:00Z\n");
 
-    let left = async || match world.ask(op::Leftovers.into()).await.unwrap() {
+    let left = async || match world.ask(op::Leftovers { any_freeze: true }.into()).await.unwrap() {
         HostAnswer::Leftovers(left) => left,
         other => panic!("{other:?}"),
     };

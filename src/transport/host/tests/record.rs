@@ -46,6 +46,7 @@ async fn a_process_whose_run_was_taken_over_changes_neither_marker_nor_journal()
         held: from_seq < 3,
         from_seq,
         text: format!("{{\"seq\":{from_seq}}}\n"),
+        summary: crate::cluster::runs::summary::tests::sample(1, "restart").into(),
     };
     world.ask(write_marker(&first, true)).await.unwrap();
     world.ask(append(&first, 1).into()).await.unwrap();
@@ -77,6 +78,7 @@ async fn the_copy_of_the_journal_has_each_record_once() {
         held: false,
         from_seq,
         text: text.to_owned(),
+        summary: crate::cluster::runs::summary::tests::sample(1, "restart").into(),
     };
     world.ask(append(1, "{\"seq\":1}\n{\"seq\":2}\n").into()).await.unwrap();
     world.ask(append(2, "{\"seq\":2}\n{\"seq\":3}\n").into()).await.unwrap();
@@ -103,7 +105,7 @@ async fn freeze_disk_clock_and_leftovers_are_reported() {
     assert!(0 < free && free <= total && device.is_some());
     let HostAnswer::Clock(clock) = world.ask(op::Clock.into()).await.unwrap() else { panic!("no clock") };
     assert!(clock.round_trip_ms > 0.0 && clock.offset_ms.abs() < 1000.0, "{clock:?}");
-    let left = world.ask(op::Leftovers.into()).await.unwrap();
+    let left = world.ask(op::Leftovers { any_freeze: true }.into()).await.unwrap();
     let HostAnswer::Leftovers(left) = left else { panic!("no leftovers") };
     assert_eq!((left.fenced, left.frozen, left.marker), (false, Some(false), None));
 }
@@ -115,4 +117,22 @@ async fn a_key_that_is_not_a_file_name_is_refused() {
         let error = world.change(run("true"), key).await.unwrap_err();
         assert_eq!((error.fault, error.maybe_done), (Fault::Unsupported, false), "{key}");
     }
+}
+
+#[tokio::test]
+async fn the_last_summary_of_each_run_is_read_back_and_one_of_another_format_is_counted() {
+    use crate::cluster::runs::summary::RunSummary;
+    use crate::cluster::runs::summary::tests::sample;
+
+    let world = World::new();
+    let last = RunSummary { title: "100% \\n \"done\"\nend leftovers 0".to_owned(), ..sample(1, "restart") };
+    let newer = RunSummary { schema: "etcdops/run-summary/v99".to_owned(), ..sample(2, "stop") };
+    for (from_seq, summary) in [(1, sample(1, "restart")), (2, last.clone()), (1, newer)] {
+        let (run, text) = (summary.run.clone(), format!("{{\"seq\":{from_seq}}}\n"));
+        let append = op::AppendJournal { run, life: None, held: false, from_seq, text, summary: summary.into() };
+        world.ask(append.into()).await.unwrap();
+    }
+    let left = world.ask(op::Leftovers { any_freeze: false }.into()).await.unwrap();
+    let HostAnswer::Leftovers(left) = left else { panic!("no leftovers") };
+    assert_eq!((left.runs, left.unreadable_runs), (vec![last], 1));
 }

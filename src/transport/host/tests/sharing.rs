@@ -36,7 +36,7 @@ async fn clusters_on_one_host_have_their_own_marker_and_fence() {
     // The clusters release theirs one by one; those of the others stay.
     for gone in 0..=all.len() {
         for (place, (name, hosts, run)) in all.iter().enumerate() {
-            let HostAnswer::Leftovers(left) = ask(hosts, op::Leftovers.into()).await else {
+            let HostAnswer::Leftovers(left) = ask(hosts, op::Leftovers { any_freeze: true }.into()).await else {
                 panic!("no leftovers");
             };
             let stands = place >= gone;

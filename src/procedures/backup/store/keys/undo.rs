@@ -30,7 +30,7 @@ use crate::op::keys::{KeyContent, KeysCompared};
 
 const SAVE: &str = "save the previous state of the keys";
 const COMPARE: &str = "compare the cluster with the undo record";
-const DIRECTORY: &str = "restore-keys.undo";
+pub(in crate::procedures::backup::store) const DIRECTORY: &str = "restore-keys.undo";
 const SCHEMA: &str = "etcdops/key-undo/v1";
 /// The number of skipped keys that a plan names.
 const EXAMPLES: usize = 3;

@@ -85,7 +85,7 @@ pub fn held_by(marker: &str) -> String {
 }
 
 /// The text that only this process's marker contains. Empty: any process may have written the marker.
-pub(super) fn in_marker(life: Option<&Life>) -> Result<String, String> {
+pub fn in_marker(life: Option<&Life>) -> Result<String, String> {
     let Some(life) = life else {
         return Ok(String::new());
     };

@@ -1,0 +1,27 @@
+title: Back up ${{ member.name }} if its data differs from the majority
+description: |
+  Two members that have lost their data also form a majority. A running member whose data differs is therefore backed up before it is removed.
+parameters:
+  member: {type: member, gone: true, help: The member that is removed.}
+  take_backup: {type: bool, default: true, help: Take the backup. Otherwise the plan only declares the loss.}
+facts:
+  data: {do: {members.compare: {member: "${{ member.id if member.is_member else none }}"}}}
+let:
+  differs: ${{ member.is_member and member.up and facts.data.agreement == 'minority' }}
+steps:
+  - id: impact
+    when: differs
+    do:
+      plan.impact:
+        data_loss: "keys that only ${{ member.name }} has${{ ' (it is backed up first)' if take_backup else '' }}"
+  - id: save
+    when: differs and take_backup
+    phase:
+      title: Back up ${{ member.name }}, whose data differs
+      running: Backing up ${{ member.name }}
+      done: Backed up ${{ member.name }}
+    steps:
+      - id: take
+        do: {backup.take: {member: "${{ member.id }}", purpose: "minority-${{ member.host or member.id }}"}}
+        if_stuck: If the database of this member is damaged, abandon the run and repeat the command with --no-backup.
+      - {id: verify, do: {backup.verify: {backup: "${{ steps.take.name }}"}}, timeout: 1h}

@@ -1,0 +1,210 @@
+//! The state of a run in one line. It is derived from the journal, and stored next to each copy of the journal, so that
+//! one SSH round trip can read many runs.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::marker::Life;
+use crate::base::id::RunId;
+use crate::cluster::member::Id;
+
+/// The format of a summary on a host.
+pub const SCHEMA: &str = "etcdops/run-summary/v1";
+
+/// The operator of a run, and its process, so that others can check whether it is still alive.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Operator {
+    /// `user@bastion`.
+    pub who: String,
+    pub machine: String,
+    pub pid: u32,
+    pub pid_started: u64,
+}
+
+impl Operator {
+    pub fn life(&self) -> Life {
+        Life { machine: self.machine.clone(), pid: self.pid, pid_started: self.pid_started }
+    }
+}
+
+/// The state of a run at its end, or the reason for its interruption.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RunOutcome {
+    Done,
+    /// Done, but a hold could not be released.
+    DoneUncleanly,
+    Failed,
+    InDoubt,
+    /// Stopped by the operator or by a timeout, and resumable.
+    Stopped,
+    /// Refused before any change.
+    Refused,
+}
+
+/// The effect of a call on the cluster's data and members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Effect {
+    /// A restore, old data that is put back, or a new cluster. The operator has chosen the data.
+    ReplacesData,
+    /// `force-new-cluster`, which continues this cluster ID with the data of one member.
+    KeepsSurvivor {
+        cluster: String,
+    },
+    /// `None`: the member was not known when the plan was made.
+    RemovesMember(Option<String>),
+    RestoresKeys {
+        deletes: bool,
+    },
+}
+
+impl Effect {
+    pub fn rewrites_history(&self) -> bool {
+        matches!(self, Self::ReplacesData | Self::KeepsSurvivor { .. })
+    }
+}
+
+/// A host that a run took out of the cluster and could not fence.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnfencedHost {
+    pub host: String,
+    /// The members that it had, if they were known. If it serves as one of them, it has its old data.
+    pub members: Vec<Id>,
+    /// Its member was removed while the host was unreachable. Otherwise a recovery declared the host dead.
+    pub removed: bool,
+}
+
+/// A backup in the backup store of a run's operator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunBackup {
+    pub name: String,
+    pub path: String,
+}
+
+/// How far a run is.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Progress {
+    pub ended: Option<RunOutcome>,
+    pub abandoned: bool,
+    pub steps: usize,
+    pub steps_done: usize,
+    /// A call was started that may have changed something.
+    pub changes_began: bool,
+    /// The run has reverted a stop that broke its promises.
+    pub reverted_stop: bool,
+    /// Why other runs must wait for it.
+    pub holds: Vec<String>,
+    /// The temporary changes and fences that it has not reverted.
+    pub left: Vec<String>,
+    /// The files and old data that it has left on hosts.
+    pub data: Vec<String>,
+}
+
+/// What a run has changed, or may have.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Changes {
+    pub effects: Vec<Effect>,
+    /// The backup that replaced the data.
+    pub restored: Option<String>,
+    /// The last backup that the run took.
+    pub backup: Option<RunBackup>,
+    pub unfenced: Vec<UnfencedHost>,
+    /// The hosts on which it started a new or recovered member.
+    pub joined: Vec<String>,
+    /// The hosts whose old member cannot return: they are fenced, empty, or confirmed to be gone for good.
+    pub settled: Vec<String>,
+    /// The hosts that have left the cluster, and are meant to stay fenced.
+    pub departed: Vec<String>,
+}
+
+/// One run. A summary that comes from a host is untrusted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunSummary {
+    pub schema: String,
+    pub run: RunId,
+    /// The number of journal records that it covers.
+    pub records: u64,
+    /// The cluster's name in the operator's inventory.
+    pub cluster: String,
+    pub endpoints: Vec<String>,
+    pub runbook: String,
+    pub title: String,
+    pub began: Timestamp,
+    /// The time of the last record.
+    pub last: Timestamp,
+    /// Who ran it last.
+    pub operator: Operator,
+    /// It changes the cluster or a host. Otherwise it only reads, or fills the backup store.
+    pub locks_hosts: bool,
+    /// The hosts that it has steps on.
+    pub hosts: Vec<String>,
+    /// It cannot be resumed while one of these hosts is down.
+    pub needed_hosts: Vec<String>,
+    pub progress: Progress,
+    pub changes: Changes,
+}
+
+impl RunSummary {
+    /// Reads one line from a host. `None`: it is damaged, or has a newer format.
+    pub fn parse(line: &str) -> Option<Self> {
+        serde_json::from_str(line).ok().filter(|summary: &Self| summary.schema == SCHEMA)
+    }
+
+    /// Whether it is done or abandoned, so that no later summary of it can exist.
+    pub fn is_closed(&self) -> bool {
+        self.progress.abandoned || self.is_done()
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.progress.ended == Some(RunOutcome::Done)
+    }
+
+    pub fn is_recovery(&self) -> bool {
+        self.runbook.starts_with("recover-")
+    }
+
+    pub fn rewrites_history(&self) -> bool {
+        self.changes.effects.iter().any(Effect::rewrites_history)
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// A finished run of the cluster `lab`, which began and ended in this minute after the epoch.
+    pub(crate) fn sample(minute: i64, runbook: &str) -> RunSummary {
+        let at = Timestamp::from_second(minute * 60).unwrap();
+        RunSummary {
+            schema: SCHEMA.to_owned(),
+            run: RunId::from_parts(at, 0),
+            records: 9,
+            cluster: "lab".to_owned(),
+            endpoints: Vec::new(),
+            runbook: runbook.to_owned(),
+            title: runbook.to_owned(),
+            began: at,
+            last: at,
+            operator: Operator { who: "ops@bastion".to_owned(), ..Operator::default() },
+            locks_hosts: true,
+            hosts: Vec::new(),
+            needed_hosts: Vec::new(),
+            progress: Progress { ended: Some(RunOutcome::Done), changes_began: true, ..Progress::default() },
+            changes: Changes::default(),
+        }
+    }
+
+    #[test]
+    fn only_a_whole_summary_of_this_format_with_a_valid_run_id_is_read() {
+        let summary = sample(1, "restart");
+        let line = serde_json::to_string(&summary).unwrap();
+        assert_eq!(RunSummary::parse(&line).as_ref(), Some(&summary));
+        let injected = line.replace(summary.run.as_str(), "x; rm -r /");
+        for wrong in [&line[..line.len() - 1], &line.replace("/v1", "/v2"), &injected, "", "[]"] {
+            assert_eq!(RunSummary::parse(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! `health --accept-state`: what follows from the accepted state besides the record.
+
+use crate::base::counted::and_list;
+use crate::observe::Evidence;
+use crate::observe::record::LastKnown;
+use crate::procedures::backup::accepted::has_accepted_data;
+use crate::procedures::backup::store::Library;
+use crate::session::settings::Settings;
+use crate::session::{Context, accepted};
+
+/// Reports the result, passes the state on to other accounts, and clears the marks of backups that have its data.
+pub(super) fn finish(context: &Context, settings: &Settings, evidence: &Evidence, record: Option<&LastKnown>) {
+    let (ui, cluster) = (&context.ui, &settings.cluster);
+    let name = &cluster.name;
+    if evidence.observed.is_forked() {
+        return ui.warn(&format!("cannot accept the state of {name}: it is split"));
+    }
+    let Some(record) = record.filter(|_| evidence.observed.is_identified()) else {
+        return ui
+            .warn(&format!("cannot accept the state of {name}: no member reports the cluster ID and member list"));
+    };
+    ui.say(&format!("Accepted the current state of {name}."));
+    accepted::share(context, cluster, record);
+    let Some(store) = Library::of(cluster) else { return };
+    match store.clear_suspect_marks(|manifest| has_accepted_data(manifest, evidence)) {
+        Ok(cleared) if cleared.is_empty() => {}
+        Ok(cleared) => ui.say(&format!("No longer suspect: {}.", and_list(&cleared))),
+        Err(error) => ui.warn(&format!("backups may still be marked as suspect: {}", error.message)),
+    }
+}

@@ -1,0 +1,145 @@
+//! Derives the summary of a run from its plan and its state.
+
+use serde_json::Value;
+
+use super::left;
+use super::state::State;
+use crate::base::hint::etcdops;
+use crate::cluster::runs::summary::{
+    Changes, Effect, Progress, RunBackup, RunOutcome, RunSummary, SCHEMA, UnfencedHost,
+};
+use crate::engine::plan::types::{Plan, PlannedCall};
+
+pub fn of(plan: &Plan, state: &State) -> RunSummary {
+    let (began, last) = state.span.unwrap_or_default();
+    // A recovery does not depend on the members that were up.
+    let needed = plan.baseline.model.members.iter().filter(|member| member.up && !plan.runbook.starts_with("recover-"));
+    RunSummary {
+        schema: SCHEMA.to_owned(),
+        run: plan.run.clone(),
+        records: state.last_seq,
+        cluster: plan.cluster.name.clone(),
+        endpoints: plan.cluster.endpoints.clone(),
+        runbook: plan.runbook.clone(),
+        title: plan.title.clone(),
+        began,
+        last,
+        operator: state.operator.clone().unwrap_or_default(),
+        locks_hosts: plan.locks_hosts(),
+        hosts: plan.hosts().into_iter().map(str::to_owned).collect(),
+        needed_hosts: needed.filter_map(|member| member.host.clone()).collect(),
+        progress: Progress {
+            ended: state.ended,
+            abandoned: state.abandoned,
+            steps: plan.steps.len(),
+            steps_done: plan.steps.iter().filter(|step| state.is_done(&step.path)).count(),
+            changes_began: state.changes_began,
+            reverted_stop: state.has_reverted_stop(),
+            holds: left::unfinished(plan, state),
+            left: left::texts(plan, state),
+            data: left::data(plan, state),
+        },
+        changes: changes(plan, state),
+    }
+}
+
+/// A call that was attempted or found to be done, and its output once it is done.
+type Made<'a> = (&'a PlannedCall, bool, Option<&'a Value>);
+
+fn changes(plan: &Plan, state: &State) -> Changes {
+    let made = plan.calls().filter_map(|(step, call)| {
+        let found = state.call(&step.path, call.host.as_deref())?;
+        Some((call, found.attempts > 0, found.output()))
+    });
+    let made: Vec<Made<'_>> = made.collect();
+    let begun = made.iter().filter(|(_, is_begun, _)| *is_begun).map(|(call, ..)| *call);
+    let done_on = |is_wanted: &dyn Fn(&PlannedCall) -> bool| -> Vec<String> {
+        let done = made.iter().filter(|(call, _, output)| output.is_some() && is_wanted(call));
+        let mut hosts: Vec<String> = done.filter_map(|(call, ..)| call.host.clone()).collect();
+        hosts.sort_unstable();
+        hosts.dedup();
+        hosts
+    };
+    let effects = effects(begun.clone());
+    let adds_members = plan.calls().any(|(_, call)| call.action.name == "member.add");
+    let makes_members = adds_members || effects.iter().any(Effect::rewrites_history);
+    let restored = plan.parameters.get("backup").and_then(Value::as_str);
+    Changes {
+        restored: restored.filter(|_| effects.contains(&Effect::ReplacesData)).map(str::to_owned),
+        backup: made.iter().rev().find_map(backup),
+        unfenced: [declared_dead(plan, state), begun.filter_map(|call| removed(plan, call)).collect()].concat(),
+        joined: done_on(&|call| makes_members && call.starts_member()),
+        settled: [done_on(&fences), confirmed_gone(plan, state)].concat(),
+        departed: done_on(&|call| call.fences_side() || fences(call) && call.action.with["disable"] == true),
+        effects,
+    }
+}
+
+/// The effects of these calls of one run.
+pub fn effects<'a>(calls: impl Iterator<Item = &'a PlannedCall> + Clone) -> Vec<Effect> {
+    // A restore into a staging directory changes nothing until etcd is started on it.
+    let starts = calls.clone().any(|call| matches!(call.action.name.as_str(), "service.start" | "service.restart"));
+    let effect = |call: &PlannedCall| {
+        let with = &call.action.with;
+        let text = |key: &str| with.get(key).and_then(Value::as_str).map(str::to_owned);
+        match call.action.name.as_str() {
+            "etcd.swap" => Some(Effect::ReplacesData),
+            "etcd.restore" | "file.swap" if starts => Some(Effect::ReplacesData),
+            "etcd.configure" if with["state"] == "new" => Some(Effect::ReplacesData),
+            "etcd.force_new_cluster" => Some(Effect::KeepsSurvivor { cluster: text("cluster").unwrap_or_default() }),
+            "member.remove" => Some(Effect::RemovesMember(text("member"))),
+            "keys.restore" => Some(Effect::RestoresKeys { deletes: with["removed"] != 0 }),
+            _ => None,
+        }
+    };
+    let mut effects: Vec<Effect> = calls.filter_map(effect).collect();
+    effects.dedup();
+    effects
+}
+
+fn backup((call, _, output): &Made<'_>) -> Option<RunBackup> {
+    let output = output.filter(|output| call.action.name == "backup.take" && output["suspect"] != true)?;
+    Some(RunBackup { name: output["name"].as_str()?.to_owned(), path: output["path"].as_str()?.to_owned() })
+}
+
+fn fences(call: &PlannedCall) -> bool {
+    call.fences_side() || call.action.name == "service.stop" && call.action.with["fence"] == true
+}
+
+/// The dead hosts of a recovery. After any other run, etcd itself rejects a removed member that returns.
+fn declared_dead(plan: &Plan, state: &State) -> Vec<UnfencedHost> {
+    let is_under_way = state.changes_began && !state.abandoned && left::replaces_cluster(plan);
+    if !is_under_way && !left::has_replaced_cluster(plan, state) {
+        return Vec::new();
+    }
+    let unfenced = |host: &String| {
+        let members = plan.baseline.model.on_host(host).and_then(|member| member.id);
+        UnfencedHost { host: host.clone(), members: members.into_iter().collect(), removed: false }
+    };
+    plan.dead.iter().map(unfenced).collect()
+}
+
+/// The host of the member that the call removes, if that host was unreachable and is not declared dead.
+fn removed(plan: &Plan, call: &PlannedCall) -> Option<UnfencedHost> {
+    let word = call.action.with["member"].as_str().filter(|_| call.action.name == "member.remove")?;
+    let member = plan.baseline.model.find(word).ok()??;
+    let host = member.host.as_ref()?;
+    let is_fenced = plan.calls().any(|(_, call)| fences(call) && call.host.as_ref() == Some(host));
+    let is_known = is_fenced || plan.dead.contains(host) || was_inspected(plan, host);
+    (!is_known).then(|| UnfencedHost { host: host.clone(), members: member.id.into_iter().collect(), removed: true })
+}
+
+/// The host that a finished removal names, if it is declared dead or was inspected.
+fn confirmed_gone(plan: &Plan, state: &State) -> Vec<String> {
+    let is_removal = matches!(plan.runbook.as_str(), "remove-member" | "replace-member");
+    let named = plan.parameters.get("member").and_then(Value::as_str);
+    let named = named.filter(|_| is_removal && state.ended == Some(RunOutcome::Done)).map(str::to_owned);
+    named.filter(|host| plan.dead.contains(host) || was_inspected(plan, host)).into_iter().collect()
+}
+
+/// Whether the plan has seen the host of a removed member. The built-in runbooks name any other host in a next step.
+fn was_inspected(plan: &Plan, host: &str) -> bool {
+    let later = etcdops("remove-member").arg(host).to_string();
+    let is_left_for_later = plan.summary.next_steps.iter().any(|step| step.command.as_ref() == Some(&later));
+    plan.baseline.services.contains_key(host) || plan.has_complete_summary() && !is_left_for_later
+}

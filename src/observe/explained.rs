@@ -1,0 +1,175 @@
+//! Which losses the known runs can have caused or undone. Pure.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::known_runs::KnownRuns;
+use super::losses::{LookResult, Lost};
+use super::record::{Explains, LastKnown};
+use crate::cluster::member::Member;
+use crate::cluster::runs::summary::{Effect, RunSummary};
+
+/// A run that is dated later than this from now explains nothing. It would otherwise explain every loss until then.
+const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
+
+impl KnownRuns {
+    /// The record after a look. A loss is no finding if one of these runs explains it, or if `is_intended`.
+    pub fn record_after(
+        &self,
+        before: Option<&LastKnown>,
+        seen: &LookResult<'_>,
+        is_intended: Explains<'_>,
+    ) -> Option<LastKnown> {
+        let is_explained = |seen: &LookResult<'_>, before: &LastKnown, lost: &Lost| {
+            self.explain(seen, before, lost) || is_intended(seen, before, lost)
+        };
+        let mut record = LastKnown::after(before, seen, &is_explained)?;
+        if record.findings.is_empty() && seen.observed.read_revision.is_some() {
+            let is_rewritten = |before| self.unseen(before, seen.now).any(RunSummary::rewrites_history);
+            if seen.keys.is_none() && before.is_some_and(is_rewritten) {
+                (record.keys, record.permanent_keys) = (None, None);
+            }
+            let is_over = |run: &&RunSummary| run.is_closed() && run.last <= seen.now;
+            let ended = self.unseen(&record, seen.now).filter(is_over).filter(|run| !run.changes.effects.is_empty());
+            for run in ended.map(|run| run.run.clone()).collect::<Vec<_>>() {
+                record.add_seen_run(&run);
+            }
+        }
+        Some(record)
+    }
+
+    /// Whether runs since the record have caused the loss, or have undone it.
+    fn explain(&self, seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
+        let found: Option<Timestamp> = before.finding(lost).and_then(|finding| finding.found.parse().ok());
+        let effects = |counts: &dyn Fn(&RunSummary) -> bool| -> Vec<Effect> {
+            self.unseen(before, seen.now)
+                .filter(|run| counts(run))
+                .flat_map(|run| run.changes.effects.clone())
+                .collect()
+        };
+        // A look without SSH may have recorded the loss before it could know the run.
+        let earlier = effects(&|run| found.is_none_or(|found| run.began < found));
+        let later = effects(&|run| found.is_none_or(|found| run.last >= found));
+        causes(&earlier, seen, before, lost) || undoes(&later, seen, before, lost)
+    }
+
+    /// The runs that were active since the record, and whose result is not part of it.
+    pub fn unseen<'a>(&'a self, record: &'a LastKnown, now: Timestamp) -> impl Iterator<Item = &'a RunSummary> {
+        let since: Timestamp = record.at.parse().unwrap_or(Timestamp::MAX);
+        self.summaries().filter(move |run| {
+            run.last >= since && run.last.duration_since(now) <= CLOCK_SKEW && !record.seen_runs.contains(&run.run)
+        })
+    }
+}
+
+/// Whether the loss is part of a state that an operator has accepted or restored since the record.
+pub fn is_accepted(accepted: &LastKnown, seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
+    let time = |record: &LastKnown| record.at.parse::<Timestamp>().ok();
+    let is_comparable = *lost != Lost::Keys || accepted.keys.is_some();
+    let is_new = |other: &Lost| other.is_like(lost) || matches!(other, Lost::Cluster { .. } | Lost::Revision { .. });
+    is_comparable
+        && time(accepted) >= time(before)
+        && !seen.findings(accepted).iter().any(|finding| is_new(&finding.lost))
+}
+
+fn undoes(effects: &[Effect], seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
+    effects.iter().any(|effect| match (effect, lost) {
+        (Effect::ReplacesData, _) | (Effect::KeepsSurvivor { .. }, Lost::Members { .. }) => true,
+        // A survivor that had lost its data as well brings nothing back.
+        (Effect::KeepsSurvivor { .. }, Lost::Revision { .. }) => seen.observed.read_revision >= before.revision,
+        (Effect::RestoresKeys { .. }, Lost::Keys) => seen.has_most_keys(before),
+        _ => false,
+    })
+}
+
+fn causes(effects: &[Effect], seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
+    let explains = |effect: &Effect| match (effect, lost) {
+        (Effect::ReplacesData, _) | (Effect::KeepsSurvivor { .. }, Lost::Members { .. } | Lost::Revision { .. }) => {
+            true
+        }
+        (Effect::KeepsSurvivor { cluster }, Lost::Cluster { now }) => *cluster == now.to_string(),
+        (Effect::RestoresKeys { deletes }, Lost::Keys) => *deletes,
+        _ => false,
+    };
+    let removes = |effect: &Effect, member: &Member| match effect {
+        Effect::RemovesMember(Some(word)) => {
+            let host = seen.cluster.host_of_member(member).map(|host| &host.name);
+            *word == member.id.to_string() || *word == member.name || Some(word) == host
+        }
+        other => *other == Effect::RemovesMember(None),
+    };
+    let all_removed = |names: &[String]| {
+        let mut gone = before.members.iter().filter(|member| names.contains(&member.name));
+        gone.all(|member| effects.iter().any(|effect| removes(effect, member)))
+    };
+    effects.iter().any(explains) || matches!(lost, Lost::Members { names } if all_removed(names))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::member::Id;
+    use crate::cluster::observed::{MemberSeen, Observed};
+    use crate::cluster::runs::summary::tests::sample;
+    use crate::observe::known_runs::tests::cluster;
+    use crate::observe::sample::member;
+
+    fn minute(minute: i64) -> Timestamp {
+        Timestamp::from_second(minute * 60).unwrap()
+    }
+
+    fn observed(cluster: u64, revision: u64, members: u64) -> Observed {
+        let row = |number| MemberSeen { member: Some(member(number)), ..MemberSeen::default() };
+        let (cluster_id, read_revision) = (Some(Id(cluster)), Some(revision));
+        let members = (1..=members).map(row).collect();
+        Observed { cluster_id, read_revision, members, member_list_known: true, ..Observed::default() }
+    }
+
+    /// The record after a look in this minute, if one run has had this effect in that minute.
+    fn after(before: Option<&LastKnown>, (at, observed): (i64, &Observed), run: Option<(i64, Effect)>) -> LastKnown {
+        let cluster = cluster();
+        let runs = run.map(|(at, effect)| {
+            let mut run = sample(at, "some");
+            run.changes.effects.push(effect);
+            run
+        });
+        let seen = LookResult { cluster: &cluster, observed, keys: None, now: minute(at) };
+        KnownRuns::own(&cluster, runs).record_after(before, &seen, &|_, _, _| false).unwrap()
+    }
+
+    fn survivor() -> Effect {
+        Effect::KeepsSurvivor { cluster: "7".to_owned() }
+    }
+
+    #[test]
+    fn a_run_explains_only_what_it_can_have_caused() {
+        let before = after(None, (10, &observed(7, 100, 3)), None);
+        let explains = |now: Observed, run| after(Some(&before), (20, &now), Some(run)).findings.is_empty();
+        let removal = || Effect::RemovesMember(Some("3".to_owned()));
+        assert!(explains(observed(7, 100, 2), (15, removal())));
+        assert!(!explains(observed(7, 100, 1), (15, removal())));
+        assert!(!explains(observed(7, 5, 3), (15, removal())));
+        assert!(explains(observed(7, 5, 1), (15, survivor())));
+        assert!(!explains(observed(8, 5, 1), (15, survivor())));
+        assert!(!explains(observed(8, 5, 3), (9, Effect::ReplacesData)), "it is older than the record");
+        assert!(!explains(observed(8, 5, 3), (40, Effect::ReplacesData)), "it is dated in the future");
+    }
+
+    #[test]
+    fn a_recorded_loss_is_closed_by_its_cause_or_by_a_restore() {
+        let (before, fallen) = (after(None, (10, &observed(7, 100, 3)), None), observed(7, 5, 3));
+        let lost = after(Some(&before), (20, &fallen), None);
+        let explains = |run| after(Some(&lost), (30, &fallen), Some(run)).findings.is_empty();
+        assert!(explains((15, survivor())), "the run was not known when the loss was found");
+        assert!(!explains((25, survivor())), "the data was lost before, and is not back");
+        assert!(explains((25, Effect::ReplacesData)));
+    }
+
+    #[test]
+    fn a_restore_does_not_explain_a_loss_right_after_it() {
+        let before = after(None, (10, &observed(7, 100, 3)), None);
+        let restore = || Some((20, Effect::ReplacesData));
+        let restored = after(Some(&before), (20, &observed(7, 50, 3)), restore());
+        assert_eq!(restored.findings, []);
+        assert_eq!(after(Some(&restored), (21, &observed(7, 1, 3)), restore()).findings.len(), 1);
+    }
+}

@@ -1,0 +1,183 @@
+//! The runs of a cluster, from the records of this account and from the summaries on the hosts. Pure.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use crate::base::id::RunId;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::observed::Observed;
+use crate::cluster::runs::summary::RunSummary;
+use crate::op::CallError;
+use crate::op::host::LeftoversSeen;
+
+/// A host, and what runs have left there.
+pub type LeftOnHost = (String, Result<LeftoversSeen, CallError>);
+
+/// The latest summary of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KnownRun {
+    pub summary: RunSummary,
+    /// The host that has this summary. `None`: the record of this account is up to date.
+    pub from: Option<String>,
+}
+
+/// The runs of one cluster, the newest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KnownRuns(Vec<KnownRun>);
+
+impl KnownRuns {
+    /// The runs of this account. `own` may include those of other clusters.
+    pub fn own(cluster: &ClusterConfig, own: impl IntoIterator<Item = RunSummary>) -> Self {
+        let own = own.into_iter().filter(|summary| summary.cluster == cluster.name);
+        Self::newest_first(own.map(|summary| KnownRun { summary, from: None }))
+    }
+
+    /// Adds the summaries that these hosts have. A later summary of a run replaces an earlier one.
+    #[must_use]
+    pub fn with_hosts<'a>(
+        &self,
+        cluster: &ClusterConfig,
+        hosts: impl IntoIterator<Item = (&'a str, &'a [RunSummary])>,
+    ) -> Self {
+        let mut all: BTreeMap<RunId, KnownRun> =
+            self.0.iter().map(|run| (run.summary.run.clone(), run.clone())).collect();
+        // The journal of a killed run may continue for a few records that no host has received.
+        let order = |summary: &RunSummary| (summary.is_closed(), summary.last, summary.records);
+        for (host, summaries) in hosts {
+            for summary in summaries.iter().filter(|summary| belongs(summary, cluster)) {
+                if all.get(&summary.run).is_none_or(|known| order(summary) > order(&known.summary)) {
+                    let summary = restricted(summary.clone(), cluster);
+                    all.insert(summary.run.clone(), KnownRun { summary, from: Some(host.to_owned()) });
+                }
+            }
+        }
+        Self::newest_first(all.into_values())
+    }
+
+    /// The same for the answers of hosts. A host outside the cluster may have the runs of an earlier one.
+    #[must_use]
+    pub fn with_answers(&self, cluster: &ClusterConfig, observed: &Observed, answers: &[LeftOnHost]) -> Self {
+        let counts = |host: &String| {
+            let serves = observed.sides.iter().any(|side| side.places.contains(host));
+            !observed.member_list_known || serves || observed.on_host(host).is_some()
+        };
+        let answers = answers.iter().filter(|(host, _)| counts(host));
+        let runs = answers.filter_map(|(host, left)| Some((host.as_str(), left.as_ref().ok()?.runs.as_slice())));
+        self.with_hosts(cluster, runs)
+    }
+
+    fn newest_first(runs: impl Iterator<Item = KnownRun>) -> Self {
+        let mut runs: Vec<KnownRun> = runs.collect();
+        runs.sort_by_cached_key(|run| Reverse((run.summary.began, run.summary.run.clone())));
+        Self(runs)
+    }
+
+    pub fn all(&self) -> &[KnownRun] {
+        &self.0
+    }
+
+    pub fn summaries(&self) -> impl DoubleEndedIterator<Item = &RunSummary> + Clone {
+        self.0.iter().map(|run| &run.summary)
+    }
+
+    pub fn find(&self, run: &RunId) -> Option<&KnownRun> {
+        self.0.iter().find(|known| known.summary.run == *run)
+    }
+
+    /// The runs that are not closed, unless a later run of the same runbook or a recovery has made up for them.
+    pub fn open(&self) -> impl Iterator<Item = &KnownRun> {
+        self.0.iter().enumerate().filter_map(|(at, run)| {
+            let makes_up = |KnownRun { summary: later, .. }: &KnownRun| {
+                later.is_done()
+                    && (later.is_recovery() || later.rewrites_history() || later.runbook == run.summary.runbook)
+            };
+            (!run.summary.is_closed() && !self.0[..at].iter().any(makes_up)).then_some(run)
+        })
+    }
+
+    /// Whether the last run on this host took it out of the cluster, so that its fence is meant to stay.
+    pub fn has_departed(&self, host: &String) -> bool {
+        let last = self.summaries().find(|run| run.changes.settled.contains(host) || run.changes.joined.contains(host));
+        last.is_some_and(|run| {
+            run.is_done() && run.changes.departed.contains(host) && !run.changes.joined.contains(host)
+        })
+    }
+}
+
+/// Clusters can share a host, and inventories can have different names for one cluster.
+fn belongs(summary: &RunSummary, cluster: &ClusterConfig) -> bool {
+    let common = summary.endpoints.iter().filter(|url| cluster.endpoints.contains(url)).count();
+    common * 2 > summary.endpoints.len() || summary.cluster == cluster.name
+}
+
+/// Removes the hosts that are not in the inventory, so that no hint can name anything else.
+fn restricted(mut summary: RunSummary, cluster: &ClusterConfig) -> RunSummary {
+    let changes = &mut summary.changes;
+    changes.unfenced.retain(|unfenced| cluster.host(&unfenced.host).is_some());
+    for hosts in [&mut summary.hosts, &mut summary.needed_hosts, &mut changes.joined, &mut changes.settled] {
+        hosts.retain(|host| cluster.host(host).is_some());
+    }
+    summary.cluster.clone_from(&cluster.name);
+    summary
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use crate::cluster::host::Host;
+    use crate::cluster::runs::summary::tests::sample;
+    use crate::cluster::runs::summary::{RunOutcome, UnfencedHost};
+
+    pub(crate) fn cluster() -> ClusterConfig {
+        let hosts = ["etcd-1", "etcd-2", "etcd-3"];
+        let endpoints = hosts.map(|host| format!("http://{host}:2379")).into();
+        ClusterConfig { name: "lab".to_owned(), endpoints, hosts: hosts.map(Host::named).into(), ..Default::default() }
+    }
+
+    fn ended(mut summary: RunSummary, outcome: Option<RunOutcome>) -> RunSummary {
+        summary.progress.ended = outcome;
+        summary
+    }
+
+    #[test]
+    fn a_run_that_a_colleague_has_finished_replaces_the_longer_local_record() {
+        let done = sample(1, "restart");
+        let killed = RunSummary { records: 99, ..ended(done.clone(), None) };
+        let own = KnownRuns::own(&cluster(), [killed.clone()]);
+        let known = own.with_hosts(&cluster(), [("etcd-1", &[killed][..]), ("etcd-2", std::slice::from_ref(&done))]);
+        assert_eq!((own.open().count(), known.open().count()), (1, 0));
+        assert_eq!(known.all(), [KnownRun { summary: done, from: Some("etcd-2".to_owned()) }]);
+    }
+
+    #[test]
+    fn a_host_contributes_only_runs_and_hosts_of_this_cluster() {
+        let named = |minute, name: &str, endpoints: &[String]| RunSummary {
+            cluster: name.to_owned(),
+            endpoints: endpoints.to_vec(),
+            ..sample(minute, "restart")
+        };
+        let own = cluster().endpoints;
+        let mut renamed = named(2, "prod", &own);
+        renamed.hosts = vec!["etcd-1".to_owned(), "--yes".to_owned()];
+        renamed.changes.unfenced = vec![UnfencedHost { host: "--yes".to_owned(), members: Vec::new(), removed: false }];
+        let neighbor = named(1, "staging", &[own[0].clone(), "http://staging:2379".to_owned()]);
+        let known = KnownRuns::default().with_hosts(&cluster(), [("etcd-1", &[neighbor, renamed][..])]);
+        let [KnownRun { summary, .. }] = known.all() else { panic!("{known:?}") };
+        assert_eq!((summary.hosts.as_slice(), summary.changes.unfenced.len()), (&["etcd-1".to_owned()][..], 0));
+    }
+
+    #[test]
+    fn a_run_is_open_until_another_one_has_made_up_for_it() {
+        let failed = |minute, runbook| ended(sample(minute, runbook), Some(RunOutcome::Failed));
+        let runs = [
+            failed(8, "upgrade"),
+            sample(7, "defrag"),
+            failed(6, "defrag"),
+            failed(4, "restart"),
+            sample(2, "recover-from-backup"),
+            failed(1, "start"),
+        ];
+        let known = KnownRuns::own(&cluster(), runs);
+        assert_eq!(known.open().map(|run| run.summary.runbook.as_str()).collect::<Vec<_>>(), ["upgrade", "restart"]);
+    }
+}

@@ -1,0 +1,100 @@
+//! The comparison of hashes that is made although nothing suggests a difference.
+
+use std::time::Duration;
+
+use futures_util::future::{Either, select};
+use jiff::{SignedDuration, Timestamp};
+
+use super::record::LastKnown;
+use super::{Evidence, stores};
+use crate::base::duration::Span;
+use crate::cluster::observed::{Observed, Standing};
+use crate::op::comparison::{Comparison, place_of, votes};
+use crate::transport::Transport;
+
+/// A database up to this size in bytes is hashed within about 50 ms.
+const SMALL: u64 = 64 << 20;
+
+/// A larger database is compared once after a start of a member, if the start is this recent or later than the record.
+const RECENT: SignedDuration = SignedDuration::from_hours(1);
+
+/// A compaction that is still running can change a hash, so a difference is confirmed after this pause.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Compares the healthy voters if that is cheap, or if one has restarted. Returns whether they seem to differ. Any other
+/// result goes into `evidence`.
+pub(super) async fn suggests_difference(
+    evidence: &mut Evidence,
+    record: Option<&mut LastKnown>,
+    transport: &dyn Transport,
+    limit: Span,
+) -> bool {
+    let mut observed = evidence.observed.clone();
+    observed.members.retain(|seen| votes(seen) && seen.standing == Standing::Healthy);
+    let is_comparable = observed.quorum_proved && observed.members.len() > 1 && observed.doubt.difference.is_none();
+    let Some(revision) = observed.members.iter().filter_map(|seen| seen.revision).min().filter(|_| is_comparable)
+    else {
+        return false;
+    };
+    let start = latest_start(evidence, &observed).filter(|_| !is_small(&observed));
+    if !is_small(&observed) && !start.is_some_and(|start| is_unchecked(start, record.as_deref(), transport.now())) {
+        evidence.routine = Some(Err("a database above 64 MiB needs --deep"));
+        return false;
+    }
+    let hashing = Box::pin(stores::all(&observed, revision, transport, limit));
+    let Either::Left((found, _)) = select(hashing, transport.pause(limit.0)).await else {
+        evidence.routine = Some(Err("not enough time; use --deep or --timeout"));
+        return false;
+    };
+    let places: Vec<String> = observed.members.iter().map(place_of).collect();
+    let found = Comparison::of(revision, found);
+    if found.differs() {
+        transport.pause(PAUSE).await;
+        return true;
+    }
+    if found.verified_among(&places).unknown.is_empty() {
+        evidence.routine = Some(Ok(places));
+        if let (Some(record), Some(start)) = (record, start) {
+            record.hashes.checked_start = Some(start);
+        }
+    } else {
+        evidence.routine = Some(Err("not all members reported one; --deep shows why"));
+    }
+    false
+}
+
+fn is_small(observed: &Observed) -> bool {
+    observed.members.iter().all(|seen| seen.db_size_in_use.or(seen.db_size) <= Some(SMALL))
+}
+
+/// In seconds since the epoch. `None`: the metrics were not read.
+#[expect(clippy::cast_possible_truncation, reason = "fractions of a second do not matter")]
+fn latest_start(evidence: &Evidence, observed: &Observed) -> Option<i64> {
+    let metrics = observed.members.iter().filter_map(|seen| evidence.metrics.get(&seen.endpoint));
+    metrics.filter_map(|metrics| Some(metrics.value("process_start_time_seconds")? as i64)).max()
+}
+
+fn is_unchecked(start: i64, record: Option<&LastKnown>, now: Timestamp) -> bool {
+    // The kernel's start time of one process can vary by a second.
+    let is_checked = record.and_then(|record| record.hashes.checked_start).is_some_and(|checked| start <= checked + 1);
+    let recorded = record.and_then(|record| record.at.parse::<Timestamp>().ok());
+    let since = recorded.map_or(i64::MAX, Timestamp::as_second).min(now.as_second() - RECENT.as_secs());
+    !is_checked && start >= since
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_database_is_compared_once_after_a_restart() {
+        let now = Timestamp::from_second(100_000).unwrap();
+        assert!(is_unchecked(99_000, None, now));
+        assert!(!is_unchecked(90_000, None, now));
+        let mut record = LastKnown { at: Timestamp::from_second(80_000).unwrap().to_string(), ..LastKnown::default() };
+        assert!(is_unchecked(90_000, Some(&record), now));
+        record.hashes.checked_start = Some(90_000);
+        assert!(!is_unchecked(90_000, Some(&record), now));
+        assert!(is_unchecked(99_000, Some(&record), now));
+    }
+}

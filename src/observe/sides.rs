@@ -1,0 +1,141 @@
+//! Finds the groups of members that serve under one leader, and marks the rows of a cluster that has several.
+
+use super::Evidence;
+use super::answers::EndpointAnswers;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Id;
+use crate::cluster::observed::{Cause, CauseKind, MemberSeen, OwnList, Role, Standing};
+use crate::cluster::side::ServingSide;
+use crate::op::comparison::place_of;
+
+/// The sides that serve. Members of one cluster that name different leaders during an election are one side.
+pub(super) fn find(cluster: &ClusterConfig, endpoints: &[EndpointAnswers]) -> Vec<ServingSide> {
+    let mut by_leader: Vec<(ServingSide, bool)> = Vec::new();
+    for endpoint in endpoints {
+        let Some(own) = of_endpoint(cluster, endpoint) else { continue };
+        let is_same = |side: &ServingSide| (side.cluster_id, side.leader) == (own.cluster_id, own.leader);
+        match by_leader.iter_mut().find(|(side, _)| is_same(side)) {
+            Some((side, serves)) => {
+                *serves |= endpoint.proves_quorum();
+                merge(side, own);
+            }
+            None => by_leader.push((own, endpoint.proves_quorum())),
+        }
+    }
+    let mut sides: Vec<ServingSide> = Vec::new();
+    for (own, _) in by_leader.into_iter().filter(|(_, serves)| *serves) {
+        match sides.iter_mut().find(|side| side.cluster_id == own.cluster_id && !side.is_fork_of(&own)) {
+            Some(side) => merge(side, own),
+            None => sides.push(own),
+        }
+    }
+    sides
+}
+
+fn of_endpoint(cluster: &ClusterConfig, endpoint: &EndpointAnswers) -> Option<ServingSide> {
+    let (status, members) = (endpoint.status_ok()?, endpoint.member_list().unwrap_or_default());
+    // The endpoint may be a load balancer.
+    let own = members.iter().find(|member| member.id.0 == status.member_id);
+    let host = own.and_then(|member| cluster.host_of_member(member)).or_else(|| cluster.host_of_url(&endpoint.url));
+    Some(ServingSide {
+        cluster_id: Id(status.cluster_id),
+        leader: status.leader?,
+        places: vec![host.map_or_else(|| endpoint.url.clone(), |host| host.name.clone())],
+        members: members.iter().map(|member| member.id).collect(),
+        revision: status.revision,
+    })
+}
+
+fn merge(side: &mut ServingSide, other: ServingSide) {
+    side.places.extend(other.places);
+    side.places.sort_unstable();
+    side.places.dedup();
+    side.members.extend(other.members);
+    side.members.sort_unstable();
+    side.members.dedup();
+    side.revision = side.revision.max(other.revision);
+}
+
+/// Takes a fork that a second look did not find for one side: the leader was removed during the first look.
+pub(super) fn dismiss_fork(evidence: &mut Evidence) {
+    let id = evidence.observed.cluster_id;
+    let own = evidence.observed.sides.extract_if(.., |side| Some(side.cluster_id) == id);
+    let merged = own.reduce(|mut side, other| {
+        merge(&mut side, other);
+        side
+    });
+    evidence.observed.sides.extend(merged);
+}
+
+/// Keeps the state of the side whose member list the rows have. The members of the other sides do not serve it.
+pub(super) fn mark_fork(evidence: &mut Evidence) {
+    let observed = &mut evidence.observed;
+    let listed: Vec<Id> = observed.members.iter().filter_map(|seen| Some(seen.member.as_ref()?.id)).collect();
+    let forks: Vec<ServingSide> = observed.forks().into_iter().cloned().collect();
+    let has_the_list =
+        |side: &&ServingSide| side.members.len() == listed.len() && listed.iter().all(|id| side.members.contains(id));
+    let Some(shown) = forks.iter().find(has_the_list).or(forks.first()) else { return };
+    (observed.leader, observed.read_revision) = (Some(shown.leader), Some(shown.revision));
+    join_rows(&mut observed.members);
+    for seen in &mut observed.members {
+        let Some(side) = forks.iter().find(|side| side.places.contains(&place_of(seen))) else { continue };
+        if let Some(member) = seen.member.as_ref().filter(|member| !member.learner) {
+            seen.role = Some(if member.id == side.leader { Role::Leader } else { Role::Follower });
+        }
+        if side == shown {
+            seen.own_list = OwnList::Same;
+        } else {
+            seen.standing = Standing::Unhealthy;
+            seen.cause = Some(Cause::new(CauseKind::Etcd, "etcd serves a separate cluster with the same ID"));
+            seen.own_list = OwnList::Other("a cluster of its own".to_owned());
+        }
+    }
+    evidence.other_views.clear();
+}
+
+/// A host that the other side has added again responds with a new ID, so it has a second row without a member.
+fn join_rows(rows: &mut Vec<MemberSeen>) {
+    let listed: Vec<String> =
+        rows.iter().filter(|row| row.member.is_some()).filter_map(|row| row.host.clone()).collect();
+    let is_second =
+        |row: &mut MemberSeen| row.member.is_none() && row.host.as_ref().is_some_and(|host| listed.contains(host));
+    for second in rows.extract_if(.., is_second).collect::<Vec<_>>() {
+        if let Some(row) = rows.iter_mut().find(|row| row.host == second.host && row.revision.is_none()) {
+            *row = MemberSeen { member: row.member.take(), role: row.role, ..second };
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observe::known_runs::tests::cluster;
+    use crate::observe::sample::member;
+    use crate::op::EtcdAnswer;
+    use crate::op::etcd::StatusAnswer;
+
+    /// The places of each side, if member N names this leader, has this member list, and serves a read or not.
+    fn sides(answers: [(u64, &[u64], bool); 3]) -> Vec<String> {
+        let endpoint = |(number, (leader, list, serves)): (u64, (u64, &[u64], bool))| {
+            let status =
+                StatusAnswer { cluster_id: 7, member_id: number, leader: Some(Id(leader)), ..Default::default() };
+            let list: Vec<_> = list.iter().copied().map(member).collect();
+            EndpointAnswers {
+                status: Some(Ok((status, 1.0))),
+                members: Some(Ok((Id(7), list.into()))),
+                read: serves.then_some(Ok(EtcdAnswer::ReadDenied)),
+                ..EndpointAnswers::new(&format!("http://etcd-{number}:2379"), true, None)
+            }
+        };
+        let endpoints: Vec<_> = (1..).zip(answers).map(endpoint).collect();
+        find(&cluster(), &endpoints).iter().map(|side| side.places.join(" ")).collect()
+    }
+
+    #[test]
+    fn only_a_leader_that_serves_and_that_the_others_do_not_list_is_a_second_side() {
+        let all = &[1, 2, 3][..];
+        assert_eq!(sides([(1, all, true), (1, all, false), (3, &[3], true)]), ["etcd-1 etcd-2", "etcd-3"]);
+        assert_eq!(sides([(1, all, true), (1, all, true), (3, all, true)]), ["etcd-1 etcd-2 etcd-3"], "an election");
+        assert_eq!(sides([(1, &[1, 2], true), (1, &[1, 2], true), (3, all, false)]), ["etcd-1 etcd-2"], "removed");
+    }
+}

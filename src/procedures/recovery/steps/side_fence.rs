@@ -1,0 +1,138 @@
+//! The action `side.fence`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::base::counted::and_list;
+use crate::base::duration::Span;
+use crate::base::hint::etcdops;
+use crate::cluster::model::Model;
+use crate::cluster::side::ServingSide;
+use crate::op::{Call, Observations};
+use crate::step::actions::service_stop::ServiceStop;
+use crate::step::majority::DataRisk;
+use crate::step::{Action, ActionKind, Probe, Risk, Site};
+
+/// Stops, fences and disables etcd on one side of a split cluster. The quorum of that side is not protected. It is
+/// refused unless another side keeps serving.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SideFence {
+    /// All hosts of the side.
+    pub hosts: Vec<String>,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<SideFence>("side.fence");
+
+fn stop() -> ServiceStop {
+    ServiceStop { fence: true, disable: true, ..ServiceStop::default() }
+}
+
+impl SideFence {
+    fn names(&self, side: &ServingSide) -> bool {
+        side.places.iter().any(|place| self.hosts.contains(place))
+    }
+
+    fn check_other_side(&self, sides: &[ServingSide]) -> Result<(), DataRisk> {
+        if sides.iter().any(|side| !self.names(side)) {
+            return Ok(());
+        }
+        let stop = etcdops("stop").args(&self.hosts);
+        Err(DataRisk {
+            why: format!("cannot fence {}: no other side of the cluster is serving", and_list(&self.hosts)),
+            hint: format!("check the cluster: etcdops health\nto stop members without a fence: {stop}"),
+            confirmed: true,
+        })
+    }
+
+    fn check(&self, sides: &[ServingSide]) -> Result<(), DataRisk> {
+        self.check_other_side(sides)?;
+        let places = sides.iter().filter(|side| self.names(side)).flat_map(|side| &side.places);
+        let missing: Vec<&String> = places.filter(|place| !self.hosts.contains(place)).collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        Err(DataRisk {
+            why: format!("cannot fence a part of a side: it also has {}", and_list(&missing)),
+            hint: etcdops("stop").arg("--fence").args(&self.hosts).args(&missing).to_string(),
+            confirmed: true,
+        })
+    }
+}
+
+impl Action for SideFence {
+    fn risk(&self) -> Risk {
+        Risk::Destroy
+    }
+
+    fn describe(&self, site: &Site<'_>) -> String {
+        stop().describe(site)
+    }
+
+    fn loses(&self, site: &Site<'_>) -> Option<String> {
+        stop().loses(site)
+    }
+
+    /// The model may describe this side, so all that is known afterwards is that another one serves.
+    fn effect(&self, _site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+        *model = Model { proved: true, ..Model::default() };
+        Ok(())
+    }
+
+    fn check_majority(&self, _site: &Site<'_>, _model: &Model, seen: &Observations) -> Result<(), DataRisk> {
+        self.check(seen.cluster().map_or(&[], |observed| &observed.sides))
+    }
+
+    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let stopped = stop().probe(site, before, seen);
+        // The other side may have failed since the plan was made.
+        if stopped.is_err() && site.attempts == 0 {
+            self.check_other_side(&seen.cluster()?.sides)?;
+        }
+        stopped
+    }
+
+    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+        stop().call(site, seen)
+    }
+
+    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+        stop().by_hand(site)
+    }
+
+    fn ignores_cluster_state(&self) -> bool {
+        true
+    }
+
+    fn patience(&self) -> Span {
+        stop().patience()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::member::Id;
+
+    fn check(hosts: &str, sides: &[&str]) -> Result<(), String> {
+        let words = |text: &str| text.split(' ').map(str::to_owned).collect();
+        let side = |places: &&str| ServingSide {
+            cluster_id: Id(7),
+            leader: Id(1),
+            places: words(places),
+            members: Vec::new(),
+            revision: 1,
+        };
+        SideFence { hosts: words(hosts) }.check(&sides.iter().map(side).collect::<Vec<_>>()).map_err(|risk| risk.hint)
+    }
+
+    #[test]
+    fn only_whole_sides_are_fenced_and_one_stays() {
+        assert_eq!(check("a b", &["a b", "c"]), Ok(()));
+        assert_eq!(check("a b d", &["a b", "c"]), Ok(()), "d is down");
+        assert_eq!(check("a", &["a b", "c"]), Err("etcdops stop --fence a b".to_owned()));
+        for sides in [&["a b"][..], &["a", "b"], &[]] {
+            assert!(check("a b", sides).unwrap_err().contains("etcdops health"), "{sides:?}");
+        }
+    }
+}

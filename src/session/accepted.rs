@@ -1,0 +1,54 @@
+//! The state that an operator has accepted or restored. A shared backup store passes it on to the other accounts.
+
+use std::cell::OnceCell;
+use std::time::Duration;
+
+use super::Context;
+use super::settings::Settings;
+use crate::cluster::host::ClusterConfig;
+use crate::observe::explained::is_accepted;
+use crate::observe::losses::{LookResult, Lost};
+use crate::observe::record::LastKnown;
+use crate::procedures::backup::store::Library;
+
+/// The backup store may be on a file server that never responds.
+const LIMIT: Duration = Duration::from_secs(1);
+
+/// Decides whether a loss that no run explains is intended.
+pub(crate) struct Intended<'a> {
+    settings: &'a Settings,
+    accepted: OnceCell<Option<LastKnown>>,
+}
+
+impl<'a> Intended<'a> {
+    pub(crate) fn new(settings: &'a Settings) -> Self {
+        Self { settings, accepted: OnceCell::new() }
+    }
+
+    pub(crate) fn covers(&self, seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
+        // Without an inventory a cluster is named after its address, which may belong to another cluster the next time.
+        if !self.settings.knows_hosts {
+            return true;
+        }
+        let accepted = self.accepted.get_or_init(|| read(&self.settings.cluster));
+        accepted.as_ref().is_some_and(|accepted| is_accepted(accepted, seen, before, lost))
+    }
+}
+
+fn shared_store(cluster: &ClusterConfig) -> Option<Library> {
+    cluster.backups.group.as_ref().and_then(|_| Library::of(cluster))
+}
+
+fn read(cluster: &ClusterConfig) -> Option<LastKnown> {
+    let (store, (sender, receiver)) = (shared_store(cluster)?, std::sync::mpsc::channel());
+    std::thread::spawn(move || sender.send(store.accepted_state()));
+    LastKnown::parse(&receiver.recv_timeout(LIMIT).ok()??)
+}
+
+/// Passes the record on, if the backup store is shared.
+pub(crate) fn share(context: &Context, cluster: &ClusterConfig, record: &LastKnown) {
+    let text = serde_json::to_vec_pretty(record).unwrap_or_default();
+    if let Some(Err(error)) = shared_store(cluster).map(|store| store.set_accepted_state(&text)) {
+        context.ui.warn(&format!("other accounts do not see that this state is correct: {}", error.message));
+    }
+}

@@ -1,0 +1,154 @@
+//! The runs of all accounts and machines: those in this account's records, and those that the hosts know.
+
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+
+use super::calls::on_host;
+use super::settings::Settings;
+use super::{Context, Failure};
+use crate::base::duration::Span;
+use crate::base::id::{self, RunId};
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::observed::Observed;
+use crate::cluster::runs::summary::RunSummary;
+use crate::connect::RealTransport;
+use crate::engine::plan::types::{CALL_BOUND, Plan};
+use crate::engine::run::other::{OtherRun, RunProgress};
+use crate::findings::Gap;
+use crate::observe::known_runs::{KnownRun, KnownRuns, LeftOnHost};
+use crate::op::{self, Unwatched};
+use crate::transport::{Transport, ask_host};
+
+/// The time limit of each host.
+const LIMIT: Span = Span::seconds(4);
+
+/// A run is recorded on all hosts that it could reach. After the first answer, the others get at least this long.
+const AFTER_FIRST: Duration = Duration::from_millis(300);
+
+/// The runs in this account's records, of all clusters.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OwnRuns {
+    summaries: Vec<RunSummary>,
+    /// Why some are missing.
+    pub(crate) gap: Option<Gap>,
+}
+
+impl OwnRuns {
+    pub(crate) fn read(context: &Context) -> Self {
+        let listed = match context.runs().summaries() {
+            Ok(listed) => listed,
+            Err(error) => return Self { summaries: Vec::new(), gap: Some(Gap::Failed(error.to_string())) },
+        };
+        // The cluster of an unreadable record is unknown, so it raises no alert.
+        let unreadable = listed.iter().find(|(_, summary)| summary.is_err());
+        let gap = unreadable.map(|(run, _)| Gap::Unavailable(format!("the record of run {run} is unreadable")));
+        Self { summaries: listed.into_iter().filter_map(|(_, summary)| summary.ok()).collect(), gap }
+    }
+
+    pub(crate) fn of(&self, cluster: &ClusterConfig) -> KnownRuns {
+        KnownRuns::own(cluster, self.summaries.iter().filter(|run| run.cluster == cluster.name).cloned())
+    }
+}
+
+/// Asks all hosts but those in `dead` for their markers and runs. Hosts that are much slower than the first are left out.
+pub(crate) async fn ask(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transport) -> Vec<LeftOnHost> {
+    let hosts = cluster.hosts.iter().filter(|host| transport.reaches_hosts() && !dead.contains(&host.name));
+    let query = op::Leftovers { any_freeze: false };
+    let asked =
+        hosts.map(async |host| (host.name.clone(), ask_host(&host.name, query.clone(), transport, LIMIT).await));
+    let (mut pending, mut answers): (FuturesUnordered<_>, Vec<LeftOnHost>) = (asked.collect(), Vec::new());
+    let began = transport.now();
+    while answers.iter().all(|(_, left)| left.is_err()) {
+        let Some(answer) = pending.next().await else { return answers };
+        answers.push(answer);
+    }
+    let late = transport.pause(AFTER_FIRST.max(transport.now().duration_since(began).unsigned_abs()));
+    let mut late = std::pin::pin!(late);
+    loop {
+        tokio::select! {
+            biased;
+            answer = pending.next() => match answer {
+                Some(answer) => answers.push(answer),
+                None => break,
+            },
+            () = &mut late => break,
+        }
+    }
+    answers.sort_by(|one, other| one.0.cmp(&other.0));
+    answers
+}
+
+/// The runs of a cluster, from this account and from the hosts.
+pub(crate) async fn known(
+    context: &Context,
+    (cluster, observed): (&ClusterConfig, &Observed),
+    dead: &[String],
+    transport: &dyn Transport,
+) -> KnownRuns {
+    let answers = ask(cluster, dead, transport).await;
+    OwnRuns::read(context).of(cluster).with_answers(cluster, observed, &answers)
+}
+
+/// The runs of the selected cluster, for a command that has no connection. Empty without an inventory.
+pub(crate) async fn of_selected(context: &Context) -> KnownRuns {
+    let Ok(settings) = context.settings().await else { return KnownRuns::default() };
+    let Some(transport) = connect(context, &settings) else { return KnownRuns::default() };
+    let cluster = &settings.cluster;
+    let answers = ask(cluster, &[], &transport).await;
+    if !answers.is_empty() && answers.iter().all(|(_, left)| left.is_err()) {
+        context.ui.warn(&format!("no host of {} responds, so runs of other accounts are not known", cluster.name));
+    }
+    OwnRuns::read(context).of(cluster).with_answers(cluster, &Observed::default(), &answers)
+}
+
+/// Never asks for a password.
+fn connect(context: &Context, settings: &Settings) -> Option<RealTransport> {
+    if context.global.no_ssh || !settings.knows_hosts {
+        return None;
+    }
+    Some(RealTransport::of_cluster(&settings.cluster, None, None).ok()?.or_simulated(context.simulation.clone()))
+}
+
+/// The run of another account with this ID, prefix or ending.
+pub(crate) fn named<'r>(runs: &'r KnownRuns, name: &str) -> Option<&'r KnownRun> {
+    let others = runs.all().iter().filter(|run| run.from.is_some());
+    let ids: Vec<RunId> = others.map(|run| run.summary.run.clone()).collect();
+    runs.find(id::resolve(name, &ids).ok()?)
+}
+
+/// The ID and a host of a run that this account may take over without `--from`.
+pub(crate) fn to_take_over(run: &KnownRun) -> Result<(String, Option<String>), Failure> {
+    let other = OtherRun::summarized(&run.summary, run.from.clone());
+    if !matches!(other.progress, RunProgress::Elsewhere | RunProgress::UnderWay) {
+        return Ok((other.run.to_string(), other.from));
+    }
+    Err(Failure::refused(format!("run {} of {} {}", other.run, run.summary.operator.who, other.state()))
+        .cause("nothing was changed")
+        .hint(other.hint().to_string()))
+}
+
+/// Copies the end of a journal to the hosts. A host that cannot be reached keeps its old copy.
+pub(crate) async fn copy_to_hosts(plan: &Plan, op: op::AppendJournal, skipped: &[String], transport: &dyn Transport) {
+    let hosts = plan.cluster.hosts.iter().filter(|host| !skipped.contains(&host.name));
+    let copies =
+        hosts.map(async |host| transport.perform(&on_host(&host.name, op.clone(), CALL_BOUND), &Unwatched).await);
+    let _best_effort = join_all(copies).await;
+}
+
+/// Records a run on the hosts that has locked none of them, if it has confirmed that a host is gone.
+pub(super) async fn share_settled_hosts(context: &Context, plan: &Plan, transport: &dyn Transport) {
+    let store = context.runs();
+    if plan.locks_hosts() || !plan.parameters.contains_key("member") {
+        return;
+    }
+    let (Ok(stored), Ok(Some(text))) = (store.load(&plan.run), store.text(&plan.run)) else { return };
+    let summary = stored.summary();
+    if !summary.changes.settled.is_empty() {
+        let (run, summary) = (plan.run.clone(), summary.into());
+        let op = op::AppendJournal { run, life: None, held: false, from_seq: 1, text, summary };
+        copy_to_hosts(plan, op, &plan.dead, transport).await;
+    }
+}

@@ -1,0 +1,175 @@
+//! The health of clusters as Prometheus metrics.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use jiff::Timestamp;
+
+use super::ClusterRow;
+use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::findings::problem::Severity;
+use crate::procedures::health::unchecked;
+use crate::procedures::health::verdict::{ClusterVerdict, Health};
+use crate::ui::text::one_line;
+
+/// A metric with its values.
+struct Metric {
+    name: &'static str,
+    help: &'static str,
+    values: Vec<(String, String)>,
+}
+
+/// Metrics for a textfile collector.
+pub fn prometheus(rows: &[ClusterRow], now: Timestamp) -> String {
+    let mut out = String::new();
+    for Metric { name, help, values } in metrics(rows, now) {
+        if values.is_empty() {
+            continue;
+        }
+        let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} gauge");
+        for (labels, value) in values {
+            let _ = writeln!(out, "{name}{labels} {value}");
+        }
+    }
+    out
+}
+
+fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
+    let by_cluster = |name, help, value: fn(&Health) -> Option<usize>| Metric {
+        name,
+        help,
+        values: rows
+            .iter()
+            .filter_map(|row| Some((labels(&[("cluster", &row.cluster)]), value(&row.health)?.to_string())))
+            .collect(),
+    };
+    let by_member = |name, help, value: fn(&MemberSeen) -> Option<u64>| Metric {
+        name,
+        help,
+        values: rows
+            .iter()
+            .flat_map(|row| row.observed.members.iter().map(move |seen| (row, seen)))
+            .filter_map(|(row, seen)| {
+                let labels = labels(&[("cluster", &row.cluster), ("member", &unique_name(&row.observed, seen))]);
+                Some((labels, value(seen)?.to_string()))
+            })
+            .collect(),
+    };
+    vec![
+        Metric {
+            name: "etcdops_look_timestamp_seconds",
+            help: "When the clusters were asked.",
+            values: vec![(String::new(), now.as_second().to_string())],
+        },
+        by_cluster("etcdops_cluster_state", "0 healthy, 1 degraded, 2 no quorum, 3 unknown.", |health| {
+            Some(match health.verdict {
+                ClusterVerdict::Healthy => 0,
+                ClusterVerdict::Degraded => 1,
+                ClusterVerdict::NoQuorum => 2,
+                ClusterVerdict::Unknown => 3,
+            })
+        }),
+        by_cluster(
+            "etcdops_cluster_accepts_writes",
+            "1 if --try-write succeeded, 0 if writes fail; absent if that is not known.",
+            |health| health.writes.accepted.map(usize::from),
+        ),
+        by_cluster("etcdops_cluster_voters", "Voting members.", |health| Some(health.quorum.voters)),
+        by_cluster("etcdops_cluster_voters_healthy", "Healthy voting members.", |health| Some(health.quorum.healthy)),
+        by_cluster("etcdops_cluster_failures_tolerated", "How many more voters may fail.", |health| {
+            Some(health.quorum.tolerates)
+        }),
+        by_cluster("etcdops_cluster_problems", "Problems that are not ignored.", |health| {
+            Some(health.problems().len())
+        }),
+        by_cluster("etcdops_cluster_checks_incomplete", "Checks that were attempted and gave no result.", |health| {
+            Some(unchecked::failed_to_run(health).len())
+        }),
+        by_member("etcdops_member_healthy", "1 if the member is healthy.", |seen| {
+            Some(u64::from(seen.standing == Standing::Healthy))
+        }),
+        by_member("etcdops_member_db_size_bytes", "Size of the database.", |seen| seen.db_size),
+        Metric {
+            name: "etcdops_problem",
+            help: "The number of problems with this code and severity.",
+            values: rows.iter().flat_map(problems).collect(),
+        },
+        by_cluster("etcdops_backup_newest_timestamp_seconds", "When the newest verified backup was taken.", |health| {
+            usize::try_from(health.newest_backup?.as_second()).ok()
+        }),
+        Metric {
+            name: "etcdops_member_certificate_expiry_timestamp_seconds",
+            help: "When the first certificate or CA of the member expires.",
+            values: rows.iter().flat_map(certificate_ends).collect(),
+        },
+    ]
+}
+
+fn problems(row: &ClusterRow) -> Vec<(String, String)> {
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    for problem in row.health.report.problems() {
+        let severity = match problem.severity {
+            Severity::Critical => "critical",
+            Severity::Warning => "warning",
+            Severity::Notice => "notice",
+        };
+        let (code, ignored) = (problem.code.to_string(), row.health.ignored.contains(&problem.code).to_string());
+        let pairs = [("cluster", row.cluster.as_str()), ("code", &code), ("severity", severity), ("ignored", &ignored)];
+        *counts.entry(labels(&pairs)).or_default() += 1;
+    }
+    counts.into_iter().map(|(labels, count)| (labels, count.to_string())).collect()
+}
+
+fn certificate_ends(row: &ClusterRow) -> impl Iterator<Item = (String, String)> {
+    row.observed.members.iter().filter_map(|seen| {
+        let labels = labels(&[("cluster", &row.cluster), ("member", &unique_name(&row.observed, seen))]);
+        Some((labels, row.health.certificate_ends.get(&seen.endpoint)?.as_second().to_string()))
+    })
+}
+
+/// The member's name, and its ID if it has no name or shares it. Where no member list is known, the host takes the place of the name: its member is
+/// usually called so. A collector refuses the whole file if two values have the same labels.
+fn unique_name(observed: &Observed, seen: &MemberSeen) -> String {
+    let name = |seen: &MemberSeen| match &seen.member {
+        Some(member) => Some(member.name.clone()).filter(|_| member.started()),
+        None => seen.host.clone().filter(|_| !observed.member_list_known),
+    };
+    let own = name(seen);
+    let is_unique = observed.members.iter().filter(|other| name(other) == own).count() == 1;
+    let id = || seen.member.as_ref().map_or_else(|| seen.endpoint.clone(), |member| member.id.to_string());
+    own.filter(|_| is_unique).unwrap_or_else(id)
+}
+
+fn labels(pairs: &[(&str, &str)]) -> String {
+    let escaped = |value: &str| one_line(value).replace('\\', "\\\\").replace('"', "\\\"");
+    let pairs: Vec<String> = pairs.iter().map(|(name, value)| format!("{name}=\"{}\"", escaped(value))).collect();
+    format!("{{{}}}", pairs.join(","))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::member::{Id, Member};
+
+    #[test]
+    fn each_member_has_labels_of_its_own() {
+        let member = |(id, name): (u64, &str)| {
+            let (name, peer_urls, client_urls) = (name.to_owned(), Vec::new(), Vec::new());
+            let member = Some(Member { id: Id(id), name, peer_urls, client_urls, learner: false });
+            MemberSeen { member, ..MemberSeen::without_answer("http://a:1") }
+        };
+        let mut members: Vec<MemberSeen> =
+            [(1, "a"), (2, "default"), (3, "default"), (4, ""), (5, "")].into_iter().map(member).collect();
+        members.push(MemberSeen::without_answer("http://b:1"));
+        let observed = Observed { members, member_list_known: true, ..Observed::default() };
+        let names: Vec<String> = observed.members.iter().map(|seen| unique_name(&observed, seen)).collect();
+        assert_eq!(names, ["a", "2", "3", "4", "5", "http://b:1"]);
+    }
+
+    #[test]
+    fn a_cluster_that_does_not_answer_keeps_its_labels() {
+        let row = |host: &str| MemberSeen { host: Some(host.to_owned()), ..MemberSeen::without_answer("http://x:1") };
+        let observed = Observed { members: vec![row("etcd-1"), row("etcd-2")], ..Observed::default() };
+        assert_eq!(unique_name(&observed, &observed.members[1]), "etcd-2");
+    }
+}

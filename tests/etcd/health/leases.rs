@@ -1,0 +1,69 @@
+//! Keys that end with their lease are not lost data, and accepting a real loss clears the marks of backups.
+
+use etcd_client::{Client, DeleteOptions, PutOptions};
+use serde_json::Value;
+
+use super::{all_healthy, cluster_of, until};
+use crate::support::cli::Cli;
+use crate::support::etcd::{Etcds, USUAL};
+
+async fn cluster(permanent: usize) -> (Etcds, Cli, Client) {
+    let (etcds, cli) = (Etcds::start(USUAL, 1, false, &[]), Cli::new());
+    until(&cluster_of(&etcds), "healthy", all_healthy).await;
+    let entry = format!("endpoints: ['{}'], health: {{ignore: [keys-lost]}}", etcds.url(0));
+    cli.write("etcdops.yaml", &format!("clusters:\n  c: {{{entry}}}\n"));
+    let mut client = Client::connect([etcds.url(0)], None).await.unwrap();
+    for number in 0..permanent {
+        client.put(format!("config/{number}"), "v", None).await.unwrap();
+    }
+    (etcds, cli, client)
+}
+
+async fn register(client: &mut Client, leases: usize, keys_of_each: usize) -> Vec<i64> {
+    let mut ids = Vec::new();
+    for _ in 0..leases {
+        let id = client.lease_grant(600, None).await.unwrap().id();
+        for number in 0..keys_of_each {
+            client.put(format!("service/{id}/{number}"), "v", Some(PutOptions::new().with_lease(id))).await.unwrap();
+        }
+        ids.push(id);
+    }
+    ids
+}
+
+fn has_lost_keys(cli: &Cli) -> bool {
+    let document: Value = serde_json::from_str(&cli.run(["health", "--no-ssh", "-o", "json"]).stdout).unwrap();
+    document["ignored"][0]["code"] == "keys-lost"
+}
+
+#[tokio::test]
+async fn leases_that_end_are_no_loss() {
+    let (_etcds, cli, mut client) = cluster(5).await;
+    // Of 300 leases, only a sample is read.
+    for (leases, keys_of_each) in [(1, 200), (300, 1)] {
+        let ids = register(&mut client, leases, keys_of_each).await;
+        assert!(!has_lost_keys(&cli));
+        for id in ids {
+            client.lease_revoke(id).await.unwrap();
+        }
+        assert!(!has_lost_keys(&cli), "{leases} leases");
+    }
+}
+
+#[tokio::test]
+async fn leased_keys_hide_no_loss_and_accepting_it_clears_the_backups_since() {
+    let (_etcds, cli, mut client) = cluster(60).await;
+    register(&mut client, 2, 100).await;
+    assert!(!has_lost_keys(&cli));
+    let backup = || cli.run(["backup", "--yes", "-q"]).code(0).stdout.trim().to_owned();
+    let is_suspect = |name: &str| cli.run(["backups", "show", name]).code(0).stdout.to_lowercase().contains("suspect");
+    let before = backup();
+    client.delete("config/", Some(DeleteOptions::new().with_prefix())).await.unwrap();
+    assert!(has_lost_keys(&cli));
+    // The inventory ignores the code, which changes no guard.
+    let _ = cli.run(["defrag", "--compact", "--plan"]).code(3).says(&["Most keys were deleted"]);
+    let after = backup();
+    assert_eq!((is_suspect(&before), is_suspect(&after)), (false, true));
+    let _ = cli.run(["health", "--no-ssh", "--accept-state"]).code(0).says(&["No longer suspect", &after]);
+    assert!(!is_suspect(&after) && !has_lost_keys(&cli));
+}
