@@ -47,6 +47,7 @@ mod settings;
 mod smoke;
 mod ssh_limits;
 mod survivor;
+mod team;
 mod units;
 mod upgrade;
 mod v2;

@@ -4,6 +4,7 @@
 //! `ETCDOPS_HINTS=TEXT,…` runs the cases whose name contains a text, and prints their transcripts. `/` selects all.
 
 mod bastion;
+mod colleague;
 mod faults;
 mod mixed;
 mod operator;

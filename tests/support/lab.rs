@@ -5,6 +5,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests start processes of their own")]
 
+mod account;
 mod bastion;
 mod hints;
 mod kubeadm;
@@ -15,6 +16,7 @@ use std::process::Output;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::{env, fs};
 
+pub use account::Account;
 pub use bastion::Bastion;
 use bastion::{door, run_as_root};
 

@@ -77,6 +77,26 @@ impl Bastion {
         RUNTIME.block_on(simulate(&words, Arc::new(self.clone())))
     }
 
+    /// Runs a command as an account that has the same inventory and backup store, and no other state.
+    pub fn run_from_empty_home(&self, words: &[&str]) -> Simulated {
+        let own =
+            [".cache", ".local/state/etcdops/runs", ".local/state/etcdops/clusters"].map(|name| self.home.join(name));
+        let aside = |path: &Path| path.with_extension("aside");
+        for path in own.iter().filter(|path| path.exists()) {
+            fs::rename(path, aside(path)).unwrap();
+        }
+        let ran = self.run(words);
+        for path in &own {
+            if path.exists() {
+                fs::remove_dir_all(path).unwrap();
+            }
+            if aside(path).exists() {
+                fs::rename(aside(path), path).unwrap();
+            }
+        }
+        ran
+    }
+
     fn mirror_backups(&self) {
         let store = self.home.join(".local/state/etcdops/backups/sim");
         self.world.change_backups(|backups| {

@@ -189,6 +189,10 @@ pub static FAULTS: &[Fault] = &[
         .destructive()
         .ambiguous()
         .only(not_all),
+    fault("diverged-without-alarm", |scene| scene.each(&[World::corrupt]))
+        .destructive()
+        .ambiguous()
+        .only(one_of_several),
     fault("diverged-with-wrong-alarm", corrupt_with_alarm).destructive().ambiguous().only(one_of_several),
     fault("stale-corrupt-alarm", |scene| scene.world.raise_alarm("etcd-1", "CORRUPT")).only(once),
     fault("nospace", exceed_quota).only(once),
@@ -205,6 +209,13 @@ pub static FAULTS: &[Fault] = &[
     fault("force-new-cluster-started", |scene| scene.each(&[configure_force, World::stop_etcd, World::start_etcd]))
         .repaired(remove_force)
         .only(one_of_several),
+    fault("split-brain", |scene| {
+        scene.each(&[World::isolate_from_peers, configure_force, World::stop_etcd, World::start_etcd]);
+        remove_force(scene);
+    })
+    .repaired(heal)
+    .ambiguous()
+    .only(one_of_three_or_more),
     // Leftovers of runs
     fault("fenced", |scene| scene.each(&[World::fence])),
     fault("frozen", |scene| scene.each(&[World::stop_etcd, World::leave_frozen])).with_agent().only(once),

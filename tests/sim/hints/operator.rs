@@ -3,8 +3,8 @@
 use etcdops::session::Exit;
 use serde_json::Value;
 
-use super::SETTLE;
 use super::bastion::Bastion;
+use super::{SETTLE, colleague};
 use crate::support::hints::{Advice, ROUNDS, Step};
 use crate::world::World;
 
@@ -81,6 +81,7 @@ impl<'a> Operator<'a> {
     fn health(&mut self) -> Result<Option<Advice>, String> {
         let document = self.json("health")?;
         let advice = Advice::first(&document);
+        colleague::compare(self.bastion, &document).map_err(|difference| self.failure(&difference))?;
         if let Some(Advice { code, text, hint, .. }) = &advice {
             self.transcript += &format!("[{code}] {text}\n  > {}\n", hint.replace('\n', "\n  > "));
         } else if document["verdict"] != "healthy" {
