@@ -48,7 +48,8 @@ impl KnownRuns {
         };
         // A look without SSH may have recorded the loss before it could know the run.
         let earlier = effects(&|run| found.is_none_or(|found| run.began < found));
-        let later = effects(&|run| found.is_none_or(|found| run.last >= found));
+        // An abandoned run has not verified that the data is back.
+        let later = effects(&|run| !run.progress.abandoned && found.is_none_or(|found| run.last >= found));
         causes(&earlier, seen, before, lost) || undoes(&later, seen, before, lost)
     }
 
@@ -162,6 +163,17 @@ mod tests {
         assert!(explains((15, survivor())), "the run was not known when the loss was found");
         assert!(!explains((25, survivor())), "the data was lost before, and is not back");
         assert!(explains((25, Effect::ReplacesData)));
+    }
+
+    #[test]
+    fn an_abandoned_restore_closes_no_loss() {
+        let (before, fallen) = (after(None, (10, &observed(7, 100, 3)), None), observed(7, 5, 3));
+        let (lost, cluster, mut run) = (after(Some(&before), (20, &fallen), None), cluster(), sample(25, "some"));
+        run.changes.effects.push(Effect::ReplacesData);
+        run.progress.abandoned = true;
+        let seen = LookResult { cluster: &cluster, observed: &fallen, keys: None, now: minute(30) };
+        let record = KnownRuns::own(&cluster, [run]).record_after(Some(&lost), &seen, &|_, _, _| false).unwrap();
+        assert_eq!(record.findings, lost.findings);
     }
 
     #[test]

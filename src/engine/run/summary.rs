@@ -60,7 +60,10 @@ fn changes(plan: &Plan, state: &State) -> Changes {
         hosts.dedup();
         hosts
     };
-    let effects = effects(begun.clone());
+    let mut effects = effects(begun.clone());
+    if is_half_replaced(plan, state) {
+        effects.retain(|effect| *effect != Effect::ReplacesData);
+    }
     let adds_members = plan.calls().any(|(_, call)| call.action.name == "member.add");
     let makes_members = adds_members || effects.iter().any(Effect::rewrites_history);
     let restored = plan.parameters.get("backup").and_then(Value::as_str);
@@ -95,6 +98,12 @@ pub fn effects<'a>(calls: impl Iterator<Item = &'a PlannedCall> + Clone) -> Vec<
     let mut effects: Vec<Effect> = calls.filter_map(effect).collect();
     effects.dedup();
     effects
+}
+
+/// Whether a step that replaces the data has begun and not ended. The cluster then lacks the data that the operator chose.
+fn is_half_replaced(plan: &Plan, state: &State) -> bool {
+    let mut open = plan.steps.iter().filter(|step| state.is_begun(step) && !state.is_done(&step.path));
+    open.any(|step| effects(step.calls.iter()).contains(&Effect::ReplacesData))
 }
 
 fn backup((call, _, output): &Made<'_>) -> Option<RunBackup> {
@@ -137,7 +146,8 @@ fn confirmed_gone(plan: &Plan, state: &State) -> Vec<String> {
     named.filter(|host| plan.dead.contains(host) || was_inspected(plan, host)).into_iter().collect()
 }
 
-/// Whether the plan has seen the host of a removed member. The built-in runbooks name any other host in a next step.
+/// Whether the plan has seen the host of a removed member. The built-in runbooks name any other host in a next step,
+/// which is the only record of this in the journals of released versions.
 fn was_inspected(plan: &Plan, host: &str) -> bool {
     let later = etcdops("remove-member").arg(host).to_string();
     let is_left_for_later = plan.summary.next_steps.iter().any(|step| step.command.as_ref() == Some(&later));

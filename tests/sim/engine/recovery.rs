@@ -2,8 +2,9 @@
 
 use super::*;
 use etcdops::cluster::member::Id;
+use etcdops::cluster::runs::summary::Effect;
 use etcdops::engine::plan::types::PlannedStep;
-use etcdops::engine::run::left;
+use etcdops::engine::run::{left, summary};
 use etcdops::op::host::Restore;
 use etcdops::op::{HostAnswer, Reply};
 
@@ -40,6 +41,22 @@ fn hosts_of(plan: &Plan, path: &str) -> Vec<String> {
 fn warnings(plan: &Plan) -> String {
     let summary = &plan.summary;
     summary.data_loss.iter().chain(&summary.warnings).cloned().collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn a_restore_explains_a_loss_only_once_every_host_has_the_new_data() {
+    let (world, cluster) = backed_up();
+    let plan = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap();
+    let kept = KeptJournal::until(usize::MAX);
+    carried_out(&world, &plan, &kept).unwrap();
+    let swap = plan.steps.iter().find(|step| step.path.ends_with("/swap")).unwrap();
+    let mut state = State::default();
+    for event in kept.events.lock().unwrap().iter() {
+        state.add(&plan, event);
+        let effects = summary::of(&plan, &state).changes.effects;
+        assert_eq!(effects.contains(&Effect::ReplacesData), state.is_done(&swap.path), "{:?}", event.kind);
+    }
+    assert!(state.is_done(&swap.path));
 }
 
 #[test]
