@@ -13,6 +13,7 @@ mod members;
 mod order;
 pub mod scenarios;
 mod short;
+mod split;
 mod stopped;
 mod stuck;
 mod tally;

@@ -24,6 +24,11 @@ impl World {
         });
     }
 
+    /// Isolates the host from its peers for good.
+    pub fn wall_off(&self, host: &str) {
+        self.touch(host, |state, place| state.walled = Some(place));
+    }
+
     /// Makes etcd on the host log this line several times a second.
     pub fn keep_logging(&self, host: &str, line: &str) {
         self.touch(host, |state, place| state.hosts[place].repeats.push(line.to_owned()));

@@ -156,6 +156,7 @@ impl Builder {
             copies: Vec::new(),
             pace: self.pace,
             cuts: BTreeSet::new(),
+            walled: None,
             blocked: BTreeSet::new(),
             failing_dials: BTreeSet::new(),
             changes_of_steps: Vec::new(),

@@ -33,7 +33,8 @@ impl State {
 
     pub(super) fn hosts_reach(&self, one: usize, other: usize) -> bool {
         let pair = (one.min(other), one.max(other));
-        self.hosts[one].up && self.hosts[other].up && !self.cuts.contains(&pair)
+        let is_walled = one != other && [Some(one), Some(other)].contains(&self.walled);
+        self.hosts[one].up && self.hosts[other].up && !self.cuts.contains(&pair) && !is_walled
     }
 
     /// Whether the process on `host` has begun to talk to its peers.

@@ -31,6 +31,8 @@ pub(super) struct State {
     pub(super) pace: Pace,
     /// Pairs (lower, higher) of hosts that do not reach each other.
     pub(super) cuts: BTreeSet<(usize, usize)>,
+    /// A host that reaches no peer, whatever is healed.
+    pub(super) walled: Option<usize>,
     /// Pairs (source, destination) of hosts between which a firewall drops only new peer connections.
     pub(super) blocked: BTreeSet<(usize, usize)>,
     /// Pairs (source, destination) of hosts between which only etcd's own connections fail. A probe from a shell works.

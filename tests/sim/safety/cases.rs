@@ -22,7 +22,7 @@ use super::harness::{Fate, Moment, Record, agreed, before, declined, is_done, li
 use super::{REST, Sweep};
 
 /// The fault at each change. Nothing recovers automatically, except as noted.
-const MISHAPS: [(When, Mishap); 18] = [
+pub(super) const MISHAPS: [(When, Mishap); 18] = [
     (When::Before, Mishap::Refused),
     (When::Before, Mishap::Silence),
     (When::After, Mishap::Silence),
