@@ -9,10 +9,10 @@ use crate::cluster::host::ClusterConfig;
 use crate::observe::explained::is_accepted;
 use crate::observe::losses::{LookResult, Lost};
 use crate::observe::record::LastKnown;
-use crate::procedures::backup::store::Library;
+use crate::procedures::backup::store::{Library, STORE_TIMEOUT};
 
-/// The backup store may be on a file server that never responds.
-const LIMIT: Duration = Duration::from_secs(1);
+/// `health` waits no longer than this for the accepted state.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Decides whether a loss that no run explains is intended.
 pub(crate) struct Intended<'a> {
@@ -40,15 +40,15 @@ fn shared_store(cluster: &ClusterConfig) -> Option<Library> {
 }
 
 fn read(cluster: &ClusterConfig) -> Option<LastKnown> {
-    let (store, (sender, receiver)) = (shared_store(cluster)?, std::sync::mpsc::channel());
-    std::thread::spawn(move || sender.send(store.accepted_state()));
-    LastKnown::parse(&receiver.recv_timeout(LIMIT).ok()??)
+    LastKnown::parse(&shared_store(cluster)?.unless_hung(READ_TIMEOUT, Library::accepted_state).ok()??)
 }
 
 /// Passes the record on, if the backup store is shared.
 pub(crate) fn share(context: &Context, cluster: &ClusterConfig, record: &LastKnown) {
+    let Some(store) = shared_store(cluster) else { return };
     let text = serde_json::to_vec_pretty(record).unwrap_or_default();
-    if let Some(Err(error)) = shared_store(cluster).map(|store| store.set_accepted_state(&text)) {
-        context.ui.warn(&format!("other accounts do not see that this state is correct: {}", error.message));
+    let written = store.unless_hung(STORE_TIMEOUT, move |store| store.set_accepted_state(&text));
+    if let Err(why) = written.and_then(|written| written.map_err(|error| error.message)) {
+        context.ui.warn(&format!("other accounts do not see that this state is correct: {why}"));
     }
 }

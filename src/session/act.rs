@@ -76,12 +76,11 @@ pub(crate) async fn act_on(
         lock.clone()?;
     }
     show(context, options, &plan, transport).await?;
-    if let Err(locked) = lock {
-        context.ui.warn(&format!("this plan cannot run now: {}", locked.what));
-        locked.hint.inspect(|hint| context.ui.hint(hint));
-    }
     if !options.only_shows() {
         run_plan(context, options, settings, transport, &plan).await?;
+    } else if let Err(refusal) = lock.and_then(|()| check_store(&plan)) {
+        context.ui.warn(&format!("this plan cannot run now: {}", refusal.what));
+        refusal.hint.inspect(|hint| context.ui.hint(hint));
     }
     Ok(plan)
 }

@@ -206,6 +206,8 @@ fn different_data_is_found_without_a_flag_and_saved_before_it_is_replaced() {
     // B has not checked the cluster since.
     let plan = unwrapped(&b.etcdops("replace-member etcd-1 --plan").good());
     assert!(plan.contains("keys that only etcd-1 has"), "{plan}");
+    let plan = unwrapped(&b.etcdops("replace-member etcd-1 --no-backup --plan").good());
+    assert!(plan.contains("keys that only etcd-1 has") && !plan.contains("Back up"), "{plan}");
     team.all_report(&["critical data-differs"]);
     b.etcdops("replace-member etcd-1 --yes").good();
     team.all_report(&[]);
@@ -241,10 +243,40 @@ fn accounts_share_one_backup_store_and_an_accepted_state() {
     team.all_report(&["critical keys-lost"]);
     a.etcdops("health --accept-state").good();
     team.all_report(&[]);
+}
 
-    // Without `group`, the store stays private, and the others learn why they cannot use it.
-    let private = "sed -i 's|/store, group: etcdops|/store/private|' etcdops.yaml; etcdops backup --yes";
-    a.sh(private).good();
-    let denied = b.sh(private);
-    assert!(denied.code == Some(3) && denied.stderr.contains("backups.group"), "{denied:#?}");
+#[test]
+fn a_private_store_is_shared_by_following_the_hints() {
+    let lab = Lab::up(&["--members", "1", "--etcd", VERSION]);
+    let [a, b] = lab.accounts(["operator-a", "operator-b"]);
+    lab.etcdctl(&["put", "first", "secret"]);
+    let store = lab.folder().join("team/store/my backups");
+    let configure = |group: &str| {
+        let line = format!("    backups: {{store: \"{}\"{group}}}", store.display());
+        for account in [&a, &b] {
+            account.sh(&format!("sed -i '$d' etcdops.yaml; echo '{line}' >>etcdops.yaml")).good();
+        }
+    };
+    let hint_of_refusal = || {
+        let (refused, plan) = (b.etcdops("backup --yes"), b.etcdops("backup --plan"));
+        assert!(refused.code == Some(3) && plan.stderr.contains("cannot run now"), "{refused:#?}{plan:#?}");
+        unwrapped(refused.stderr.split_once("hint:").unwrap().1)
+    };
+    configure("");
+    let private = a.etcdops("backup --yes -q").good();
+    assert!(hint_of_refusal().contains("backups.group"));
+    configure(", group: operator-a");
+    assert!(hint_of_refusal().contains("usermod -aG operator-a"));
+    configure(", group: in-ldap");
+    assert!(hint_of_refusal().contains("getent group in-ldap"));
+
+    configure(&format!(", group: {}", b.sh("getent group etcdops | cut -d: -f3").good().trim()));
+    lab.as_root_beside(&a, hint_of_refusal().strip_prefix("run as root: ").unwrap()).good();
+    let shared = a.etcdops("backup --yes -q").good();
+    let of_timer = lab.as_root_beside(&a, "etcdops backup --yes -q").good();
+    for name in [private, shared, of_timer] {
+        assert!(b.etcdops(&format!("backups get first --from {}", name.trim())).good().contains("secret"));
+        b.etcdops(&format!("backups verify {}", name.trim())).good();
+    }
+    b.etcdops("backup --yes").good();
 }

@@ -61,7 +61,7 @@ impl LibraryReading {
             return vec![warning(
                 Code::BackupStoreUnavailable,
                 format!("The backup store {} does not respond.", folder.display()),
-                "Check that its file server is up. To find the server: findmnt -t nfs,nfs4,cifs",
+                store::CHECK_FILE_SERVER,
             )];
         };
         self.reading = None;

@@ -100,13 +100,13 @@ pub(super) async fn examine(
         old_copies::ask(&searched, transport, bound, false)
     );
     let left = if left.is_empty() { leftovers::of_answers(&hosts) } else { left };
+    if let Some(record) = &record {
+        remembered::save(context, before.as_ref(), record);
+    }
     if mode == Mode::Accepting {
         super::accept::finish(context, settings, &evidence, record.as_ref());
         rounds.library = LibraryReading::default();
         rounds.library.look(settings);
-    }
-    if let Some(record) = &record {
-        remembered::save(context, before.as_ref(), record);
     }
     rounds.is_first_check = before.is_none() && mode != Mode::Accepting;
     rounds.notes =
@@ -141,9 +141,8 @@ pub(super) async fn examine(
 fn hashing(mode: Mode, is_recent: bool) -> Hashing {
     match mode {
         Mode::Deep => Hashing::Always,
-        Mode::Accepting => Hashing::InDoubt,
         Mode::Again if is_recent => Hashing::InDoubt,
-        Mode::Once | Mode::Again | Mode::InFleet => Hashing::Routine,
+        Mode::Once | Mode::Accepting | Mode::Again | Mode::InFleet => Hashing::Routine,
     }
 }
 

@@ -40,6 +40,19 @@ fn corrupt(etcds: &Etcds, index: usize, (good, bad): (&[u8], &[u8])) {
     write_private(&path, &content).unwrap();
 }
 
+/// Restarts the third member with another value of one key. Its revision and key count stay the same.
+fn diverge(etcds: &mut Etcds) {
+    let (good, bad) = (b"AAAA-good".as_slice(), b"AAAA-evil".as_slice());
+    etcds.control(0, &["put", "k", "AAAA-good"]);
+    wait_until("it is in the database", || {
+        let content = std::fs::read(database(etcds, 2)).unwrap();
+        content.windows(good.len()).any(|part| part == good)
+    });
+    etcds.kill(2);
+    corrupt(etcds, 2, (good, bad));
+    etcds.start_again(2);
+}
+
 fn database(etcds: &Etcds, index: usize) -> std::path::PathBuf {
     etcds.nodes[index].folder.join("data/member/snap/db")
 }
@@ -49,15 +62,7 @@ async fn the_majority_says_who_is_wrong_and_not_the_alarm() {
     let mut etcds = Etcds::start(USUAL, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     let observed = until(&cluster, "healthy", all_healthy).await;
-    let (good, bad) = (b"AAAA-good".as_slice(), b"AAAA-evil".as_slice());
-    etcds.control(0, &["put", "k", "AAAA-good"]);
-    wait_until("it is in the database", || {
-        let content = std::fs::read(database(&etcds, 2)).unwrap();
-        content.windows(good.len()).any(|part| part == good)
-    });
-    etcds.kill(2);
-    corrupt(&etcds, 2, (good, bad));
-    etcds.start_again(2);
+    diverge(&mut etcds);
     until(&cluster, "all are back", all_healthy).await;
     let _ = health(&etcds, &["--deep"]).code(10).shows(&[
         "has inconsistent data",
@@ -79,6 +84,44 @@ async fn the_majority_says_who_is_wrong_and_not_the_alarm() {
     let first = hint.lines().next().unwrap();
     assert!(first.starts_with("etcdops") && first.contains("replace-member") && first.contains(&port), "{hint}");
     assert!(hint.ends_with(" alarms disarm"), "{hint}");
+}
+
+#[tokio::test]
+async fn accepting_the_state_finds_a_difference_that_is_not_known_yet() {
+    let mut etcds = Etcds::start(USUAL, 3, false, &[]);
+    let cluster = cluster_of(&etcds);
+    until(&cluster, "healthy", all_healthy).await;
+    diverge(&mut etcds);
+    until(&cluster, "all are back", all_healthy).await;
+    let _ = health(&etcds, &["--accept-state", "--timeout", "30s"]).code(10).shows(&["differs from the majority"]);
+}
+
+#[tokio::test]
+async fn a_large_database_is_compared_once_after_each_restart() {
+    let mut etcds = Etcds::start(USUAL, 3, false, &[]);
+    let (cluster, cli) = (cluster_of(&etcds), Cli::new());
+    until(&cluster, "healthy", all_healthy).await;
+    let mut client = etcd_client::Client::connect([etcds.url(0)], None).await.unwrap();
+    for number in 0..66 {
+        client.put(format!("large/{number}"), vec![b'x'; 1 << 20], None).await.unwrap();
+    }
+    until(&cluster, "all have the data", |observed| {
+        all_healthy(observed) && observed.members.iter().all(|seen| seen.db_size_in_use > Some(64 << 20))
+    })
+    .await;
+    cli.write("etcdops.yaml", &format!("clusters: {{c: {{endpoints: {:?}}}}}\n", etcds.urls()));
+    let check = || cli.run(["health", "--no-ssh", "--timeout", "60s", "-o", "json"]);
+    let hashes = |ran: Ran| {
+        let document: Value = serde_json::from_str(&ran.code(0).stdout).unwrap();
+        document["checks"].as_array().unwrap().iter().find(|check| check["name"] == "hashes").unwrap().clone()
+    };
+    assert_eq!(hashes(check())["result"], "passed");
+    let skipped = hashes(check());
+    assert!(skipped["result"] == "not-checked" && skipped.to_string().contains("needs --deep"), "{skipped}");
+
+    diverge(&mut etcds);
+    until(&cluster, "all are back", all_healthy).await;
+    let _ = check().code(10).shows(&["data-differs"]);
 }
 
 #[tokio::test]

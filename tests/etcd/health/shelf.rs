@@ -6,23 +6,38 @@ use std::process::Stdio;
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use crate::support::cli::Cli;
-use crate::support::etcd::Port;
+use crate::support::etcd::{Etcds, Port, USUAL};
 use crate::support::wait_until;
 
-#[test]
-fn etcd_is_told_also_where_the_library_never_answers() {
+fn with_hung_store(endpoint: &str) -> Cli {
     let cli = Cli::new();
-    let nobody = Port::take();
     let backup = cli.work().join("store/here/one");
     std::fs::create_dir_all(&backup).unwrap();
     // Opening it blocks until another process writes.
     let pipe = backup.join("manifest.json");
     mknodat(CWD, &pipe, FileType::Fifo, Mode::from_raw_mode(0o600), 0).unwrap();
-    let inventory = format!(
-        "clusters: {{here: {{endpoints: ['http://127.0.0.1:{}'], backups: {{store: store}}}}}}\n",
-        nobody.number
-    );
+    let inventory = format!("clusters: {{here: {{endpoints: ['{endpoint}'], backups: {{store: store}}}}}}\n");
     cli.write("etcdops.yaml", &inventory);
+    cli
+}
+
+#[test]
+fn a_state_is_accepted_although_the_store_does_not_respond() {
+    let etcds = Etcds::start(USUAL, 1, false, &[]);
+    wait_until("etcd serves", || etcds.etcdctl(0, &["put", "k", "v"]).status.success());
+    let cli = with_hung_store(&etcds.url(0));
+    let mut health = cli.program();
+    health.args(["health", "--no-ssh", "--accept-state"]).stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut health = health.spawn().unwrap();
+    wait_until("health ends", || health.try_wait().unwrap().is_some());
+    let said = String::from_utf8(health.wait_with_output().unwrap().stderr).unwrap();
+    assert!(said.contains("Accepted the current state") && said.contains("may still be marked as suspect"), "{said}");
+}
+
+#[test]
+fn etcd_is_told_also_where_the_library_never_answers() {
+    let nobody = Port::take();
+    let cli = with_hung_store(&format!("http://127.0.0.1:{}", nobody.number));
     let mut health = cli.program();
     health.args(["health", "-o", "json", "--timeout", "1s"]).stdout(Stdio::piped());
     let mut health = health.spawn().unwrap();

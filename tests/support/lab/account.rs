@@ -47,6 +47,17 @@ fn as_root_in(lab: &std::path::Path) -> Command {
 }
 
 impl Lab {
+    /// Runs a shell script as root with the umask of the packaged timer, and with the inventory of this account.
+    pub fn as_root_beside(&self, account: &Account, script: &str) -> Finished {
+        let team = self.folder().join("team");
+        let prepare = format!("mkdir -p root; cp {}/etcdops.yaml root; cd root; umask 077", account.name);
+        let mut command = as_root_in(self.folder());
+        command.args(["env", "--ignore-environment", &format!("HOME={}/root", team.display())]);
+        command.arg(format!("PATH={}/bin:/usr/bin:/bin", team.display()));
+        command.args(["timeout", COMMAND_BOUND, "sh", "-c", &format!("cd $HOME/..; {prepare}\n{script}")]);
+        command.output().unwrap().into()
+    }
+
     /// Creates the accounts. A lab can have one set of them.
     pub fn accounts<const N: usize>(&self, names: [&'static str; N]) -> [Account; N] {
         let mut create = as_root_in(self.folder());

@@ -5,9 +5,10 @@ use std::path::Path;
 use rustix::fs::Access;
 
 use super::shelf::{self, MANIFEST};
-use super::{Library, keys, off_site, on_disk, refused};
+use super::{CHECK_FILE_SERVER, Library, STORE_TIMEOUT, keys, off_site, on_disk, refused};
 use crate::base::files::{create_private_dir, existing_folder, write_private};
 use crate::base::group::Group;
+use crate::base::quote::quote;
 use crate::op::CallError;
 
 /// The last known state that an operator has accepted or restored.
@@ -44,7 +45,12 @@ impl Library {
     }
 
     /// Checks that this account may add backups. It changes nothing.
-    pub fn check_access(&self) -> Result<(), NoAccess> {
+    pub fn check_access(self) -> Result<(), NoAccess> {
+        let checked = self.unless_hung(STORE_TIMEOUT, Self::check_permissions);
+        checked.map_err(|why| NoAccess { why, hint: CHECK_FILE_SERVER.to_owned() })?
+    }
+
+    fn check_permissions(&self) -> Result<(), NoAccess> {
         self.group()?;
         let directory = existing_folder(&self.folder);
         if rustix::fs::access(&directory, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)
@@ -56,7 +62,10 @@ impl Library {
             _ if !self.folder.parent().is_some_and(|store| directory.starts_with(store)) => {
                 "create the directory of `backups.store` for this account or its group".to_owned()
             }
-            Some(group) => format!("run as root: chgrp {group} {0} && chmod 2770 {0}", directory.display()),
+            Some(group) => {
+                let (group, directory) = (quote(group), quote(&directory.to_string_lossy()));
+                format!("run as root: chgrp {group} {directory} && chmod 2770 {directory}")
+            }
             None => HOW_TO_SHARE.to_owned(),
         };
         Err(NoAccess {
