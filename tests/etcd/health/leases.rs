@@ -7,10 +7,10 @@ use super::{all_healthy, cluster_of, until};
 use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, USUAL};
 
-async fn cluster(permanent: usize) -> (Etcds, Cli, Client) {
+async fn cluster(permanent: usize, settings: &str) -> (Etcds, Cli, Client) {
     let (etcds, cli) = (Etcds::start(USUAL, 1, false, &[]), Cli::new());
     until(&cluster_of(&etcds), "healthy", all_healthy).await;
-    let entry = format!("endpoints: ['{}'], health: {{ignore: [keys-lost]}}", etcds.url(0));
+    let entry = format!("endpoints: ['{}'], {settings}", etcds.url(0));
     cli.write("etcdops.yaml", &format!("clusters:\n  c: {{{entry}}}\n"));
     let mut client = Client::connect([etcds.url(0)], None).await.unwrap();
     for number in 0..permanent {
@@ -33,12 +33,12 @@ async fn register(client: &mut Client, leases: usize, keys_of_each: usize) -> Ve
 
 fn has_lost_keys(cli: &Cli) -> bool {
     let document: Value = serde_json::from_str(&cli.run(["health", "--no-ssh", "-o", "json"]).stdout).unwrap();
-    document["ignored"][0]["code"] == "keys-lost"
+    [&document["problems"], &document["ignored"]].iter().any(|problems| problems[0]["code"] == "keys-lost")
 }
 
 #[tokio::test]
 async fn leases_that_end_are_no_loss() {
-    let (_etcds, cli, mut client) = cluster(5).await;
+    let (_etcds, cli, mut client) = cluster(5, "").await;
     // Of 300 leases, only a sample is read.
     for (leases, keys_of_each) in [(1, 200), (300, 1)] {
         let ids = register(&mut client, leases, keys_of_each).await;
@@ -52,7 +52,7 @@ async fn leases_that_end_are_no_loss() {
 
 #[tokio::test]
 async fn leased_keys_hide_no_loss_and_accepting_it_clears_the_backups_since() {
-    let (_etcds, cli, mut client) = cluster(60).await;
+    let (_etcds, cli, mut client) = cluster(60, "health: {ignore: [keys-lost]}").await;
     register(&mut client, 2, 100).await;
     assert!(!has_lost_keys(&cli));
     let backup = || cli.run(["backup", "--yes", "-q"]).code(0).stdout.trim().to_owned();
