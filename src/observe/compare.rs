@@ -12,6 +12,7 @@ use crate::op::StoreSeen;
 use crate::op::comparison::{CORRUPT, place_of, votes};
 use crate::transport::Transport;
 
+pub use super::routine::LargeDatabase;
 pub use crate::op::comparison::{Comparison, EqualMembers};
 
 /// When hashes are compared.
@@ -45,7 +46,8 @@ pub async fn compare(
     evidence.compared = by_hash(evidence, cluster, transport, bound, is_wanted).await;
     if evidence.compared.is_none()
         && hashing == Hashing::Routine
-        && routine::suggests_difference(evidence, record.as_mut(), transport, bound).await
+        && routine::suggests_difference(evidence, record.as_mut(), transport, (bound, LargeDatabase::AfterRestart))
+            .await
     {
         evidence.compared = by_hash(evidence, cluster, transport, bound, true).await;
     }
@@ -65,13 +67,13 @@ pub async fn finds_new_difference(
     evidence: &mut Evidence,
     cluster: &ClusterConfig,
     transport: &dyn Transport,
-    bound: Span,
+    (bound, large): (Span, LargeDatabase),
 ) -> bool {
     let observed = &evidence.observed;
     // A plan compares the members by itself while their data is in doubt.
     !observed.doubt.exists()
         && !observed.is_forked()
-        && routine::suggests_difference(evidence, None, transport, bound).await
+        && routine::suggests_difference(evidence, None, transport, (bound, large)).await
         && Box::pin(compare_voters(cluster, transport, bound)).await.differs()
 }
 

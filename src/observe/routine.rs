@@ -21,13 +21,19 @@ const RECENT: SignedDuration = SignedDuration::from_hours(1);
 /// A compaction that is still running can change a hash, so a difference is confirmed after this pause.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Compares the healthy voters if that is cheap, or if one has restarted. Returns whether they seem to differ. Any other
-/// result goes into `evidence`.
+/// When a database above 64 MiB is hashed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LargeDatabase {
+    AfterRestart,
+    Always,
+}
+
+/// Compares the healthy voters. Returns whether they seem to differ. Any other result goes into `evidence`.
 pub(super) async fn suggests_difference(
     evidence: &mut Evidence,
     record: Option<&mut LastKnown>,
     transport: &dyn Transport,
-    limit: Span,
+    (limit, large): (Span, LargeDatabase),
 ) -> bool {
     let mut observed = evidence.observed.clone();
     observed.members.retain(|seen| votes(seen) && seen.standing == Standing::Healthy);
@@ -37,7 +43,8 @@ pub(super) async fn suggests_difference(
         return false;
     };
     let start = latest_start(evidence, &observed).filter(|_| !is_small(&observed));
-    if !is_small(&observed) && !start.is_some_and(|start| is_unchecked(start, record.as_deref(), transport.now())) {
+    let is_restarted = start.is_some_and(|start| is_unchecked(start, record.as_deref(), transport.now()));
+    if !is_small(&observed) && !is_restarted && large == LargeDatabase::AfterRestart {
         evidence.routine = Some(Err("a database above 64 MiB needs --deep"));
         return false;
     }

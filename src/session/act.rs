@@ -157,9 +157,16 @@ pub(crate) async fn make_plan(
     };
     check_names(options, &settings.cluster)?;
     let caught_up = Box::pin(catch_up::record(context, settings, &options.dead, transport));
-    let (mut prepared, is_outdated) = tokio::join!(prepare(&request, transport), caught_up);
-    if is_outdated {
-        prepared = prepare(&Request { remembered: &last_known(&settings.cluster.name), ..request }, transport).await;
+    let (mut prepared, caught_up) = tokio::join!(prepare(&request, transport), caught_up);
+    let again =
+        async || prepare(&Request { remembered: &last_known(&settings.cluster.name), ..request }, transport).await;
+    if caught_up.is_changed() {
+        prepared = again().await;
+    }
+    if let Ok(plan) = &prepared
+        && Box::pin(caught_up.finds_difference(context, plan, transport)).await
+    {
+        prepared = again().await;
     }
     let refusals = match prepared {
         Ok(plan) => return Ok(plan),

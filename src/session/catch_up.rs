@@ -4,22 +4,68 @@
 use super::remembered::{self, last_record};
 use super::settings::Settings;
 use super::{Context, shared_runs};
-use crate::observe::compare::finds_new_difference;
-use crate::observe::{Depth, observe_with_evidence};
+use crate::base::hint::etcdops;
+use crate::engine::plan::types::{Plan, PlannedCall};
+use crate::observe::compare::{LargeDatabase, finds_new_difference};
+use crate::observe::{Depth, Evidence, observe_with_evidence};
 use crate::transport::Transport;
 
-/// Returns whether the state has changed in a way that needs a new plan.
-pub(super) async fn record(context: &Context, settings: &Settings, dead: &[String], transport: &dyn Transport) -> bool {
+/// The result of [`record`].
+pub(super) struct CaughtUp {
+    is_changed: bool,
+    evidence: Evidence,
+}
+
+/// Takes in the runs of other accounts, and compares the members if that is cheap.
+pub(super) async fn record(
+    context: &Context,
+    settings: &Settings,
+    dead: &[String],
+    transport: &dyn Transport,
+) -> CaughtUp {
     let cluster = &settings.cluster;
     let mut evidence = observe_with_evidence(cluster, transport, cluster.call_timeout, Depth::Brief).await;
     let (observed, seen) = (&evidence.observed, evidence.look_result(cluster, context.now()));
     let is_outdated = last_record(&cluster.name)
         .is_some_and(|before| !observed.is_identified() || !seen.findings(&before).is_empty());
+    let mut is_changed = false;
     if is_outdated && settings.knows_hosts {
         let runs = shared_runs::known(context, (cluster, observed), dead, transport).await;
-        if remembered::catch_up(context, settings, &seen, &runs) {
-            return true;
-        }
+        is_changed = remembered::catch_up(context, settings, &seen, &runs);
     }
-    finds_new_difference(&mut evidence, cluster, transport, cluster.call_timeout).await
+    if is_changed && let Some(record) = last_record(&cluster.name) {
+        evidence.apply_record(&record, cluster, context.now());
+    }
+    let limits = (cluster.call_timeout, LargeDatabase::AfterRestart);
+    is_changed |= finds_new_difference(&mut evidence, cluster, transport, limits).await;
+    CaughtUp { is_changed, evidence }
+}
+
+impl CaughtUp {
+    /// Whether the state has changed since the first plan was begun.
+    pub(super) fn is_changed(&self) -> bool {
+        self.is_changed
+    }
+
+    /// Compares a database of any size if the plan removes a running voter, which may be the only one with some data.
+    /// Returns whether that has found a difference.
+    pub(super) async fn finds_difference(mut self, context: &Context, plan: &Plan, transport: &dyn Transport) -> bool {
+        let is_left_out = matches!(self.evidence.routine.take(), Some(Err(_)));
+        if !is_left_out || !plan.calls().any(|(_, call)| removes_running_voter(plan, call)) {
+            return false;
+        }
+        let limits = (plan.cluster.call_timeout, LargeDatabase::Always);
+        let differs = finds_new_difference(&mut self.evidence, &plan.cluster, transport, limits).await;
+        if matches!(self.evidence.routine, Some(Err(_))) {
+            context.ui.warn("failed to compare the members' data, so this plan assumes that it is the same");
+            context.ui.hint(&etcdops("health").arg("--deep").to_string());
+        }
+        differs
+    }
+}
+
+fn removes_running_voter(plan: &Plan, call: &PlannedCall) -> bool {
+    let named = call.action.with["member"].as_str().filter(|_| call.action.name == "member.remove");
+    let member = named.and_then(|word| plan.baseline.model.find(word).ok()?);
+    member.is_some_and(|member| member.up && !member.learner)
 }

@@ -97,7 +97,7 @@ async fn accepting_the_state_finds_a_difference_that_is_not_known_yet() {
 }
 
 #[tokio::test]
-async fn a_large_database_is_compared_once_after_each_restart() {
+async fn a_large_database_is_compared_after_a_restart_and_before_a_removal() {
     let mut etcds = Etcds::start(USUAL, 3, false, &[]);
     let (cluster, cli) = (cluster_of(&etcds), Cli::new());
     until(&cluster, "healthy", all_healthy).await;
@@ -109,7 +109,8 @@ async fn a_large_database_is_compared_once_after_each_restart() {
         all_healthy(observed) && observed.members.iter().all(|seen| seen.db_size_in_use > Some(64 << 20))
     })
     .await;
-    cli.write("etcdops.yaml", &format!("clusters: {{c: {{endpoints: {:?}}}}}\n", etcds.urls()));
+    let inventory = format!("clusters: {{c: {{endpoints: {:?}}}}}\n", etcds.urls());
+    cli.write("etcdops.yaml", &inventory);
     let check = || cli.run(["health", "--no-ssh", "--timeout", "60s", "-o", "json"]);
     let hashes = |ran: Ran| {
         let document: Value = serde_json::from_str(&ran.code(0).stdout).unwrap();
@@ -122,6 +123,15 @@ async fn a_large_database_is_compared_once_after_each_restart() {
     diverge(&mut etcds);
     until(&cluster, "all are back", all_healthy).await;
     let _ = check().code(10).shows(&["data-differs"]);
+
+    // Other accounts have no record of the difference.
+    let removal = |member: &str| {
+        let colleague = Cli::new();
+        colleague.write("etcdops.yaml", &inventory);
+        colleague.run(["remove-member", member, "--plan", "--accept", "peers"])
+    };
+    let _ = removal("e3").code(0).shows(&["keys that only e3 has", "Back up e3"]);
+    let _ = removal("e1").code(3).says(&["majority"]);
 }
 
 #[tokio::test]
