@@ -71,10 +71,16 @@ pub async fn finds_new_difference(
 ) -> bool {
     let observed = &evidence.observed;
     // A plan compares the members by itself while their data is in doubt.
-    !observed.doubt.exists()
-        && !observed.is_forked()
-        && routine::suggests_difference(evidence, None, transport, (bound, large)).await
-        && Box::pin(compare_voters(cluster, transport, bound)).await.differs()
+    let is_needless = observed.doubt.exists() || observed.is_forked();
+    if is_needless || !routine::suggests_difference(evidence, None, transport, (bound, large)).await {
+        return false;
+    }
+    let found = Box::pin(compare_voters(cluster, transport, bound)).await;
+    // A member that reports no hash the second time does not disprove the difference.
+    if !found.differs() && (found.groups.is_empty() || !found.unknown.is_empty()) {
+        evidence.routine = Some(Err(routine::INCOMPLETE));
+    }
+    found.differs()
 }
 
 /// Notes the result of a comparison in `record` and in its file.

@@ -21,6 +21,9 @@ const RECENT: SignedDuration = SignedDuration::from_hours(1);
 /// A compaction that is still running can change a hash, so a difference is confirmed after this pause.
 const PAUSE: Duration = Duration::from_millis(200);
 
+/// Why the hashes were not compared if one is missing.
+pub(super) const INCOMPLETE: &str = "not all members reported one; --deep shows why";
+
 /// When a database above 64 MiB is hashed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LargeDatabase {
@@ -65,7 +68,7 @@ pub(super) async fn suggests_difference(
             record.hashes.checked_start = Some(start);
         }
     } else {
-        evidence.routine = Some(Err("not all members reported one; --deep shows why"));
+        evidence.routine = Some(Err(INCOMPLETE));
     }
     false
 }
