@@ -26,11 +26,14 @@ facts:
         ending_in: "${{ ending_in }}"
         valid_for: "${{ valid_for }}"
 let:
+  expiry: ${{ ' (' ~ facts.found.expiry ~ ')' if facts.found.expiry else '' }}
   short: ${{ facts.found.all | selectattr('short') | map(attribute='short') | unique | join('; ') }}
+  earlier: ${{ facts.found.all | map(attribute='earlier') | select | first | default('') }}
   renewed: ${{ facts.found.all | selectattr('due') | list + facts.found.all | selectattr('made') | list }}
   due: ${{ renewed | map(attribute='host') | unique | sort }}
 steps:
   - {id: short, do: {plan.warn: {text: "${{ short }}"}}}
+  - {id: earlier, do: {plan.warn: {text: "${{ earlier }}"}}}
   - id: left
     for_each: hosts
     hosts: ${{ item }}
@@ -39,7 +42,7 @@ steps:
       - {id: why, do: {note: {text: "${{ host.name }}: ${{ facts.found.says }}"}}}
   - id: each
     phase:
-      title: Renew the certificates on ${{ item.name }}${{ ' (restarts etcd)' if facts.found.made is not none else '' }}
+      title: Renew the certificates on ${{ item.name }}${{ ' (restarts etcd)' if facts.found.made is not none else expiry }}
       running: Renewing the certificates on ${{ item.name }}
       done: Renewed the certificates on ${{ item.name }}
     for_each: hosts | sort(attribute='leads, name')
@@ -75,3 +78,8 @@ steps:
   - id: result
     when: due | length > 0
     do: {plan.result: {text: "Renewed the certificates on ${{ due | join(', ') }}"}}
+  - id: managed
+    when: facts.found.all | selectattr('due') | list | length > 0
+    do:
+      plan.next_step:
+        text: If configuration management copies these certificates to the hosts, update them there before its next run.

@@ -10,7 +10,11 @@ parameters:
   valid_for: {type: duration, default: 8760h, help: How long the new certificates are valid.}
 facts:
   spares: {hosts: "${{ inventory.spare_hosts }}", unreachable: skip, do: {authorities.inspect: {add: "${{ ca }}", spare: true}}}
+  renewal:
+    hosts: ${{ cluster.hosts }}
+    do: {certificates.inspect: {ca: "${{ ca }}", ca_key: "${{ ca_key }}", valid_for: "${{ valid_for }}"}}
 let:
+  expiry: ${{ facts.renewal.all | map(attribute='expiry') | select | first | default('') }}
   ready: ${{ facts.spares.all | selectattr('ready') | map(attribute='host') | list }}
   unusable: ${{ facts.spares.all | map(attribute='trouble') | select | list }}
   unreachable: ${{ inventory.spare_hosts | map(attribute='name') | reject('in', facts.spares.all | map(attribute='host') | list) | list }}
@@ -26,7 +30,7 @@ steps:
     with: {add: "${{ ca }}"}
   - id: renew
     phase:
-      title: Issue certificates from the new CA
+      title: Issue certificates from the new CA${{ ' (' ~ expiry ~ ')' if expiry else '' }}
       running: Issuing certificates from the new CA
       done: Issued certificates from the new CA
     include: renew-certificates
@@ -47,5 +51,7 @@ steps:
         text: "Before a skipped or unreachable spare host joins, fix it and run this command again."
   - id: clients
     do: {plan.next_step: {text: "Give every client a certificate from the new CA. Both CAs are trusted for now."}}
+  - id: managed
+    do: {plan.next_step: {text: "If configuration management issues certificates, give it the new CA and its key."}}
   - id: next
     do: {plan.next_step: {text: "Then stop trusting the old CA", command: "etcdops certs retire-ca"}}

@@ -14,6 +14,7 @@ use crate::observe::services;
 use crate::op::host::RunOutput;
 use crate::op::{self, Call, CallError, Fault, HostAnswer, HostOp, Reply, THIS_MACHINE, Tag, To, Watch};
 use crate::procedures::backup::store::{Library, Plain};
+use crate::procedures::keys::restore::KeyRestorer;
 use crate::transport::dial::Dialer;
 use crate::transport::etcd::{Credentials, Etcd};
 use crate::transport::host::Hosts;
@@ -130,7 +131,10 @@ impl RealTransport {
             To::Library(op) => match &self.library {
                 Some(library) => {
                     let hosts = self.hosts.as_deref();
-                    let done = Box::pin(library.perform(op, &self.etcd, hosts, bound, watch)).await;
+                    let done = match Box::pin(KeyRestorer(library).perform(op, &self.etcd, bound, watch)).await {
+                        Some(done) => done,
+                        None => Box::pin(library.perform(op, &self.etcd, hosts, bound, watch)).await,
+                    };
                     done.map(Reply::Library)
                 }
                 None => {

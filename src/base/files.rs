@@ -9,7 +9,11 @@ use tempfile::NamedTempFile;
 
 use crate::base::quote::quote;
 use crate::base::secret::Secret;
+use crate::base::size::bytes;
 use crate::base::text::plain;
+
+/// The size limit of an inventory, a runbook or a certificate file, in bytes.
+pub const LONGEST_TEXT: u64 = 4 << 20;
 
 /// The longest secret that is read from a file, in bytes.
 const LONGEST_SECRET: u64 = 64 * 1024;
@@ -244,6 +248,31 @@ pub fn existing_folder(folder: &Path) -> PathBuf {
     let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
     let there = folder.ancestors().find(|folder| folder.is_dir());
     there.unwrap_or(&folder).to_owned()
+}
+
+/// The directory for large temporary files. The default is not /tmp, which is often in memory.
+pub fn scratch_dir() -> PathBuf {
+    let large = Path::new("/var/tmp");
+    if std::env::var_os("TMPDIR").is_none() && large.is_dir() {
+        return large.to_owned();
+    }
+    std::env::temp_dir()
+}
+
+/// The first bytes of a file, at most `limit`.
+pub fn read_start(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(limit).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Reads a file that the operator has named, unless it has more than `limit` bytes.
+pub fn read_limited(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
+    let content = read_start(path, limit + 1)?;
+    if content.len() as u64 > limit {
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("the file is larger than {}", bytes(limit))));
+    }
+    Ok(content)
 }
 
 /// The free bytes on the disk of a folder, which need not exist yet.

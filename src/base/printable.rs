@@ -56,27 +56,44 @@ pub fn visible_bytes(bytes: &[u8]) -> String {
     text
 }
 
-/// The bytes that `visible_bytes` writes as this text. An ASCII byte is never written as a number, so such a number stays text.
-pub fn shown_bytes(text: &str) -> Cow<'_, [u8]> {
-    let mut parts = text.split("\\x");
-    let first = parts.next().unwrap_or_default();
-    if first.len() == text.len() {
-        return Cow::Borrowed(text.as_bytes());
-    }
-    let mut bytes = first.as_bytes().to_vec();
-    for part in parts {
-        let digits = part.get(..2).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
-        match digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()).filter(|byte| !byte.is_ascii()) {
-            Some(byte) => {
-                bytes.push(byte);
-                bytes.extend_from_slice(&part.as_bytes()[2..]);
-            }
-            None => {
-                bytes.extend_from_slice(b"\\x");
-                bytes.extend_from_slice(part.as_bytes());
+/// A key in the form that [`shown_bytes`] reads. Hidden characters and bytes that are not UTF-8 are written as `\x09`.
+pub fn key_text(key: &[u8]) -> String {
+    let mut text = String::with_capacity(key.len());
+    let escape = |text: &mut String, bytes: &[u8]| text.extend(bytes.iter().map(|byte| format!("\\x{byte:02x}")));
+    for part in key.utf8_chunks() {
+        for (at, letter) in part.valid().char_indices() {
+            let rest = &part.valid()[at..];
+            if is_hidden(letter) || escaped_byte(rest).is_some() {
+                escape(&mut text, &rest.as_bytes()[..letter.len_utf8()]);
+            } else {
+                text.push(letter);
             }
         }
+        escape(&mut text, part.invalid());
     }
+    text
+}
+
+/// The byte whose escape begins the text. Printable ASCII is not escaped, except for the backslash, so `\x2d` is plain text.
+fn escaped_byte(text: &str) -> Option<u8> {
+    let digits =
+        text.strip_prefix("\\x")?.get(..2).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
+    u8::from_str_radix(digits?, 16).ok().filter(|byte| *byte == b'\\' || !(b' '..=b'~').contains(byte))
+}
+
+/// The key that [`key_text`] writes as this text.
+pub fn shown_bytes(text: &str) -> Cow<'_, [u8]> {
+    if !text.contains('\\') {
+        return Cow::Borrowed(text.as_bytes());
+    }
+    let (mut bytes, mut rest) = (Vec::new(), text);
+    while let Some(at) = rest.find('\\') {
+        bytes.extend_from_slice(&rest.as_bytes()[..at]);
+        let (byte, length) = escaped_byte(&rest[at..]).map_or((b'\\', 1), |byte| (byte, "\\x00".len()));
+        bytes.push(byte);
+        rest = &rest[at + length..];
+    }
+    bytes.extend_from_slice(rest.as_bytes());
     Cow::Owned(bytes)
 }
 
@@ -149,6 +166,29 @@ mod tests {
             assert_eq!(printable(text), shown);
         }
         assert_eq!(one_line("a\nb\tc"), "a\\nb\\tc");
+    }
+
+    #[test]
+    fn a_key_is_escaped_only_where_it_must_be() {
+        for (key, text) in [
+            (&b"a\tb\n\0\x1b\xff"[..], r"a\x09b\x0a\x00\x1b\xff"),
+            ("é\u{202e}".as_bytes(), r"é\xe2\x80\xae"),
+            (br"a\tb\x2dc\", r"a\tb\x2dc\"),
+            (br"\xff\x5c", r"\x5cxff\x5cx5c"),
+        ] {
+            assert_eq!((key_text(key).as_str(), &*shown_bytes(text)), (text, key));
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn every_key_is_read_back_from_its_text(
+            key in proptest::collection::vec(proptest::sample::select(&b"\\x05cf9\t\0\xff\xc3\xa9"[..]), 0..12)
+        ) {
+            let text = key_text(&key);
+            proptest::prop_assert_eq!(&*shown_bytes(&text), key.as_slice());
+            proptest::prop_assert_eq!(one_line(&text), text.clone());
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Text as editors and shells save it.
+//! Plain text: as editors and shells save it, and in lines of a given width.
 
 use std::borrow::Cow;
 
@@ -19,6 +19,28 @@ pub fn plain(bytes: &[u8]) -> Cow<'_, [u8]> {
 fn units(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u16>> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     rest.is_empty().then(|| pairs.iter().map(|pair| unit(*pair)).collect())
+}
+
+/// Columns that the text takes on a terminal; escape sequences take none.
+pub fn width(text: &str) -> usize {
+    console::measure_text_width(text)
+}
+
+/// Lines of at most `room` columns, broken at spaces only.
+pub fn fill(text: &str, room: usize) -> Vec<String> {
+    let mut lines = vec![String::new()];
+    for word in text.split(' ').filter(|word| !word.is_empty()) {
+        let line = lines.last_mut().expect("it starts with one line");
+        if line.is_empty() {
+            line.push_str(word);
+        } else if width(line) + 1 + width(word) <= room {
+            line.push(' ');
+            line.push_str(word);
+        } else {
+            lines.push(word.to_owned());
+        }
+    }
+    lines
 }
 
 #[cfg(test)]

@@ -1,18 +1,19 @@
 //! YAML files read with positions: every mistake is reported with file, line, column and a hint.
 //!
 //! Two readers work together. The event walk ([`Positions`]) knows the position of each key and value and finds mistakes that a typed
-//! reader cannot see; the typed reader ([`parse`]) makes the values. The input may be anything: it never panics and never grows beyond its
-//! size.
+//! reader cannot see; the typed reader ([`parse`]) makes the values. The input may be anything: it never panics, and the event walk refuses
+//! what aliases would make too large.
 
 use serde::de::DeserializeOwned;
 
 mod diagnostic;
 pub mod edit;
+pub(crate) mod line;
 mod lookalike;
 mod positions;
 mod typed;
 
-pub use diagnostic::{Diagnostic, SourceFile, render};
+pub use diagnostic::{Diagnostic, MOST_MISTAKES, SourceFile, render};
 pub use positions::Positions;
 pub use typed::parse;
 

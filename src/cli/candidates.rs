@@ -57,7 +57,7 @@ impl ValueKind {
             ("cluster", _) | (_, "CLUSTER") => Self::Clusters,
             ("endpoints", _) => Self::Endpoints,
             ("accept", _) => Self::Guards,
-            ("from_backup", _) => Self::BackupsAndFiles,
+            ("from_backup", _) | (_, "BACKUP|FILE") => Self::BackupsAndFiles,
             (_, "CODE") => Self::ProblemCodes,
             (_, "TOPIC") => Self::Topics,
             (_, "NAME=VALUE") => Self::Parameters,

@@ -142,9 +142,10 @@ Examples:
 pub(super) const HISTORY: &str = "\
 Examples:
   etcdops history
-  etcdops history --namespace shop
+  etcdops history -n shop
+  etcdops history deploy/web -n shop       # list every change of one object
   etcdops history /app/config              # list every change of one key
-  etcdops history --backup BACKUP          # read an older snapshot";
+  etcdops history --backup ./snapshot.db   # read a file, without a cluster";
 
 pub(super) const RESTORE_KEYS: &str = "\
 Examples:
@@ -152,6 +153,7 @@ Examples:
   etcdops restore-keys --prefix /app/ --delete-extra --from BACKUP
   etcdops restore-keys /app/config --from BACKUP
   etcdops restore-keys --namespace shop --revision 88213649
+  etcdops restore-keys --change 88213650 --from BACKUP
   etcdops restore-keys --undo RUN";
 
 pub(super) const CLEAN: &str = "\

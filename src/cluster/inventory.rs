@@ -119,7 +119,7 @@ impl Inventory {
                 if entries.is_empty() && node.value.is_object() {
                     reader.refuse_key(node, "no cluster is listed", None);
                 }
-                for (name, node) in entries {
+                for (name, node) in entries.into_iter().take_while(|_| !reader.has_enough()) {
                     if let Err(error) = address::name("cluster", &name) {
                         reader.refuse_key(&node, error.message, error.hint);
                     }

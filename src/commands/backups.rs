@@ -3,9 +3,10 @@
 pub(super) mod add;
 mod changes;
 mod derived;
-mod get;
+pub(super) mod get;
 pub(super) mod keys;
 mod off_site;
+pub(super) mod reader;
 mod removal;
 pub(super) mod revision;
 mod verify;
@@ -22,7 +23,7 @@ use crate::procedures::backup::store::list;
 use crate::session::calls::{self, library};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
-use crate::ui::backups_view;
+use crate::ui::{Ui, backups_view};
 
 pub use get::GetArgs;
 pub(super) use off_site::TransferProgress;
@@ -44,8 +45,8 @@ pub enum BackupsCommand {
     },
     /// Check backups for corruption and record the result
     Verify {
-        /// Backups to verify (default: the newest)
-        #[arg(value_name = "BACKUP")]
+        /// Backups or snapshot files to verify (default: the newest backup)
+        #[arg(value_name = "BACKUP|FILE")]
         backups: Vec<String>,
         /// Verify all backups
         #[arg(long, conflicts_with = "backups")]
@@ -109,8 +110,8 @@ pub enum BackupsCommand {
     },
     /// List the keys in a backup
     Keys {
-        /// Backup to read (default: the newest)
-        #[arg(value_name = "BACKUP")]
+        /// Backup or snapshot file to read (default: the newest backup)
+        #[arg(value_name = "BACKUP|FILE")]
         backup: Option<String>,
         /// Read the keys as of this revision (default backup: the newest that has it)
         #[arg(long, value_name = "REVISION", value_parser = revision::parser())]
@@ -122,11 +123,11 @@ pub enum BackupsCommand {
     Get(GetArgs),
     /// List the keys that differ between two backups
     Diff {
-        /// Older backup
-        #[arg(value_name = "BACKUP")]
+        /// Older backup or snapshot file
+        #[arg(value_name = "BACKUP|FILE")]
         old: String,
-        /// Newer backup (default with --revision: the same backup)
-        #[arg(value_name = "BACKUP", required_unless_present = "revision")]
+        /// Newer backup or snapshot file (default with --revision: the same)
+        #[arg(value_name = "BACKUP|FILE", required_unless_present = "revision")]
         new: Option<String>,
         /// Read the older backup as of this revision
         #[arg(long, value_name = "REVISION", value_parser = revision::parser())]
@@ -185,7 +186,29 @@ fn no_such_backup(cluster: &str, library: &Shelf, name: &str) -> Failure {
     }
 }
 
-/// The subcommands of `backups`, for one cluster.
+/// The named backup, or the newest if none is named.
+fn newest_or_named<'s>(
+    ui: &Ui,
+    cluster: &str,
+    library: &'s Shelf,
+    name: Option<&str>,
+) -> Result<&'s StoredBackup, Failure> {
+    let kept = match name {
+        Some(name) => find(cluster, library, name)?,
+        None => library.regular().next().or(library.backups.first()).ok_or_else(|| no_backups(cluster))?,
+    };
+    if let Some(warning) = kept.manifest.suspicion() {
+        ui.warn(&warning);
+    }
+    Ok(kept)
+}
+
+fn no_backups(cluster: &str) -> Failure {
+    Failure::usage(format!("no backups found for cluster {cluster}"))
+        .hint("take a backup: etcdops backup\nor import a snapshot: etcdops backups add FILE")
+}
+
+/// The subcommands of `backups` that need the backup store of a cluster.
 struct BackupCommands<'a> {
     context: &'a Context,
     settings: Settings,
@@ -193,36 +216,42 @@ struct BackupCommands<'a> {
 }
 
 pub async fn run(context: &Context, what: &BackupsCommand) -> Result<Exit, Failure> {
-    let mut settings = context.settings().await?;
-    // No member is asked: the files of the certificates may be missing.
-    settings.cluster.tls = TlsFiles::default();
-    settings.cluster.hosts.iter_mut().for_each(|host| host.tls = None);
-    let transport =
-        RealTransport::of_cluster(&settings.cluster, None, None).map_err(|error| Failure::of(Exit::Usage, &error))?;
-    let commands = BackupCommands { context, settings, transport };
+    let store = || BackupCommands::new(context);
     match what {
-        BackupsCommand::List => commands.list().await,
-        BackupsCommand::Show { backup } => commands.show(backup.as_deref()).await,
-        BackupsCommand::Verify { backups, all, boot } => commands.verify(backups, *all, *boot).await,
-        BackupsCommand::Prune { plan, yes } => commands.prune(*plan, *yes).await,
-        BackupsCommand::Remove { backups, yes } => commands.remove(backups, *yes).await,
-        BackupsCommand::Copy { backup, folder } => commands.copy(backup, folder).await,
-        BackupsCommand::Sync { plan, yes } => commands.sync(*plan, *yes).await,
-        BackupsCommand::Fetch { backup } => commands.fetch(backup.as_deref()).await,
-        BackupsCommand::Add(args) => commands.add(args).await,
-        BackupsCommand::Keys { backup, revision, keys } => commands.keys(backup.as_deref(), *revision, keys).await,
-        BackupsCommand::Get(args) => commands.get(args).await,
+        BackupsCommand::List => store().await?.list().await,
+        BackupsCommand::Show { backup } => store().await?.show(backup.as_deref()).await,
+        BackupsCommand::Verify { backups, all, boot } => verify::run(context, backups, *all, *boot).await,
+        BackupsCommand::Prune { plan, yes } => store().await?.prune(*plan, *yes).await,
+        BackupsCommand::Remove { backups, yes } => store().await?.remove(backups, *yes).await,
+        BackupsCommand::Copy { backup, folder } => store().await?.copy(backup, folder).await,
+        BackupsCommand::Sync { plan, yes } => store().await?.sync(*plan, *yes).await,
+        BackupsCommand::Fetch { backup } => store().await?.fetch(backup.as_deref()).await,
+        BackupsCommand::Add(args) => store().await?.add(args).await,
+        BackupsCommand::Keys { backup, revision, keys } => {
+            keys::list(context, backup.as_deref(), *revision, keys).await
+        }
+        BackupsCommand::Get(args) => get::run(context, args).await,
         BackupsCommand::Diff { old, new, revision, keys } => {
-            commands.diff([old, new.as_ref().unwrap_or(old)], *revision, keys).await
+            keys::diff(context, [old, new.as_ref().unwrap_or(old)], *revision, keys).await
         }
         BackupsCommand::Salvage { path, wal_dir, name } => {
-            commands.salvage(path, wal_dir.as_deref(), name.as_deref()).await
+            store().await?.salvage(path, wal_dir.as_deref(), name.as_deref()).await
         }
-        BackupsCommand::Extract { backup, name } => commands.extract(backup, name.as_deref()).await,
+        BackupsCommand::Extract { backup, name } => store().await?.extract(backup, name.as_deref()).await,
     }
 }
 
-impl BackupCommands<'_> {
+impl<'a> BackupCommands<'a> {
+    async fn new(context: &'a Context) -> Result<Self, Failure> {
+        let mut settings = context.settings().await?;
+        // No member is asked: the files of the certificates may be missing.
+        settings.cluster.tls = TlsFiles::default();
+        settings.cluster.hosts.iter_mut().for_each(|host| host.tls = None);
+        let transport = RealTransport::of_cluster(&settings.cluster, None, None)
+            .map_err(|error| Failure::of(Exit::Usage, &error))?;
+        Ok(Self { context, settings, transport })
+    }
+
     async fn perform(&self, op: LibraryOp) -> Result<LibraryAnswer, CallError> {
         library(&self.transport, op, BOUND).await
     }
@@ -233,34 +262,7 @@ impl BackupCommands<'_> {
 
     /// The named backup; the newest if none is named.
     fn find<'s>(&self, library: &'s Shelf, name: Option<&str>) -> Result<&'s StoredBackup, Failure> {
-        let kept = match name {
-            Some(name) => find(&self.settings.cluster.name, library, name)?,
-            None => library.regular().next().or(library.backups.first()).ok_or_else(|| self.no_backups())?,
-        };
-        if let Some(warning) = kept.manifest.suspicion() {
-            self.context.ui.warn(&warning);
-        }
-        Ok(kept)
-    }
-
-    /// The named backup if it has the revision, or else the newest that has it. `flag` names a backup in the current command.
-    fn find_at<'s>(
-        &self,
-        library: &'s Shelf,
-        name: Option<&str>,
-        wanted: Option<u64>,
-        flag: &str,
-    ) -> Result<&'s StoredBackup, Failure> {
-        let Some(wanted) = wanted else { return self.find(library, name) };
-        let newest = library.backups.iter().find(|kept| !kept.manifest.is_altered());
-        let chosen = newest.map(|newest| revision::choose(library, newest, wanted).manifest.name.as_str());
-        let kept = self.find(library, name.or(chosen))?;
-        revision::check(library, kept, wanted, flag).map(|()| kept)
-    }
-
-    fn no_backups(&self) -> Failure {
-        Failure::usage(format!("no backups found for cluster {}", self.settings.cluster.name))
-            .hint("take a backup: etcdops backup\nor import a snapshot: etcdops backups add FILE")
+        newest_or_named(&self.context.ui, &self.settings.cluster.name, library, name)
     }
 
     async fn list(&self) -> Result<Exit, Failure> {

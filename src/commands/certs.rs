@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::logs::select_hosts;
 use crate::base::duration::Span;
+use crate::base::files::{LONGEST_TEXT, read_limited};
 use crate::base::quote::quote;
 use crate::cluster::certificate::{Authority, Certificate, all};
 use crate::cluster::host::{ClusterConfig, TlsFiles};
@@ -125,7 +126,9 @@ pub(super) fn key_location(given: &str) -> Result<String, Failure> {
 
 /// The text of a file that the operator has named.
 pub(super) fn read(path: &Path) -> Result<String, Failure> {
-    std::fs::read_to_string(path).map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
+    let text =
+        read_limited(path, LONGEST_TEXT).and_then(|bytes| String::from_utf8(bytes).map_err(std::io::Error::other));
+    text.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
 }
 
 async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
@@ -155,7 +158,7 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
         let soon = now.saturating_add(within).unwrap_or(jiff::Timestamp::MAX);
         let table = certs_view::table(&overview, now, soon, context.global.verbose > 0);
         ui.data(&table.render(ui.paint(), ui.screen.data_columns));
-        if overview.has_clients_on_hosts() {
+        if overview.is_of_kubeadm() {
             ui.say("For the other Kubernetes certificates, run: kubeadm certs check-expiration");
         }
     }
@@ -180,7 +183,7 @@ fn client_certificates(tls: &TlsFiles) -> CertificatesSeen {
     let files = [("cert", &tls.cert), ("ca", &tls.ca)];
     let files = files.into_iter().filter_map(|(setting, path)| {
         let path = path.as_ref()?;
-        let text = std::fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        let text = read_limited(path, LONGEST_TEXT).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         Some(CertificateSeen {
             setting: setting.to_owned(),
             path: path.display().to_string(),
@@ -218,7 +221,8 @@ fn require_key(key: &str, new: &str, file: &Path) -> Result<(), Failure> {
     if !key.starts_with('/') {
         return Ok(());
     }
-    let read = std::fs::read(key).map_err(|error| Failure::usage(format!("cannot read the CA key {key}: {error}")))?;
+    let read = read_limited(Path::new(key), LONGEST_TEXT)
+        .map_err(|error| Failure::usage(format!("cannot read the CA key {key}: {error}")))?;
     let found = Authority::of(&read, &all(new));
     found.map(drop).map_err(|why| {
         Failure::refused(format!("{key} cannot sign for {}: {why}", file.display())).cause("nothing was changed")

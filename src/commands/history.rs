@@ -2,19 +2,23 @@
 
 use std::cmp::Reverse;
 
-use super::backups;
-use super::backups::keys::{SelectionArgs, key_parser, open, unreadable};
+use super::backups::get::{ambiguous, check_namespace};
+use super::backups::keys::{SelectionArgs, key_parser};
+use super::backups::reader::{BackupReader, unreadable};
+use super::backups::revision::described;
 use crate::base::hint::etcdops;
 use crate::base::id::RunId;
+use crate::base::printable::key_text;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::connect::RealTransport;
-use crate::etcd_files::history::{Query, search};
-use crate::etcd_files::keys::{Selection, revisions};
+use crate::etcd_files::keys::{DatabasePart, Selection};
 use crate::etcd_files::{Agreement, How, Shelf, StoredBackup};
 use crate::observe::losses::UnexplainedLoss;
 use crate::observe::{Depth, observe};
 use crate::op::library::TakeSnapshot;
 use crate::op::{Fault, LibraryOp};
+use crate::procedures::keys::history::{Listing, Query, search};
+use crate::procedures::keys::lookup::{Among, Found, find};
 use crate::session::calls::library;
 use crate::session::remembered::last_record;
 use crate::session::settings::Settings;
@@ -22,14 +26,18 @@ use crate::session::{Context, Exit, Failure};
 use crate::ui::history_view::HistoryView;
 
 #[derive(Clone, Debug, clap::Args)]
+#[command(mut_arg("namespace", |namespace| namespace.short('n')))]
 pub struct HistoryArgs {
-    /// List the changes of this key only
-    #[arg(id = "wanted_key", value_name = "KEY", value_parser = key_parser(), conflicts_with_all = ["prefix", "namespace"])]
+    /// List every change of this key, or of the Kubernetes object TYPE/NAME
+    #[arg(id = "wanted_key", value_name = "KEY", value_parser = key_parser(), conflicts_with = "prefix")]
     pub key: Option<String>,
     #[command(flatten)]
     pub keys: SelectionArgs,
-    /// Read this backup instead of taking a snapshot
-    #[arg(long, value_name = "BACKUP")]
+    /// Also list routine traffic and changes that were undone
+    #[arg(long)]
+    pub all: bool,
+    /// Read this backup or snapshot file instead of taking a snapshot
+    #[arg(long, value_name = "BACKUP|FILE")]
     pub backup: Option<String>,
     /// Show this many changes
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000))]
@@ -37,32 +45,46 @@ pub struct HistoryArgs {
 }
 
 pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure> {
-    let (ui, settings) = (&context.ui, context.settings().await?);
-    let name = match &args.backup {
-        Some(name) => name.clone(),
-        None => save(context, &settings, &context.connect(&settings).await?).await?,
+    let ui = &context.ui;
+    args.key.iter().try_for_each(|key| check_namespace(key, args.keys.namespace.as_deref()))?;
+    let (reader, name) = match &args.backup {
+        Some(name) => (BackupReader::new(context, &[Some(name)]).await?, name.clone()),
+        None => {
+            let settings = context.settings().await?;
+            let name = save(context, &settings, &context.connect(&settings).await?).await?;
+            (BackupReader::of(context, settings)?, name)
+        }
     };
-    let shelf = backups::shelf_of(&settings.cluster)?;
-    let kept = backups::find(&settings.cluster.name, &shelf, &name)?;
+    let kept = reader.find(Some(&name))?;
     let manifest = &kept.manifest;
-    if let Some(warning) = manifest.suspicion() {
-        ui.warn(&warning);
-    }
     ui.status(Some("Reading the history"));
-    let source = open(&settings.cluster, kept, None)?;
+    let source = reader.open(&kept, None)?;
     let damaged = |damage| unreadable(&manifest.name, &damage);
-    let selection = Selection { key: args.key.clone(), ..args.keys.selection() };
-    let query = Query {
-        selection: &selection,
-        revisions: if manifest.lacks_history() { manifest.revisions() } else { revisions(&source).map_err(damaged)? },
-        taken: (matches!(manifest.how, How::Live | How::History) && !manifest.is_altered()).then_some(manifest.taken),
-        limit: usize::from(args.rows),
-    };
-    let history = search(&source, &query).map_err(damaged)?;
+    let (selection, similar) = select(args, &source, &manifest.name)?;
+    let query = Query::of(manifest, &source, &selection).map_err(damaged)?;
+    let is_one_key = selection.key.is_some();
+    let listing = Listing { limit: usize::from(args.rows), all: args.all || is_one_key, by_revision: is_one_key };
+    let taken = (matches!(manifest.how, How::Live | How::History) && !manifest.is_altered()).then_some(manifest.taken);
+    let history = search(&source, &query, listing, taken).map_err(damaged)?;
     ui.status(None);
-    let older = older_backup(&shelf, kept, *query.revisions.start());
-    HistoryView { backup: &manifest.name, query: &query, history: &history, older, now: context.now() }.show(ui);
+    let older = older_backup(&reader.shelf, &kept, *query.revisions.start());
+    let similar = similar.as_deref();
+    HistoryView { backup: &manifest.name, query: &query, history: &history, similar, older, now: context.now() }
+        .show(ui);
     Ok(Exit::Done)
+}
+
+/// The keys that resemble a key which the backup never had.
+type Similar = Option<Vec<Vec<u8>>>;
+
+fn select(args: &HistoryArgs, source: &DatabasePart, backup: &str) -> Result<(Selection, Similar), Failure> {
+    let Some(name) = &args.key else { return Ok((args.keys.selection(), None)) };
+    let found = find(source, name, args.keys.namespace.as_deref(), Among::History);
+    match found.map_err(|damage| unreadable(backup, &damage))? {
+        Found::Key(key) => Ok((Selection { key: Some(key_text(&key)), ..Selection::default() }, None)),
+        Found::Missing(similar) => Ok((Selection { key: Some(name.clone()), ..args.keys.selection() }, Some(similar))),
+        Found::Ambiguous(keys) => Err(ambiguous(name, &described(backup, None), &keys)),
+    }
 }
 
 /// The newest backup of the same cluster whose history begins before `oldest`.

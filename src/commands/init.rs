@@ -1,25 +1,13 @@
 //! `etcdops init`: from one address to an inventory that works.
 
-mod access;
 mod ask;
-mod borrow;
 mod control_plane;
-mod draft;
-mod hosts;
-mod problems;
 mod reach;
-mod routes;
-mod service;
 mod start;
-mod tls_search;
 mod write;
 
 use self::ask::Questions;
-use self::borrow::Borrowed;
-use self::draft::{ClusterDraft, HostLine, common_name};
-use self::hosts::FoundHost;
 use self::reach::Reach;
-use self::routes::{Routes, Survey};
 use super::health;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::inventory::address::{self, host_name};
@@ -27,10 +15,16 @@ use crate::cluster::observed::{Observed, Symptom};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::connect::RealTransport;
 use crate::op::ALLOW_FORWARDING;
+use crate::procedures::discovery::borrow::Borrowed;
+use crate::procedures::discovery::draft::{ClusterDraft, HostLine, common_name};
+use crate::procedures::discovery::hosts::{self, FoundHost};
+use crate::procedures::discovery::routes::{Routes, Survey};
+use crate::procedures::discovery::{Connect, DiscoveryError, problems};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::connect::Secrets;
 use crate::session::settings::GlobalOptions;
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, folders};
+use crate::transport::Transport;
 use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
 
@@ -56,10 +50,24 @@ pub struct InitArgs {
     pub yes: bool,
 }
 
-impl Secrets {
-    fn connect(&self, cluster: &ClusterConfig) -> Result<RealTransport, Failure> {
+impl Connect for Secrets {
+    fn connect(&self, cluster: &ClusterConfig) -> Result<Box<dyn Transport>, DiscoveryError> {
         let (credentials, sudo) = (self.credentials.clone(), self.sudo_password.clone());
-        RealTransport::of_cluster(cluster, credentials, sudo).map_err(|error| Failure::of(Exit::Usage, &error))
+        Ok(Box::new(RealTransport::of_cluster(cluster, credentials, sudo).map_err(DiscoveryError::Tls)?))
+    }
+}
+
+impl From<DiscoveryError> for Failure {
+    fn from(error: DiscoveryError) -> Self {
+        match error {
+            DiscoveryError::Draft(why) => refused(why),
+            DiscoveryError::Tls(error) => Self::of(Exit::Usage, &error),
+            DiscoveryError::Host(error) => error.into(),
+            DiscoveryError::Buffer(name, error) => {
+                Self::refused(format!("failed to buffer {name}")).cause(error.to_string())
+            }
+            DiscoveryError::File(error) => Self::of(Exit::Refused, &error),
+        }
     }
 }
 
@@ -92,22 +100,14 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
         draft.name = name;
     }
     context.ui.status(Some("Checking hosts"));
-    if let Some(seed) = &seed {
-        routes::name_seed(&mut draft, &observed, seed);
-    }
-    let mut found = hosts::find(&mut draft, &secrets, &observed, &args.spare).await?;
-    if let Some(seed) = &seed
-        && routes::resolve_on_seed(&mut draft, &secrets, &found, seed).await?
-    {
-        found = hosts::find(&mut draft, &secrets, &observed, &args.spare).await?;
-    }
+    let mut found = hosts::locate(&mut draft, &secrets, (&observed, seed.as_ref()), &args.spare).await?;
     if let Some(user) = ask_for_user(&questions, args, &found).await? {
         draft.ssh_user = Some(user);
         found = hosts::find(&mut draft, &secrets, &observed, &args.spare).await?;
     }
     // A control-plane node's files and DNS records name the endpoints themselves.
     let routes = if draft.local.is_none() && draft.discovery.is_none() {
-        let survey = Survey { secrets: &secrets, observed: &observed, found: &found };
+        let survey = Survey { connector: &secrets, observed: &observed, found: &found };
         Box::pin(survey.routes(&mut draft, &mut borrowed)).await?
     } else {
         Routes::default()
@@ -126,7 +126,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
         draft.hosts.insert(0, HostLine { name, ..HostLine::default() });
     }
     draft.comments = problems::of_ssh(&found).iter().map(problems::SharedFailure::text).collect();
-    borrowed.settle(&mut draft);
+    borrowed.settle(&mut draft, &folders::config().join("pki"));
     show(context, &found, &draft.cluster().map_err(refused)?, local.as_deref());
     if !routes.blocked.is_empty() {
         let hosts = routes.blocked.join(", ");
@@ -250,6 +250,11 @@ fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: 
         if let Some(hint) = failure.error.remedy() {
             ui.hint(&hint);
         }
+    }
+    let unnamed = found.iter().filter(|one| one.member.is_some() && one.lacks_ssh_name());
+    let lines: String = unnamed.map(|one| format!("\n  {}: {{ssh: NAME, ...}}", one.name)).collect();
+    if !lines.is_empty() {
+        ui.hint(&format!("add the name that SSH has for each host under `hosts` in the inventory:{lines}"));
     }
 }
 

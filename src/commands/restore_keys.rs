@@ -1,17 +1,22 @@
 //! `restore-keys`: runs the runbook of that name, and shows the keys that it would write.
 
 use serde_json::{Value, json};
+use tokio::task::block_in_place;
 
-use super::backups::keys::{Lines, SelectionArgs, key_parser, readable};
+use super::backups::keys::{Lines, SelectionArgs, key_parser};
+use super::backups::reader::{path_of, unusable};
 use super::backups::revision;
 use super::{backups, history};
+use crate::base::hint::etcdops;
 use crate::base::id::{RunId, RunIdError, resolve};
+use crate::base::printable::key_text;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::begin::begin;
 use crate::etcd_files::StoredBackup;
 use crate::op::CallError;
-use crate::procedures::backup::store::Library;
+use crate::procedures::backup::store::{Library, is_path};
+use crate::procedures::keys::restore::KeyRestorer;
 use crate::session::act::{Answer, carry_out, given, make_plan, show};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::closing::Inventory;
@@ -28,12 +33,18 @@ pub struct RestoreKeysArgs {
     /// Key to restore (or use --prefix or --namespace)
     #[arg(id = "wanted_key", value_name = "KEY", value_parser = key_parser(), conflicts_with_all = ["prefix", "namespace"])]
     pub key: Option<String>,
-    /// Restore from this backup
-    #[arg(long, value_name = "BACKUP", required_unless_present_any = ["undo", "revision"])]
+    /// Restore from this backup or snapshot file
+    #[arg(long, value_name = "BACKUP|FILE", required_unless_present_any = ["undo", "revision", "change"])]
     pub from: Option<String>,
     /// Restore the keys as of this revision. Without --from, a snapshot is saved first
     #[arg(long, value_name = "REVISION", conflicts_with = "undo", value_parser = revision::parser())]
     pub revision: Option<u64>,
+    /// Revert only the change that 'history' lists at this revision
+    #[arg(long, value_name = "REVISION", conflicts_with_all = ["undo", "revision", "delete_extra"], value_parser = revision::parser())]
+    pub change: Option<u64>,
+    /// With --change, also revert the keys that were written since
+    #[arg(long, requires = "change", conflicts_with_all = ["undo", "revision", "delete_extra"])]
+    pub overwrite: bool,
     /// Undo an earlier run of restore-keys
     #[arg(long, value_name = "RUN", conflicts_with_all = ["wanted_key", "from", "prefix", "namespace", "delete_extra", "leased"])]
     pub undo: Option<String>,
@@ -59,6 +70,7 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
         return Err(Failure::usage(format!("{} has no backup store", settings.cluster.name))
             .hint("set one in the inventory: backups: {store: DIR}"));
     };
+    let restorer = KeyRestorer(&library);
     let take_backup = ("take_backup", json!(args.no_backup.then_some(false)));
     if args.undo.is_none() {
         check_selection(&settings.cluster, args)?;
@@ -75,7 +87,14 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
                 Some(name) => name.clone(),
                 None => history::save(context, &settings, &transport).await?,
             };
-            (backup(&settings.cluster, &name, args)?, "restore-keys", parameters(&name, args, take_backup))
+            // The transport keeps an unpacked file for the run.
+            let (name, source) = backup(transport.library().unwrap_or(&library), &settings.cluster, &name, args)?;
+            // The plan warns about a backup of the store.
+            if let Some(warning) = source.as_ref().filter(|_| is_path(&name)).and_then(|file| file.manifest.suspicion())
+            {
+                ui.warn(&warning);
+            }
+            (source, "restore-keys", parameters(&name, args, take_backup))
         }
     };
     context.ensure_key(&settings, &transport, source.as_ref()).await?;
@@ -86,12 +105,12 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
     show(context, &args.act, &plan, &transport).await?;
     let only_shown = args.act.only_shows();
     if !ui.is_json() {
-        differences(context, &library, &plan, only_shown).map_err(|error| Failure::of(Exit::Refused, &error))?;
+        differences(context, restorer, &plan, only_shown).map_err(|error| Failure::of(Exit::Refused, &error))?;
     }
     if only_shown {
         // A plan in a file is carried out later.
         if args.act.plan_out.is_none() {
-            library.forget_list(&plan.run);
+            restorer.forget_list(&plan.run);
         }
         return Ok(Exit::Done);
     }
@@ -100,29 +119,41 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
     run_retention::prune(context, &settings);
     let is_over = |failure: &Failure| matches!(failure.exit, Exit::Declined | Exit::Refused);
     if ended.as_ref().is_err_and(is_over) {
-        library.forget_list(&plan.run);
+        restorer.forget_list(&plan.run);
     }
     ended.map(|()| Exit::Done)
 }
 
-/// The backup to restore from. The plan reports a backup that does not exist.
-fn backup(cluster: &ClusterConfig, name: &str, args: &RestoreKeysArgs) -> Result<Option<StoredBackup>, Failure> {
+/// The name or absolute path of the backup to restore from. The plan reports a backup that is not in the store.
+fn backup(
+    library: &Library,
+    cluster: &ClusterConfig,
+    name: &str,
+    args: &RestoreKeysArgs,
+) -> Result<(String, Option<StoredBackup>), Failure> {
     let shelf = backups::shelf_of(cluster)?;
-    let found = shelf.find(name);
-    if let Some((kept, wanted)) = found.zip(args.revision) {
+    let found = match path_of(&shelf, name) {
+        Some(path) => {
+            let path = std::path::absolute(&path).map_or(path, |whole| whole.display().to_string());
+            Some(block_in_place(|| library.open_file(&path)).map_err(|error| unusable(name, &error))?)
+        }
+        None => shelf.find(name).cloned(),
+    };
+    if let Some((kept, wanted)) = found.as_ref().zip(args.revision) {
         revision::check(&shelf, kept, wanted, "--from")?;
     }
-    Ok(found.cloned())
+    Ok((found.as_ref().map_or(name, |kept| &kept.manifest.name).to_owned(), found))
 }
 
 fn check_selection(cluster: &ClusterConfig, args: &RestoreKeysArgs) -> Result<(), Failure> {
-    if args.key.is_some() || args.keys.prefix.is_some() || args.keys.namespace.is_some() {
+    if args.change.is_some() || args.key.is_some() || args.keys.prefix.is_some() || args.keys.namespace.is_some() {
         return Ok(());
     }
+    let shelf = backups::shelf_of(cluster)?;
     let hint = match &args.from {
         None => "list the recent deletions: etcdops history".to_owned(),
-        Some(name) if backups::shelf_of(cluster)?.find(name).is_some() => {
-            format!("list the keys in the backup: etcdops backups keys {name}")
+        Some(name) if shelf.find(name).is_some() || path_of(&shelf, name).is_some() => {
+            format!("list the keys in the backup: {}", etcdops("backups keys").arg(name))
         }
         Some(name) => format!("backup {name} was not found: etcdops backups list"),
     };
@@ -150,8 +181,10 @@ fn undo_record(library: &Library, run: &str) -> Result<StoredBackup, Failure> {
 
 fn parameters(backup: &str, args: &RestoreKeysArgs, take_backup: (&str, Value)) -> Parameters {
     given([
-        ("backup", json!(backup)),
+        (if is_path(backup) { "file" } else { "backup" }, json!(backup)),
         ("revision", json!(args.revision)),
+        ("change", json!(args.change)),
+        ("overwrite", json!(args.overwrite.then_some(true))),
         ("key", json!(args.key)),
         ("prefix", json!(args.keys.prefix)),
         ("namespace", json!(args.keys.namespace)),
@@ -162,10 +195,10 @@ fn parameters(backup: &str, args: &RestoreKeysArgs, take_backup: (&str, Value)) 
 }
 
 /// The keys, with `+` for new ones, `~` for another value, `-` for those that are deleted.
-fn differences(context: &Context, library: &Library, plan: &Plan, is_result: bool) -> Result<(), CallError> {
+fn differences(context: &Context, restorer: KeyRestorer<'_>, plan: &Plan, is_result: bool) -> Result<(), CallError> {
     let ui = &context.ui;
     let list = write_action(plan).and_then(|action| action.with["list"].as_str());
-    let listed = list.map(|list| library.listed(&plan.run, list)).transpose()?;
+    let listed = list.map(|list| restorer.listed(&plan.run, list)).transpose()?;
     let Some(mut listed) = listed.flatten() else {
         return Ok(());
     };
@@ -181,7 +214,7 @@ fn differences(context: &Context, library: &Library, plan: &Plan, is_result: boo
             lines.push("\nKeys".to_owned());
         }
         if count <= most {
-            lines.push(format!("  {} {}", difference.sign(), readable(&difference.key)));
+            lines.push(format!("  {} {}", difference.sign(), key_text(&difference.key)));
         }
     }
     if count > most {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
+use crate::base::files::read_limited;
 use crate::base::format;
 use crate::base::quote::quote;
 use crate::engine::plan::types::{FORMAT, Plan};
@@ -68,12 +69,15 @@ fn parameters(given: &[String]) -> Result<Parameters, Failure> {
     Ok(parameters)
 }
 
+/// The size limit of a saved plan, in bytes.
+const LONGEST_PLAN: u64 = 32 << 20;
+
 /// Carries out exactly that plan, or refuses because the cluster has changed.
 pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure> {
     let wrong = |why: String| Failure::usage(format!("{} is not a plan", args.file.display())).cause(why);
-    let text = std::fs::read_to_string(&args.file)
+    let text = read_limited(&args.file, LONGEST_PLAN)
         .map_err(|error| Failure::usage(format!("cannot read {}", args.file.display())).cause(error.to_string()))?;
-    let document: Value = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
+    let document: Value = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
     let word = |name: &str| document.get(name).and_then(Value::as_str);
     format::known(Some(word("schema").unwrap_or_default()), FORMAT, word("made_by")).map_err(&wrong)?;
     let plan: Plan = serde_json::from_value(document).map_err(|error| wrong(error.to_string()))?;

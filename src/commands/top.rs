@@ -2,11 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::backups;
-use super::backups::keys::{SelectionArgs, open, unreadable};
+use super::backups::keys::SelectionArgs;
+use super::backups::reader::{BackupReader, unreadable};
 use crate::base::draft::{self, FolderDraft};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
+use crate::base::printable::key_text;
 use crate::etcd_files::keys::{DatabasePart, SpaceUsage, Weight, Weights, weigh};
 use crate::op::{Call, EtcdOp, To, Unwatched};
 use crate::session::settings::Settings;
@@ -25,11 +26,11 @@ const LARGE_KEY: u64 = 1 << 20;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct TopArgs {
-    /// Read this backup instead of the live cluster
-    #[arg(long, value_name = "BACKUP")]
+    /// Read this backup or snapshot file instead of the live cluster
+    #[arg(long, value_name = "BACKUP|FILE")]
     pub backup: Option<String>,
-    /// Also show growth since this backup
-    #[arg(long, value_name = "BACKUP")]
+    /// Also show growth since this backup or snapshot file
+    #[arg(long, value_name = "BACKUP|FILE")]
     pub since: Option<String>,
     /// Group keys by this many path segments (default: 2, or one more than --prefix has)
     #[arg(long, value_name = "N")]
@@ -42,8 +43,8 @@ pub struct TopArgs {
 }
 
 pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
-    let settings = context.settings().await?;
-    let shelf = backups::shelf_of(&settings.cluster)?;
+    let names = [Some(args.backup.as_deref()), args.since.as_deref().map(Some)];
+    let reader = BackupReader::new(context, &names.into_iter().flatten().collect::<Vec<_>>()).await?;
     let depth = args.depth.unwrap_or_else(|| {
         let own = args.keys.prefix.as_deref().unwrap_or_default().trim_matches('/');
         own.split('/').filter(|part| !part.is_empty()).count().max(1) + 1
@@ -56,14 +57,15 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
         weights
     };
     let of = |name: &str| -> Result<SpaceUsage, Failure> {
-        let kept = backups::find(&settings.cluster.name, &shelf, name)?;
+        let kept = reader.find(Some(name))?;
         let name = &kept.manifest.name;
-        weighed(name, &open(&settings.cluster, kept, None)?).map_err(|damage| unreadable(name, &damage))
+        weighed(name, &reader.open(&kept, None)?).map_err(|damage| unreadable(name, &damage))
     };
     let usage = match &args.backup {
         Some(name) => of(name)?,
         None => {
-            let folder = snapshot(context, &settings).await?;
+            let settings = reader.settings()?;
+            let folder = snapshot(context, settings).await?;
             let source = DatabasePart::open(&folder.folder().join(FILE));
             source.and_then(|source| weighed("the cluster", &source)).map_err(|damage| {
                 Failure::refused(format!("cannot read the snapshot of {}: {damage}", settings.cluster.name))
@@ -139,7 +141,7 @@ fn show(context: &Context, args: &TopArgs, usage: &SpaceUsage, before: Option<&W
     }
     let mut table = Table::new(columns);
     for (prefix, weight) in rows.iter().take(args.rows) {
-        let name = if prefix.is_empty() { "(others)".to_owned() } else { visible_bytes(prefix) };
+        let name = if prefix.is_empty() { "(others)".to_owned() } else { key_text(prefix) };
         let mut cells = vec![
             name,
             weight.keys.to_string(),
@@ -189,12 +191,7 @@ fn largest_table(args: &TopArgs, usage: &SpaceUsage) -> Table {
     ]);
     let listed = usage.largest_keys.iter().filter(|(_, weight)| !is_overview || weight.total() >= LARGE_KEY);
     for (key, weight) in listed.take(args.rows) {
-        table.row([
-            visible_bytes(key),
-            text::bytes(weight.bytes),
-            weight.old.to_string(),
-            text::bytes(weight.old_bytes),
-        ]);
+        table.row([key_text(key), text::bytes(weight.bytes), weight.old.to_string(), text::bytes(weight.old_bytes)]);
     }
     table
 }

@@ -39,6 +39,7 @@ pub fn read<S: ReadAt + ?Sized>(database: &Database<'_, S>, needed: &[&str]) -> 
     if let Some(missing) = needed.iter().find(is_missing) {
         return Err(Damage::file(format!("no database of etcd: it has no bucket `{missing}`")));
     }
+    database.check_freelist(&mut visited)?;
     reading.finish(database.meta.size())
 }
 

@@ -16,7 +16,7 @@ use super::wal::Unapplied;
 use crate::cluster::member::Id;
 
 /// The version of this module's checks and results. Raise it when they change: files that an earlier version checked are then read again.
-pub const READER: u32 = 1;
+pub const READER: u32 = 2;
 
 /// Bytes of the digest at the end of a snapshot.
 pub const TRAILER: u64 = 32;

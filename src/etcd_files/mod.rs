@@ -11,7 +11,6 @@ pub mod digests;
 pub mod disable_auth;
 pub mod file;
 pub mod hash_kv;
-pub mod history;
 pub mod judge;
 pub mod key_value;
 pub mod keys;

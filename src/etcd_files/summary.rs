@@ -104,6 +104,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
         let rest = buckets.iter().filter(|bucket| !read.contains(&bucket.name.as_slice()));
         found.whole = read_rest(&database, rest, &mut visited, until, &mut found.kubernetes, &mut scan)?;
         if found.whole {
+            database.check_freelist(&mut visited)?;
             found.leased = scan.finish(&database, &buckets)?;
         }
     }

@@ -51,6 +51,10 @@ pub struct CompareKeys {
     pub undo: bool,
     /// Compare the backup as of this revision instead of its last one.
     pub revision: Option<u64>,
+    /// Compare only the keys of the row of `history` that has this revision, as they were before it.
+    pub change: Option<u64>,
+    /// With `change`, also the keys that were written since.
+    pub overwrite: bool,
     pub selection: Selection,
     /// Keys that the backup lacks are to be deleted.
     pub delete_extra: bool,
@@ -76,6 +80,8 @@ pub struct KeysCompared {
     pub same: u64,
     /// Keys that are left out because they belong to a lease, here or in the backup.
     pub leased: u64,
+    /// Keys that are left out because a client has written them since the change.
+    pub written_since: u64,
     /// Bytes of the values to write.
     pub bytes: u64,
     /// There are objects of Kubernetes among them.

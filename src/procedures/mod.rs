@@ -3,7 +3,9 @@
 pub mod backup;
 pub mod certs;
 pub mod diagnosis;
+pub(crate) mod discovery;
 pub mod health;
+pub mod keys;
 pub mod maintenance;
 pub mod membership;
 pub mod recovery;

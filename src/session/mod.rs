@@ -31,7 +31,6 @@ pub(crate) mod shared_runs;
 pub(crate) mod signals;
 pub(crate) mod stopped_run;
 pub mod timer;
-pub(crate) mod yaml_line;
 
 pub use context::Context;
 pub use failure::{Exit, Failure};

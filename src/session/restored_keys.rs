@@ -2,10 +2,13 @@
 
 use super::{Exit, Failure};
 use crate::base::counted::counted;
-use crate::base::quote::{join, quote};
+use crate::base::printable::shown_bytes;
 use crate::engine::plan::types::Plan;
+use crate::etcd_files::keys::Selection;
 use crate::op::keys::{DeletedAgain, KeysRestored};
 use crate::procedures::backup::store::Library;
+use crate::procedures::keys::command::{for_key, selecting, source_flags};
+use crate::procedures::keys::restore::KeyRestorer;
 use crate::step::Named;
 
 /// The step that writes, if this plan has one.
@@ -18,10 +21,18 @@ pub(crate) fn write_action(plan: &Plan) -> Option<&Named> {
 pub(super) fn skipped_keys(plan: &Plan) -> Option<Failure> {
     let action = write_action(plan)?;
     let library = Library::of(&plan.cluster)?;
-    let restored = library.restored(&plan.run);
-    library.forget_list(&plan.run);
-    let source = source_flags(action);
-    let again = command(plan, &source);
+    let restored = KeyRestorer(&library).restored(&plan.run);
+    KeyRestorer(&library).forget_list(&plan.run);
+    let backup = action.with["backup"].as_str().unwrap_or("BACKUP");
+    let revision = action.with["revision"].as_u64();
+    let change = plan.parameters.get("change").and_then(serde_json::Value::as_u64);
+    let source = match action.with["undo"].as_bool() {
+        Some(true) => vec!["--undo".to_owned(), backup.to_owned()],
+        _ => source_flags(backup, revision),
+    };
+    let again = command(plan, change, &source);
+    // An owner is not part of the change, so it is restored as it was before it.
+    let source = change.map_or(source, |change| source_flags(backup, Some(change.saturating_sub(1))));
     let (failure, mut hints) = if restored.deleted_again.count > 0 {
         deleted_again(&restored, &source, &again)
     } else if restored.changed_since > 0 {
@@ -65,34 +76,24 @@ fn deleted_again(restored: &KeysRestored, source: &[String], again: &str) -> (Fa
         failure = failure.cause("The garbage collector deletes objects whose owners are missing.");
     }
     for owner in missing_owners {
-        hints.push(format!("restore the owner: etcdops restore-keys {} {}", quote(owner), join(source)));
+        hints.push(format!("restore the owner: {}", for_key("restore-keys", &shown_bytes(owner), source)));
     }
     hints.push(format!("then restore the objects again: {again}"));
     (failure, hints)
 }
 
-/// The flags that name the source of the values.
-fn source_flags(action: &Named) -> Vec<String> {
-    let flag = if action.with["undo"] == true { "--undo" } else { "--from" };
-    let name = action.with["backup"].as_str().unwrap_or("BACKUP");
-    let revision = action.with["revision"].as_u64().map(|revision| ["--revision".to_owned(), revision.to_string()]);
-    revision.into_iter().flatten().chain([flag, name].map(str::to_owned)).collect()
-}
-
 /// The command line that repeats the run.
-fn command(plan: &Plan, source: &[String]) -> String {
-    let text = |name: &str| plan.parameters.get(name)?.as_str().filter(|text| !text.is_empty());
-    let mut words = vec!["etcdops", "restore-keys"];
-    words.extend(text("key"));
-    for (name, flag) in [("prefix", "--prefix"), ("namespace", "--namespace")] {
-        words.extend(text(name).map(|value| [flag, value]).into_iter().flatten());
-    }
-    words.extend(source.iter().map(String::as_str));
-    for (name, flag) in [("delete_extra", "--delete-extra"), ("leased", "--leased")] {
-        words.extend(plan.parameters.get(name).is_some_and(|value| *value == true).then_some(flag));
+fn command(plan: &Plan, change: Option<u64>, source: &[String]) -> String {
+    let text = |name: &str| Some(plan.parameters.get(name)?.as_str().filter(|text| !text.is_empty())?.to_owned());
+    let keys = Selection { key: text("key"), prefix: text("prefix"), namespace: text("namespace") };
+    let change = change.map(|change| change.to_string());
+    let mut flags: Vec<&str> = change.iter().flat_map(|change| ["--change", change]).collect();
+    flags.extend(source.iter().map(String::as_str));
+    for (name, flag) in [("delete_extra", "--delete-extra"), ("leased", "--leased"), ("overwrite", "--overwrite")] {
+        flags.extend(plan.parameters.get(name).is_some_and(|value| *value == true).then_some(flag));
     }
     for check in &plan.accepted {
-        words.extend(["--accept", check.as_str()]);
+        flags.extend(["--accept", check.as_str()]);
     }
-    join(words)
+    selecting("restore-keys", &keys, flags).to_string()
 }

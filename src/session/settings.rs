@@ -212,7 +212,10 @@ pub(crate) async fn resolve_in(
     notes.extend(ignored);
     overrides::tls(inputs, &mut entry)?;
     notes.extend(overrides::ignored_variables(inputs, &entry.config.tls));
-    overrides::identity(inputs, &mut entry);
+    if let Some((path, origin)) = overrides::identity(inputs) {
+        entry.config.backups.encrypt.identity = Some(path);
+        entry.origins.set("backups.encrypt.identity", origin);
+    }
     if let Some(given) = given {
         given.apply(&mut entry)?;
     }
@@ -302,6 +305,12 @@ impl Context {
         let mut settings = resolve_in(&global, &surroundings, &loaded).await?;
         settings.cluster = with_local_access(cluster, &settings.cluster);
         Ok(settings)
+    }
+
+    /// The private key for backups that a flag or a variable names.
+    pub fn given_identity(&self) -> Option<PathBuf> {
+        let variables = &self.surroundings().environment;
+        overrides::identity(&Inputs { flags: &self.global, variables }).map(|(path, _)| path)
     }
 
     pub fn surroundings(&self) -> Surroundings {

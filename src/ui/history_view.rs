@@ -6,10 +6,11 @@ use serde_json::{Value, json};
 use super::table::{Column, Table};
 use super::{Ui, text};
 use crate::base::clock::rfc3339;
-use crate::base::counted::{counted, grouped};
-use crate::base::hint::{Command, etcdops};
-use crate::etcd_files::history::{Burst, ChangeKind, History, Query, Scope};
-use crate::etcd_files::keys::Selection;
+use crate::base::counted::{and_list, counted, grouped};
+use crate::base::hint::Command;
+use crate::base::printable::{key_text, visible_bytes};
+use crate::procedures::keys::command::{revert, selecting};
+use crate::procedures::keys::history::{History, Query, Row, Scope, State};
 
 const SCHEMA: &str = "etcdops/history/v1";
 
@@ -18,6 +19,8 @@ pub struct HistoryView<'a> {
     pub backup: &'a str,
     pub query: &'a Query<'a>,
     pub history: &'a History,
+    /// If the selected key is nowhere in the backup, the most similar keys.
+    pub similar: Option<&'a [Vec<u8>]>,
     /// A backup whose history begins earlier.
     pub older: Option<&'a str>,
     pub now: Timestamp,
@@ -29,54 +32,84 @@ impl HistoryView<'_> {
             ui.json(&self.json(ui));
             return;
         }
-        let (oldest, newest) = (self.query.revisions.start(), self.query.revisions.end());
-        let bursts = &self.history.bursts;
-        if bursts.is_empty() {
-            ui.data(&format!("No deletions or overwrites found between revisions {oldest} and {newest}."));
+        let oldest = *self.query.revisions.start();
+        if self.history.rows.is_empty() {
+            self.show_nothing(ui);
         } else {
             ui.data(&self.table().render(ui.paint(), ui.screen.data_columns));
+            self.show_commands(ui);
         }
-        for (index, burst) in bursts.iter().enumerate() {
-            let heading = match (index, bursts.len()) {
-                (0, 1) => "\nTo undo it:\n",
-                (0, _) => "\nTo undo the first:\n",
-                (1, _) => "\nTo undo the others, in the order of the table:\n",
-                _ => "",
-            };
-            let command = ui.cluster_flags().add_to(&self.undo(burst).into()).to_string();
-            ui.data(&format!("{heading}{}", indented(&command, ui.screen.data_columns)));
-        }
-        for burst in bursts.iter().filter(|burst| burst.partial) {
+        for row in self.history.rows.iter().filter(|row| row.partial) {
+            let name = row.subject.as_ref().map_or_else(|| scope(row), |subject| subject.name.clone());
             ui.warn(&format!(
-                "the deletion of {} began in compacted history. A complete undo needs an older backup.",
-                scope(&burst.scope)
+                "the deletion of {name} began in compacted history. A complete undo needs an older backup."
             ));
         }
-        if self.history.omitted > 0 {
-            let omitted = counted(self.history.omitted, "smaller or repeated change", "smaller or repeated changes");
-            ui.say(&format!("\nNot shown: {omitted}."));
-            ui.hint(&format!("add --prefix, --namespace or --rows to: {}", history_of(self.backup)));
-        }
-        if *oldest > 1 {
+        self.show_omissions(ui);
+        if oldest > 1 {
             ui.say(&format!("\nThe history before revision {oldest} has been compacted."));
         }
         if let Some(older) = self.older {
-            ui.hint(&format!("for earlier changes: {}", history_of(older)));
+            ui.hint(&format!("for earlier changes: {}", self.again(older, &[])));
         }
     }
 
+    fn show_nothing(&self, ui: &Ui) {
+        let (oldest, newest) = (self.query.revisions.start(), self.query.revisions.end());
+        let Some((key, similar)) = self.query.selection.key.as_ref().zip(self.similar) else {
+            let other = if self.history.hidden > 0 { "unusual " } else { "" };
+            ui.data(&format!("No {other}deletions or overwrites found between revisions {oldest} and {newest}."));
+            return;
+        };
+        ui.data(&format!("{key} did not exist between revisions {oldest} and {newest}."));
+        for key in similar {
+            ui.hint(&format!("did you mean `{}`?", key_text(key)));
+        }
+    }
+
+    fn show_commands(&self, ui: &Ui) {
+        let rows = &self.history.rows;
+        for (index, row) in rows.iter().enumerate() {
+            let heading = match (index, rows.len(), row.is_written_since) {
+                (0, 1, false) => "\nTo undo it:\n",
+                (0, 1, true) => "\nTo undo it and discard the later writes:\n",
+                (0, _, false) => "\nTo undo the first:\n",
+                (0, _, true) => "\nTo undo the first and discard the later writes:\n",
+                (1, ..) => "\nTo undo the others, in the order of the table:\n",
+                _ => "",
+            };
+            let command = ui.cluster_flags().add_to(&self.undo(row).into()).to_string();
+            ui.data(&format!("{heading}{}", indented(&command, ui.screen.data_columns)));
+        }
+    }
+
+    fn show_omissions(&self, ui: &Ui) {
+        let History { omitted, hidden, .. } = *self.history;
+        let parts = [
+            (omitted > 0).then(|| counted(omitted, "more change", "more changes")),
+            (hidden > 0).then(|| counted(hidden, "routine or undone change", "routine or undone changes")),
+        ];
+        let parts: Vec<String> = parts.into_iter().flatten().collect();
+        if !parts.is_empty() {
+            ui.say(&format!("\nNot shown: {}.", and_list(&parts)));
+            let flags: &[&str] = if omitted > 0 { &["--rows", "100"] } else { &["--all"] };
+            ui.hint(&format!("to list more: {}", self.again(self.backup, flags)));
+        }
+    }
+
+    /// The same search in this backup.
+    fn again(&self, backup: &str, flags: &[&str]) -> Command {
+        selecting("history", self.query.selection, flags.iter().chain(&["--backup", backup]))
+    }
+
     fn table(&self) -> Table {
-        let mut table = Table::new(["REVISION", "TIME (UTC)", "CHANGES", "PREFIX"].map(Column::Name));
-        let bursts = &self.history.bursts;
-        let width = bursts.iter().map(|burst| grouped(burst.keys).len()).max().unwrap_or_default();
-        for burst in bursts {
-            let Burst { first, last, .. } = burst;
-            let verb = if burst.kind == ChangeKind::Deleted { "deleted" } else { "overwritten" };
+        let mut table = Table::new([Column::Name("REVISION"), Column::Name("TIME (UTC)"), Column::Prose("CHANGE")]);
+        for row in &self.history.rows {
+            let Row { first, last, .. } = row;
             table.row([
                 if first == last { first.to_string() } else { format!("{first}-{last}") },
-                burst.time.map_or_else(String::new, |time| self.time(time)),
-                format!("{:>width$} {verb}{}", grouped(burst.keys), if burst.leased { " (leased)" } else { "" }),
-                scope(&burst.scope),
+                row.time.map_or_else(String::new, |time| self.time(time)),
+                format!("{}{}", description(row), remark(row)),
             ]);
         }
         table
@@ -87,40 +120,33 @@ impl HistoryView<'_> {
         time.strftime(if day(time) == day(self.now) { "~%T" } else { "~%b %d %R" }).to_string()
     }
 
-    fn undo(&self, burst: &Burst) -> Command {
-        let Selection { prefix, namespace, key } = burst.scope.within(self.query.selection);
-        let mut command = etcdops("restore-keys");
-        for (flag, value) in [("--prefix", prefix), ("--namespace", namespace)] {
-            command = match value {
-                Some(value) if value.starts_with('-') => command.arg(format!("{flag}={value}")),
-                Some(value) => command.arg(flag).arg(value),
-                None => command,
-            };
-        }
-        let (like_flag, plain): (Vec<String>, Vec<String>) = key.into_iter().partition(|key| key.starts_with('-'));
-        command
-            .args(plain)
-            .args(burst.leased.then_some("--leased"))
-            .args(["--revision", &burst.undo_revision().to_string(), "--from", self.backup])
-            .args(like_flag.iter().flat_map(|key| ["--", key]))
+    fn undo(&self, row: &Row) -> Command {
+        revert(self.query.selection, self.backup, row.first, (row.leased, row.is_written_since))
     }
 
     fn json(&self, ui: &Ui) -> Value {
-        let change = |burst: &Burst| {
-            let Selection { prefix, namespace, key } = burst.scope.within(&Selection::default());
-            let undo = ui.cluster_flags().add_to(&self.undo(burst).into()).commands().next().map(Command::argv);
+        let change = |row: &Row| {
+            let (key, prefix, namespace) = match &row.scope {
+                Scope::Key(key) => (Some(visible_bytes(key)), None, None),
+                Scope::Prefix(prefix) => (None, Some(visible_bytes(prefix)), None),
+                Scope::Namespace(name) => (None, None, Some(name)),
+            };
+            let undo = ui.cluster_flags().add_to(&self.undo(row).into()).commands().next().map(Command::argv);
             json!({
-                "kind": burst.kind,
-                "keys": burst.keys,
-                "first_revision": burst.first,
-                "last_revision": burst.last,
-                "approximate_time": burst.time.map(rfc3339),
+                "kind": row.kind(),
+                "description": description(row),
+                "state": row.state,
+                "routine": row.is_routine,
+                "keys": row.keys(),
+                "first_revision": row.first,
+                "last_revision": row.last,
+                "approximate_time": row.time.map(rfc3339),
                 "key": key,
                 "prefix": prefix,
                 "namespace": namespace,
-                "leased": burst.leased,
-                "partial": burst.partial,
-                "undo_revision": burst.undo_revision(),
+                "leased": row.leased,
+                "partial": row.partial,
+                "undo_revision": row.first.saturating_sub(1).max(*self.query.revisions.start()),
                 "undo": undo,
             })
         };
@@ -129,8 +155,8 @@ impl HistoryView<'_> {
             "backup": self.backup,
             "oldest_revision": self.query.revisions.start(),
             "revision": self.query.revisions.end(),
-            "changes": self.history.bursts.iter().map(change).collect::<Vec<_>>(),
-            "omitted": self.history.omitted,
+            "changes": self.history.rows.iter().map(change).collect::<Vec<_>>(),
+            "omitted": self.history.omitted + self.history.hidden,
             "older_backup": self.older,
         })
     }
@@ -140,22 +166,48 @@ impl HistoryView<'_> {
 fn indented(command: &str, columns: Option<usize>) -> String {
     let line = format!("  {}", text::one_line(command));
     let is_too_wide = columns.is_some_and(|columns| text::width(&line) > columns);
-    match line.rsplit_once(" --revision ") {
-        // A quote would belong to a key.
-        Some((keys, source)) if is_too_wide && !source.contains('\'') => format!("{keys} \\\n    --revision {source}"),
+    match line.rsplit_once(" --change ") {
+        // A quote would belong to a key or a path.
+        Some((keys, source)) if is_too_wide && !source.contains('\'') => format!("{keys} \\\n    --change {source}"),
         _ => line,
     }
 }
 
-fn history_of(backup: &str) -> Command {
-    etcdops("history").args(["--backup", backup])
+/// `deleted deployment shop/web and 6 dependents`, `overwrote 20 keys under /app/`
+fn description(row: &Row) -> String {
+    if let Some(subject) = &row.subject {
+        let more = [
+            (subject.others > 0).then(|| counted(subject.others, "other object", "other objects")),
+            (subject.dependents > 0).then(|| counted(subject.dependents, "dependent", "dependents")),
+        ];
+        let objects: Vec<String> = std::iter::once(subject.name.clone()).chain(more.into_iter().flatten()).collect();
+        return format!("{} {}", if row.deleted > 0 { "deleted" } else { "changed" }, and_list(&objects));
+    }
+    let counts = [("deleted", row.deleted), ("overwrote", row.overwritten), ("created", row.created)];
+    let part = |(verb, count): (&str, u64)| match row.keys() {
+        1 => verb.to_owned(),
+        _ => format!("{verb} {}", grouped(count)),
+    };
+    let parts: Vec<String> = counts.into_iter().filter(|(_, count)| *count > 0).map(part).collect();
+    format!("{} {}", and_list(&parts), scope(row))
 }
 
-fn scope(scope: &Scope) -> String {
-    match scope {
-        Scope::Prefix(prefix) if prefix.is_empty() => "all keys".to_owned(),
-        Scope::Prefix(prefix) => prefix.clone(),
-        Scope::Key(key) => format!("key {key}"),
-        Scope::Namespace(name) => format!("namespace {name}"),
+fn scope(row: &Row) -> String {
+    match &row.scope {
+        Scope::Prefix(prefix) if prefix.is_empty() => "keys".to_owned(),
+        Scope::Prefix(prefix) => format!("keys under {}", key_text(prefix)),
+        Scope::Key(key) => format!("key {}", key_text(key)),
+        Scope::Namespace(name) => format!("keys in namespace {}", key_text(name.as_bytes())),
+    }
+}
+
+fn remark(row: &Row) -> &'static str {
+    match row.state {
+        State::Undone => " (undone)",
+        State::Undo => " (an undo)",
+        State::Superseded => " (written since)",
+        State::Open if row.leased => " (leased)",
+        State::Open if row.is_routine => " (routine)",
+        State::Open => "",
     }
 }

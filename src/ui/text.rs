@@ -2,11 +2,7 @@
 
 pub use crate::base::printable::{harmless, one_line, visible_bytes};
 pub use crate::base::size::bytes;
-
-/// Columns that the text takes on a terminal; escape sequences take none.
-pub fn width(text: &str) -> usize {
-    console::measure_text_width(text)
-}
+pub use crate::base::text::{fill, width};
 
 /// `body` after `head`, wrapped at spaces to `columns`; following lines are indented to the start of the body. A word that is too long (a
 /// host's name, a URL) is never cut, and a command at the end can be pasted as it is.
@@ -64,23 +60,6 @@ fn command_at(paragraph: &str) -> Option<usize> {
         let rest = &paragraph[*at..];
         programs.iter().any(|program| rest.starts_with(program)) && !prose.iter().any(|mark| rest.contains(mark))
     })
-}
-
-/// Lines of at most `room` columns, broken at spaces only.
-pub fn fill(text: &str, room: usize) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    for word in text.split(' ').filter(|word| !word.is_empty()) {
-        let line = lines.last_mut().expect("it starts with one line");
-        if line.is_empty() {
-            line.push_str(word);
-        } else if width(line) + 1 + width(word) <= room {
-            line.push(' ');
-            line.push_str(word);
-        } else {
-            lines.push(word.to_owned());
-        }
-    }
-    lines
 }
 
 /// The text in at most `columns` columns; what is cut is shown as `…`.

@@ -3,5 +3,6 @@
 mod children;
 mod config;
 mod frame;
+mod oversized;
 mod runbooks;
 mod watch;

@@ -24,13 +24,13 @@ fn saved() -> (Etcds, PathBuf, PathBuf) {
     (etcds, path, data)
 }
 
-fn gzip(content: &[u8], to: &Path) {
+pub fn gzip(content: &[u8], to: &Path) {
     let mut packed = flate2::write::GzEncoder::new(File::create(to).unwrap(), flate2::Compression::fast());
     packed.write_all(content).unwrap();
     packed.finish().unwrap();
 }
 
-fn tar(files: &[(&str, &Path)]) -> Vec<u8> {
+pub fn tar(files: &[(&str, &Path)]) -> Vec<u8> {
     let mut archive = tar::Builder::new(Vec::new());
     for (name, from) in files {
         if from.is_dir() {
@@ -42,7 +42,7 @@ fn tar(files: &[(&str, &Path)]) -> Vec<u8> {
     archive.into_inner().unwrap()
 }
 
-fn zip(files: &[(&str, &[u8])], to: &Path) {
+pub fn zip(files: &[(&str, &[u8])], to: &Path) {
     let mut archive = zip::ZipWriter::new(File::create(to).unwrap());
     for (name, content) in files {
         archive.start_file(*name, zip::write::SimpleFileOptions::default()).unwrap();

@@ -10,8 +10,9 @@ use etcdops::etcd_files::file::content_of;
 use etcdops::etcd_files::key_value::{KeyValue, Revision};
 use etcdops::etcd_files::{BackupContent, BackupSource, Form, How, Manifest, READER, Verified, blake3_of, manifest};
 
-use crate::etcd::backups_boot::{cli_with, serving};
+use crate::etcd::backups_boot::serving;
 use crate::etcd::backups_memory::{forget_reader, most};
+use crate::etcd::restore_keys::cli_for;
 use crate::support::cli::Cli;
 use crate::support::etcd::USUAL;
 
@@ -99,7 +100,8 @@ fn measured(keys: Size) -> Vec<(String, u64)> {
     keep(&cli, "large", BackupContent::default());
     keep(&cli, "other", BackupContent::default());
     let one = name(keys.count / 2, keys);
-    let commands: [&[&str]; 7] = [
+    let commands: [&[&str]; 8] = [
+        &["history", "--backup", "large"],
         &["top", "--backup", "large"],
         &["backups", "keys", "large"],
         &["backups", "keys", "large", "-o", "json"],
@@ -138,7 +140,8 @@ fn six_times_the_keys_take_hardly_more_memory() {
 #[test]
 fn the_history_of_eight_gigabytes_is_read_in_200_megabytes() {
     let size = Size { count: 7_000_000, value: 900, digits: 10 };
-    let cli = cli_with(USUAL);
+    let etcds = serving(USUAL, &[]);
+    let cli = cli_for(&etcds);
     let folder = cli.work().join("library/c/large");
     std::fs::create_dir_all(&folder).unwrap();
     let mut writer = Writer::new(File::create_new(folder.join("snapshot.db")).unwrap()).unwrap();
@@ -156,14 +159,16 @@ fn the_history_of_eight_gigabytes_is_read_in_200_megabytes() {
     let content = content_of(&File::open(folder.join("snapshot.db")).unwrap()).unwrap();
     keep(&cli, "large", content);
     forget_reader(&folder.join("manifest.json"));
-    let revision = size.count.to_string();
+    let (revision, change) = (size.count.to_string(), (size.count + 2).to_string());
     for words in [
         &["backups", "verify", "large"][..],
         &["history", "--backup", "large"],
         &["backups", "diff", "large", "--revision", &revision],
+        &["restore-keys", "--change", &change, "--from", "large", "--plan", "--accept", "room"],
     ] {
+        let began = Instant::now();
         let memory = most(&cli, words);
-        println!("{} MB: {}", memory >> 20, words.join(" "));
+        println!("{} MB, {} s: {}", memory >> 20, began.elapsed().as_secs(), words.join(" "));
         assert!(memory < BOUND, "{words:?}: {memory}");
     }
 }

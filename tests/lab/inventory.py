@@ -48,9 +48,11 @@ def ssh_config(lab):
                    "  GlobalKnownHostsFile /dev/null\n  ConnectTimeout 5\n  BatchMode yes\n")
 
 
-def spare_hosts(lab):
+def needed_hosts(lab):
+    """The spare hosts, and the SSH aliases of the members that a layout knows by address."""
     spares = [host for host in lab.hosts if not host.member]
-    listed = [f"      {host.name}: {{peer_url: \"{lab.peer_url(host)}\"}}" for host in spares]
+    listed = [f"      {host.ip}: {{ssh: {host.name}}}" for host in lab.members if lab.layout and not lab.loopback_only]
+    listed += [f"      {host.name}: {{peer_url: \"{lab.peer_url(host)}\"}}" for host in spares]
     return ["    hosts:"] + listed if listed else []
 
 
@@ -71,7 +73,7 @@ def inventory(lab):
     if (lab.pods and not lab.kubeadm) or lab.engine:  # what the hosts lack, the operator lends
         lines.append(f"    tools: {os.path.join(CACHE, 'etcd', lab.members[0].etcd)}")
     if lab.inventory == "smallest":
-        return "\n".join(lines + spare_hosts(lab)) + "\n"
+        return "\n".join(lines + needed_hosts(lab)) + "\n"
     env_file = f", env_file: {lab.env_file}" if lab.config != "dropin" else ""
     lines.append(f"    service: {{kind: systemd, unit: {lab.unit}{env_file}}}")
     lines.append(f"    data_dir: {lab.data_dir}")

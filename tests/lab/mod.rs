@@ -22,6 +22,7 @@ mod health;
 mod hidden_faults;
 mod hints;
 mod init_routes;
+mod installers;
 mod keys;
 mod kubelet;
 mod leases;

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::sources::{self, Source};
 
 /// Lowest first.
-const LAYERS: [&str; 33] = [
+const LAYERS: [&str; 35] = [
     "base",
     "cluster",
     "findings",
@@ -20,6 +20,7 @@ const LAYERS: [&str; 33] = [
     "observe",
     "step",
     "procedures/backup",
+    "procedures/keys",
     "procedures/membership",
     "procedures/certs",
     "procedures/maintenance",
@@ -28,6 +29,7 @@ const LAYERS: [&str; 33] = [
     "procedures/recovery",
     "procedures/health",
     "procedures/diagnosis",
+    "procedures/discovery",
     "connect",
     "playground",
     "engine/registry",
@@ -46,7 +48,7 @@ const LAYERS: [&str; 33] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 18] = [
+const PURE: [&str; 20] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
@@ -61,6 +63,8 @@ const PURE: [&str; 18] = [
     "procedures/backup/naming",
     "procedures/backup/retention",
     "procedures/backup/off_site_retention",
+    "procedures/keys/command",
+    "procedures/certs/expiry",
     "engine/registry",
     "engine/runbook",
     "engine/plan",

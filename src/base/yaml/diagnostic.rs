@@ -6,11 +6,12 @@ use std::ops::Range;
 use annotate_snippets::renderer::DEFAULT_TERM_WIDTH;
 use annotate_snippets::{AnnotationKind, Level, Renderer, Snippet};
 
+use crate::base::files::{LONGEST_TEXT, read_start};
 use crate::base::printable::{harmless, one_line, own_colours};
 use crate::base::text::plain;
 
-/// The longest file that is read, in bytes.
-const LONGEST: usize = 4 * 1024 * 1024;
+/// The most mistakes that are shown for one file.
+pub const MOST_MISTAKES: usize = 20;
 
 /// A file's text and the name to show for it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -19,17 +20,26 @@ pub struct SourceFile {
     pub name: String,
     /// The whole text.
     pub text: String,
+    /// The byte at which each line after the first begins.
+    line_starts: Vec<usize>,
 }
 
 impl SourceFile {
     /// A source of known text.
     pub fn new(name: impl Into<String>, text: impl Into<String>) -> Self {
-        Self { name: name.into(), text: text.into() }
+        let text = text.into();
+        let line_starts = text.match_indices('\n').map(|(feed, _)| feed + 1).collect();
+        Self { name: name.into(), text, line_starts }
+    }
+
+    /// Reads as much of a file as [`Self::from_bytes`] needs to accept or refuse it.
+    pub fn read_bytes(path: &std::path::Path) -> std::io::Result<Vec<u8>> {
+        read_start(path, LONGEST_TEXT + 1)
     }
 
     /// A source of bytes that should be text: UTF-8, or what their byte-order mark says.
     pub fn from_bytes(name: &str, bytes: &[u8]) -> Result<Self, Box<Diagnostic>> {
-        if bytes.len() > LONGEST {
+        if bytes.len() as u64 > LONGEST_TEXT {
             let empty = Self::new(name, "");
             return Err(Box::new(Diagnostic::at(&empty, 0..0, "the file is larger than 4 MiB")));
         }
@@ -52,18 +62,17 @@ impl SourceFile {
 
     /// Line and column (both from 1, columns in characters) of a byte.
     pub fn line_and_column(&self, byte: usize) -> (usize, usize) {
-        let before = &self.text[..self.text.floor_char_boundary(byte)];
-        let start = before.rfind('\n').map_or(0, |feed| feed + 1);
-        let line = before.matches('\n').count() + 1;
-        (line, before[start..].chars().count() + 1)
+        let byte = self.text.floor_char_boundary(byte);
+        let earlier = &self.line_starts[..self.line_starts.partition_point(|start| *start <= byte)];
+        (earlier.len() + 1, self.part(earlier.last().copied().unwrap_or(0)..byte).chars().count() + 1)
     }
 
     /// The byte offset of a line and column (from 1), at most the text's end.
     pub fn byte_of(&self, line: usize, column: usize) -> usize {
         let start = match line {
             0 | 1 => 0,
-            _ => match self.text.match_indices('\n').nth(line - 2) {
-                Some((feed, _)) => feed + 1,
+            _ => match self.line_starts.get(line - 2) {
+                Some(start) => *start,
                 None => return self.text.len(),
             },
         };
@@ -150,7 +159,9 @@ pub fn render(found: &[Diagnostic], source: &SourceFile, colour: bool, columns: 
     let renderer = if colour { Renderer::styled() } else { Renderer::plain() };
     let renderer = renderer.term_width(columns.unwrap_or(DEFAULT_TERM_WIDTH));
     let shown = SourceFile::new(&source.name, without_secrets(&source.text));
-    let texts: Vec<String> = found.iter().map(|one| render_one(one, &shown, &renderer)).collect();
+    let mut texts: Vec<String> =
+        found.iter().take(MOST_MISTAKES).map(|one| render_one(one, &shown, &renderer)).collect();
+    texts.extend((found.len() > MOST_MISTAKES).then(|| format!("Only the first {MOST_MISTAKES} errors are shown.")));
     // The renderer has replaced all control characters of the file.
     own_colours(&texts.join("\n\n"))
 }

@@ -10,6 +10,10 @@ use super::lookalike;
 
 /// The maximum nesting of values.
 const DEEPEST: usize = 64;
+/// The maximum size of a document with its aliases expanded, in bytes.
+const LARGEST: usize = 32 << 20;
+/// The bytes that each key and value counts for, besides its text and its path.
+const OVERHEAD: usize = 64;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct ValuePlace {
@@ -92,6 +96,8 @@ struct OpenCollection {
     pending: Option<(String, Range<usize>)>,
     /// It belongs to a key that appears twice: that was reported, and all keys in it are known, too.
     again: bool,
+    /// Its anchor, and the size of the document before it.
+    anchor: (usize, usize),
 }
 
 impl OpenCollection {
@@ -109,13 +115,24 @@ struct EventWalk<'a> {
     found: Positions,
     /// The end of the last scalar or mark: the true end of block collections.
     last_end: usize,
+    /// The expanded size of the document so far, and of each anchored value.
+    size: usize,
+    anchored: BTreeMap<usize, usize>,
 }
 
 impl<'a> EventWalk<'a> {
     fn new(source: &'a SourceFile) -> Self {
         let mut bytes: Vec<usize> = source.text.char_indices().map(|(byte, _)| byte).collect();
         bytes.push(source.text.len());
-        Self { source, bytes, open: Vec::new(), found: Positions::default(), last_end: 0 }
+        Self {
+            source,
+            bytes,
+            open: Vec::new(),
+            found: Positions::default(),
+            last_end: 0,
+            size: 0,
+            anchored: BTreeMap::new(),
+        }
     }
 
     fn run(mut self) -> Result<Positions, Box<Diagnostic>> {
@@ -127,6 +144,7 @@ impl<'a> EventWalk<'a> {
                 syntax_error(self.source, at, error.info())
             })?;
             let range = self.range(span);
+            self.measure(&event, &range)?;
             match event {
                 Event::DocumentStart(_) => {
                     documents += 1;
@@ -148,8 +166,8 @@ impl<'a> EventWalk<'a> {
                     self.scalar(&text, style, range.start..range.start + length)?;
                 }
                 Event::Alias(_) => self.leaf(range),
-                Event::MappingStart(..) => self.begin(range, None)?,
-                Event::SequenceStart(..) => self.begin(range, Some(0))?,
+                Event::MappingStart(anchor, ..) => self.begin(range, None, anchor)?,
+                Event::SequenceStart(anchor, ..) => self.begin(range, Some(0), anchor)?,
                 Event::MappingEnd | Event::SequenceEnd => self.end(range),
                 _ => {}
             }
@@ -160,6 +178,35 @@ impl<'a> EventWalk<'a> {
             return Err(self.at(0..0, "the file is empty").into());
         }
         Ok(self.found)
+    }
+
+    /// Refuses a document whose values would not fit into memory.
+    fn measure(&mut self, event: &Event<'_>, range: &Range<usize>) -> Result<(), Box<Diagnostic>> {
+        let own = OVERHEAD + self.open.last().map_or(0, |top| top.pointer.len());
+        let (anchor, size) = match (event, self.open.last()) {
+            (Event::Scalar(text, _, anchor, _), _) => {
+                self.size += own + text.len();
+                (*anchor, text.len())
+            }
+            (Event::Alias(anchor), _) => {
+                self.size += own + self.anchored.get(anchor).copied().unwrap_or(0);
+                (0, 0)
+            }
+            (Event::MappingEnd | Event::SequenceEnd, Some(&OpenCollection { anchor: (anchor, before), .. })) => {
+                self.size += own;
+                (anchor, self.size - before)
+            }
+            _ => (0, 0),
+        };
+        // 0 stands for no anchor.
+        if anchor != 0 {
+            self.anchored.insert(anchor, size);
+        }
+        if self.size > LARGEST {
+            let message = format!("the document expands to more than {} MiB", LARGEST >> 20);
+            return Err(self.at(range.clone(), message).hint("use fewer values or aliases").into());
+        }
+        Ok(())
     }
 
     fn scalar(&mut self, text: &str, style: ScalarStyle, range: Range<usize>) -> Result<(), Box<Diagnostic>> {
@@ -197,7 +244,7 @@ impl<'a> EventWalk<'a> {
         self.record(pointer, key, range);
     }
 
-    fn begin(&mut self, range: Range<usize>, index: Option<usize>) -> Result<(), Box<Diagnostic>> {
+    fn begin(&mut self, range: Range<usize>, index: Option<usize>, anchor: usize) -> Result<(), Box<Diagnostic>> {
         if self.open.len() >= DEEPEST {
             return Err(self.at(range, format!("values are nested deeper than {DEEPEST} levels")).into());
         }
@@ -210,7 +257,15 @@ impl<'a> EventWalk<'a> {
         let (pointer, key) = self.place();
         self.last_end = range.end;
         let again = self.found.places.contains_key(&pointer);
-        self.open.push(OpenCollection { pointer, key, start: range.start, index, pending: None, again });
+        self.open.push(OpenCollection {
+            pointer,
+            key,
+            start: range.start,
+            index,
+            pending: None,
+            again,
+            anchor: (anchor, self.size),
+        });
         Ok(())
     }
 

@@ -4,12 +4,9 @@ use std::ops::Range;
 
 use serde::de::DeserializeOwned;
 
-use super::diagnostic::{Diagnostic, SourceFile};
+use super::diagnostic::{Diagnostic, MOST_MISTAKES, SourceFile};
 use super::positions::{Positions, syntax_error};
 use crate::base::nearest::nearest;
-
-/// The maximum number of mistakes reported for one file.
-const MOST: usize = 20;
 
 /// Reads the one document of a source into a type. The types deny unknown fields.
 ///
@@ -20,7 +17,7 @@ pub fn parse<T: DeserializeOwned>(source: &SourceFile) -> Result<T, Vec<Diagnost
     // Serde stops at the first mistake. An unknown field is blanked out, which keeps every other
     // place as it is, and the rest is read again.
     let mut text = source.text.clone();
-    while found.len() < MOST {
+    while found.len() < MOST_MISTAKES {
         let error = match serde_yaml::from_str::<T>(&text) {
             Ok(value) if found.is_empty() => return Ok(value),
             Ok(_) => break,

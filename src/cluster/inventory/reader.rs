@@ -12,7 +12,7 @@ use super::example::mapping_example;
 use super::keys::Key;
 use super::origin::{Origin, Origins};
 use crate::base::nearest::nearest;
-use crate::base::yaml::{Diagnostic, Positions, SourceFile, edit};
+use crate::base::yaml::{Diagnostic, MOST_MISTAKES, Positions, SourceFile, edit};
 
 /// The content of the file, and what was found so far.
 pub(super) struct InventoryReader<'a> {
@@ -57,8 +57,6 @@ impl<'a> InventoryReader<'a> {
     pub(super) fn finish(self) -> Vec<Diagnostic> {
         let mut problems = self.problems.into_inner();
         problems.sort_by(|one, other| (one.span.start, &one.message).cmp(&(other.span.start, &other.message)));
-        // The keys of a cluster are read again for each host.
-        problems.dedup();
         problems
     }
 
@@ -84,7 +82,15 @@ impl<'a> InventoryReader<'a> {
     fn push(&self, span: Range<usize>, message: String, hint: Option<String>) {
         let mut problem = Diagnostic::at(self.source, span, message);
         problem.hint = hint;
-        self.problems.borrow_mut().push(problem);
+        // The keys of a cluster are read again for each host.
+        if !self.has_enough() && !self.problems.borrow().contains(&problem) {
+            self.problems.borrow_mut().push(problem);
+        }
+    }
+
+    /// Whether there are more problems than are shown.
+    pub(super) fn has_enough(&self) -> bool {
+        self.problems.borrow().len() > MOST_MISTAKES
     }
 
     fn key_or_value(&self, node: &Node) -> Range<usize> {
@@ -108,7 +114,7 @@ impl<'a> InventoryReader<'a> {
         let mut entries = self.entries(node);
         entries.retain(|(key, entry)| {
             let is_known = known.contains(&key.as_str());
-            if !is_known {
+            if !is_known && !self.has_enough() {
                 let hint = match nearest(key, known.iter().copied()) {
                     _ if key == "<<" => {
                         "merge keys are not supported; a setting for all hosts belongs to the cluster".to_owned()

@@ -6,16 +6,14 @@ use std::os::unix::ffi::OsStrExt;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use serde_json::json;
 
-use super::BackupCommands;
 use super::changes::ResourceChanges;
+use super::reader::{BackupReader, unreadable};
 use super::revision::described;
-use crate::cluster::host::ClusterConfig;
-use crate::etcd_files::keys::{
-    DatabasePart, KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, unsorted,
-};
-use crate::etcd_files::{Damage, StoredBackup};
-use crate::procedures::backup::store::Library;
-use crate::session::{Exit, Failure};
+use crate::base::hint::etcdops;
+use crate::base::printable::{key_text, shown_bytes};
+use crate::etcd_files::Damage;
+use crate::etcd_files::keys::{KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, unsorted};
+use crate::session::{Context, Exit, Failure};
 use crate::ui::Ui;
 use crate::ui::text::{self, visible_bytes};
 
@@ -38,7 +36,7 @@ pub struct SelectionArgs {
 
 /// Takes a key as its own bytes, or as `backups keys` shows it (`\xff`).
 pub(in crate::commands) fn key_parser() -> impl TypedValueParser<Value = String> {
-    OsStringValueParser::new().map(|given| visible_bytes(given.as_bytes()))
+    OsStringValueParser::new().map(|given| key_text(&shown_bytes(&visible_bytes(given.as_bytes()))))
 }
 
 impl SelectionArgs {
@@ -79,11 +77,6 @@ impl Drop for Lines<'_> {
     }
 }
 
-/// A key as people read it.
-pub(in crate::commands) fn readable(key: &[u8]) -> String {
-    text::one_line(&visible_bytes(key))
-}
-
 type ListedKeys<'k> = Box<dyn Iterator<Item = Result<Vec<u8>, Damage>> + 'k>;
 
 /// A JSON document with lists of keys that need not fit into memory. Each list has its name and its keys, of which each may fail.
@@ -111,103 +104,84 @@ fn json_lists<'k>(
     Ok(())
 }
 
-/// The database of a backup as of a revision or at its last one, decrypted if need be.
-pub(in crate::commands) fn open(
-    cluster: &ClusterConfig,
-    kept: &StoredBackup,
+pub(super) async fn list(
+    context: &Context,
+    name: Option<&str>,
     revision: Option<u64>,
-) -> Result<DatabasePart, Failure> {
-    let name = &kept.manifest.name;
-    let Some(library) = Library::of(cluster) else {
-        return Err(Failure::usage(format!("cluster {} has no backup store", cluster.name)));
+    selection: &SelectionArgs,
+) -> Result<Exit, Failure> {
+    let reader = BackupReader::new(context, &[name]).await?;
+    let kept = reader.find_at(name, revision, "backup")?;
+    let name = kept.manifest.name.as_str();
+    let ui = &context.ui;
+    let source = reader.open(&kept, revision)?;
+    ui.status(Some(&format!("Reading {name}")));
+    let damaged = |damage: Damage| unreadable(name, &damage);
+    let mut keys = Keys::read(&source, &selection.selection()).map_err(damaged)?;
+    ui.status(None);
+    if ui.is_json() {
+        let keys = std::iter::from_fn(|| keys.next_present().map(|key| key.map(|(key, _)| key)).transpose());
+        let head = [("schema", KEYS), ("backup", name)];
+        json_lists(ui, &head, [("keys", Box::new(keys) as ListedKeys<'_>)]).map_err(damaged)?;
+        return Ok(Exit::Done);
+    }
+    let (mut lines, mut count) = (Lines::new(|lines| ui.data(lines)), 0);
+    while let Some((key, _)) = keys.next_present().map_err(damaged)? {
+        lines.push(key_text(&key));
+        count += 1;
+    }
+    drop(lines);
+    ui.say(&format!("{} in {}.", text::count(count, "key"), described(name, revision)));
+    Ok(Exit::Done)
+}
+
+pub(super) async fn diff(
+    context: &Context,
+    names: [&str; 2],
+    revision: Option<u64>,
+    selection: &SelectionArgs,
+) -> Result<Exit, Failure> {
+    let reader = BackupReader::new(context, &names.map(Some)).await?;
+    let old = &reader.find_at(Some(names[0]), revision, "backup")?;
+    let new = &reader.find(Some(names[1]))?;
+    let ui = &context.ui;
+    ui.status(Some("Comparing backups"));
+    let (one, other) = (reader.open(old, revision)?, reader.open(new, None)?);
+    let both = [&old.manifest.name, &new.manifest.name];
+    let damaged = |damage: Damage| {
+        Failure::refused(format!("cannot read backup {} or {}: {damage}", both[0], both[1]))
+            .hint(etcdops("backups verify").args(both).to_string())
     };
-    let plain = library.plain(kept).map_err(|error| Failure::of(Exit::Refused, &error))?;
-    DatabasePart::open(plain.path())
-        .and_then(|database| database.as_of(revision))
-        .map_err(|damage| unreadable(name, &damage))
-}
-
-pub(in crate::commands) fn unreadable(name: &str, damage: &Damage) -> Failure {
-    Failure::refused(format!("cannot read backup {name}: {damage}")).hint(format!("etcdops backups verify {name}"))
-}
-
-impl BackupCommands<'_> {
-    pub(super) async fn keys(
-        &self,
-        name: Option<&str>,
-        revision: Option<u64>,
-        selection: &SelectionArgs,
-    ) -> Result<Exit, Failure> {
-        let found = self.shelf().await?;
-        let kept = self.find_at(&found, name, revision, "backup")?;
-        let name = kept.manifest.name.as_str();
-        let ui = &self.context.ui;
-        let source = open(&self.settings.cluster, kept, revision)?;
-        ui.status(Some(&format!("Reading {name}")));
-        let damaged = |damage: Damage| unreadable(name, &damage);
-        let mut keys = Keys::read(&source, &selection.selection()).map_err(damaged)?;
-        ui.status(None);
+    let (mut counts, mut by_kind) = ([0; KINDS.len()], Sorter::default());
+    let mut lines = Lines::new(|lines| ui.data(lines));
+    // A program that reads the list gets every key.
+    let mut resources = ResourceChanges::new(ui.shows_data() && selection.prefix.is_none() && !ui.manner.quiet);
+    let compared = difference(&one, &other, &selection.selection(), |change, key| {
+        let kind = KINDS.iter().position(|(kind, ..)| *kind == change).unwrap_or_default();
+        counts[kind] += 1;
         if ui.is_json() {
-            let keys = std::iter::from_fn(|| keys.next_present().map(|key| key.map(|(key, _)| key)).transpose());
-            let head = [("schema", KEYS), ("backup", name)];
-            json_lists(ui, &head, [("keys", Box::new(keys) as ListedKeys<'_>)]).map_err(damaged)?;
-            return Ok(Exit::Done);
+            let marked = [&[u8::try_from(kind).unwrap_or_default()], key].concat();
+            return by_kind.push(&marked, Mark::default()).map_err(|error| unsorted(&error));
         }
-        let (mut lines, mut count) = (Lines::new(|lines| ui.data(lines)), 0);
-        while let Some((key, _)) = keys.next_present().map_err(damaged)? {
-            lines.push(readable(&key));
-            count += 1;
+        if resources.count(key, kind) {
+            lines.push(format!("{} {}", KINDS[kind].2, key_text(key)));
         }
-        drop(lines);
-        ui.say(&format!("{} in {}.", text::count(count, "key"), described(name, revision)));
-        Ok(Exit::Done)
+        Ok(())
+    });
+    ui.status(None);
+    drop(lines);
+    compared.map_err(damaged)?;
+    if ui.is_json() {
+        let sorted = by_kind.sorted().map_err(|error| damaged(unsorted(&error)))?;
+        let names = [("from", old), ("to", new)].map(|(name, kept)| (name, kept.manifest.name.as_str()));
+        differences(ui, &names, sorted).map_err(damaged)?;
+        return Ok(Exit::Done);
     }
-
-    pub(super) async fn diff(
-        &self,
-        names: [&str; 2],
-        revision: Option<u64>,
-        selection: &SelectionArgs,
-    ) -> Result<Exit, Failure> {
-        let found = self.shelf().await?;
-        let old = self.find_at(&found, Some(names[0]), revision, "backup")?;
-        let new = self.find(&found, Some(names[1]))?;
-        let ui = &self.context.ui;
-        ui.status(Some("Comparing backups"));
-        let (one, other) = (open(&self.settings.cluster, old, revision)?, open(&self.settings.cluster, new, None)?);
-        let both = format!("{} or {}", old.manifest.name, new.manifest.name);
-        let damaged = |damage: Damage| unreadable(&both, &damage);
-        let (mut counts, mut by_kind) = ([0; KINDS.len()], Sorter::default());
-        let mut lines = Lines::new(|lines| ui.data(lines));
-        // A program that reads the list gets every key.
-        let mut resources = ResourceChanges::new(ui.shows_data() && selection.prefix.is_none() && !ui.manner.quiet);
-        let compared = difference(&one, &other, &selection.selection(), |change, key| {
-            let kind = KINDS.iter().position(|(kind, ..)| *kind == change).unwrap_or_default();
-            counts[kind] += 1;
-            if ui.is_json() {
-                let marked = [&[u8::try_from(kind).unwrap_or_default()], key].concat();
-                return by_kind.push(&marked, Mark::default()).map_err(|error| unsorted(&error));
-            }
-            if resources.count(key, kind) {
-                lines.push(format!("{} {}", KINDS[kind].2, readable(key)));
-            }
-            Ok(())
-        });
-        ui.status(None);
-        drop(lines);
-        compared.map_err(damaged)?;
-        if ui.is_json() {
-            let sorted = by_kind.sorted().map_err(|error| damaged(unsorted(&error)))?;
-            let names = [("from", old), ("to", new)].map(|(name, kept)| (name, kept.manifest.name.as_str()));
-            differences(ui, &names, sorted).map_err(damaged)?;
-            return Ok(Exit::Done);
-        }
-        let [added, changed, removed] = counts;
-        resources.show(ui);
-        ui.say(&format!("{added} added, {changed} changed, {removed} removed."));
-        resources.show_hint(ui);
-        Ok(Exit::Done)
-    }
+    let [added, changed, removed] = counts;
+    resources.show(ui);
+    ui.say(&format!("{added} added, {changed} changed, {removed} removed."));
+    resources.show_hint(ui);
+    Ok(Exit::Done)
 }
 
 /// The kinds of changes, by their place here.

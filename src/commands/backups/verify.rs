@@ -1,89 +1,96 @@
 //! `etcdops backups verify`: reads backups again, and reports the result.
 
+use std::path::Path;
+
 use serde_json::json;
 
-use super::BackupCommands;
+use super::add::way_in;
+use super::reader::{BackupReader, path_of, unusable};
+use super::{no_backups, shelf_of};
+use crate::base::hint::etcdops;
 use crate::etcd_files::StoredBackup;
-use crate::op::{CallError, Fault, LibraryOp, THIS_MACHINE};
-use crate::session::{Exit, Failure, signals};
+use crate::op::{CallError, Fault, THIS_MACHINE};
+use crate::procedures::backup::store::is_path;
+use crate::session::{Context, Exit, Failure, signals};
 use crate::ui::{backups_view, text};
 
-impl BackupCommands<'_> {
-    pub(super) async fn verify(&self, names: &[String], all: bool, boot: bool) -> Result<Exit, Failure> {
-        let found = self.shelf().await?;
-        let chosen: Vec<&StoredBackup> = if all {
-            found.backups.iter().collect()
-        } else if names.is_empty() {
-            vec![self.find(&found, None)?]
-        } else {
-            let chosen = names.iter().map(|name| self.find(&found, Some(name)));
-            chosen.collect::<Result<_, _>>()?
-        };
-        let broken = found.broken.iter().filter(|_| all);
-        let mut rows: Vec<(String, Option<CallError>)> = broken
-            .map(|(name, why)| {
-                let error = CallError::new(Fault::Garbage, "read the manifest", THIS_MACHINE, why);
-                (name.clone(), Some(error))
-            })
-            .collect();
-        if chosen.is_empty() && rows.is_empty() {
-            return Err(self.no_backups());
-        }
-        for kept in chosen {
-            let name = kept.manifest.name.clone();
-            self.context.ui.status(Some(&format!("Verifying {name}")));
-            let op = LibraryOp::Verify { name: name.clone(), boot, run: None };
-            // Dropping the call also ends a temporary etcd and deletes its folder.
-            let ended = tokio::select! {
-                ended = self.perform(op) => Some(ended),
-                () = signals::stop() => None,
-            };
-            self.context.ui.status(None);
-            let Some(ended) = ended else {
-                let what = format!("interrupted before {name} was verified");
-                return Err(Failure::new(Exit::Declined, what));
-            };
-            rows.push((name, ended.err()));
-        }
-        self.report(&rows).await
-    }
+/// The name of a backup, and the result of verifying it.
+type Verified = (String, Result<StoredBackup, CallError>);
 
-    async fn report(&self, rows: &[(String, Option<CallError>)]) -> Result<Exit, Failure> {
-        let ui = &self.context.ui;
-        let after = self.shelf().await?;
-        let proved = rows.iter().filter(|(_, error)| error.is_none());
-        let proved = proved.filter_map(|(name, _)| after.find(name));
-        if ui.is_json() {
-            let checked = rows.iter().filter_map(|(name, _)| after.find(name));
-            ui.json(&json!({
-                "schema": backups_view::LIST,
-                "cluster": self.settings.cluster.name,
-                "backups": checked.collect::<Vec<_>>(),
-            }));
-        } else {
-            proved.for_each(|kept| ui.say(&backups_view::proved(kept)));
-        }
-        let failed = rows.iter().filter_map(|(name, error)| Some((name, error.as_ref()?)));
-        // The result need not be stored: the library's disk may be full.
-        let is_damaged = |(name, error): &(&String, &CallError)| {
-            let on_record = after.find(name).is_none_or(|kept| kept.manifest.damage.is_some());
-            on_record || error.fault == Fault::Garbage
-        };
-        let (damaged, unchecked): (Vec<_>, Vec<_>) = failed.partition(is_damaged);
-        let (what, hint) = match (damaged.len(), unchecked.len()) {
-            (0, 0) => return Ok(Exit::Done),
-            (0, open) => (
-                format!("cannot verify {}", text::count(open, "backup")),
-                "no corruption was found. Fix the error above, then run: etcdops backups verify",
-            ),
-            (damaged, _) => {
-                (format!("{} failed verification", text::count(damaged, "backup")), "take a new backup: etcdops backup")
-            }
-        };
-        let causes = damaged.into_iter().chain(unchecked);
-        let failure = causes
-            .map(|(name, error)| format!("{name}: {}", error.message))
-            .fold(Failure::new(Exit::Failed, what), Failure::cause);
-        Err(failure.hint(hint))
+pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bool) -> Result<Exit, Failure> {
+    let mut wanted: Vec<Option<&str>> = names.iter().map(|name| Some(name.as_str())).collect();
+    wanted.extend(names.is_empty().then_some(None));
+    let reader = BackupReader::new(context, &wanted).await?;
+    let shelf = &reader.shelf;
+    let full_name = |name: Option<&str>| match name.and_then(|name| path_of(shelf, name)) {
+        Some(path) => Ok(path),
+        None => reader.find(name).map(|kept| kept.manifest.name),
+    };
+    let chosen: Vec<String> = if all {
+        shelf.backups.iter().map(|kept| kept.manifest.name.clone()).collect()
+    } else {
+        wanted.into_iter().map(full_name).collect::<Result<_, _>>()?
+    };
+    let unreadable = |(name, why): &(String, String)| {
+        (name.clone(), Err(CallError::new(Fault::Garbage, "read the manifest", THIS_MACHINE, why)))
+    };
+    let mut results: Vec<Verified> = shelf.broken.iter().filter(|_| all).map(unreadable).collect();
+    if chosen.is_empty() && results.is_empty() {
+        return Err(no_backups(reader.cluster_name()));
     }
+    for name in chosen {
+        context.ui.status(Some(&format!("Verifying {name}")));
+        let library = reader.library(&name);
+        // Dropping the call also ends a temporary etcd and deletes its directory.
+        let ended = tokio::select! {
+            ended = Box::pin(library.verify_named(&name, boot)) => Some(ended),
+            () = signals::stop() => None,
+        };
+        context.ui.status(None);
+        match ended {
+            None => return Err(Failure::new(Exit::Declined, format!("interrupted before {name} was verified"))),
+            Some(Err(error)) if is_path(&name) && !Path::new(&name).exists() => return Err(unusable(&name, &error)),
+            Some(ended) => results.push((name, ended)),
+        }
+    }
+    report(&reader, &results)
+}
+
+fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failure> {
+    let ui = &reader.context.ui;
+    let settings = reader.settings.as_ref().filter(|_| results.iter().any(|(name, _)| !is_path(name)));
+    let after = settings.map(|settings| shelf_of(&settings.cluster)).transpose()?.unwrap_or_default();
+    if ui.is_json() {
+        let checked = results.iter().filter_map(|(name, ended)| ended.as_ref().ok().or_else(|| after.find(name)));
+        ui.json(&json!({
+            "schema": backups_view::LIST,
+            "cluster": settings.map(|settings| &settings.cluster.name),
+            "backups": checked.collect::<Vec<_>>(),
+        }));
+    } else {
+        results
+            .iter()
+            .filter_map(|(_, ended)| ended.as_ref().ok())
+            .for_each(|kept| ui.say(&backups_view::proved(kept)));
+    }
+    let failed = results.iter().filter_map(|(name, ended)| Some((name, ended.as_ref().err()?)));
+    // The result need not be stored: the disk of the backup store may be full.
+    let is_damaged = |(name, error): &(&String, &CallError)| {
+        let on_record = !is_path(name) && after.find(name).is_none_or(|kept| kept.manifest.damage.is_some());
+        on_record || error.fault == Fault::Garbage
+    };
+    let (damaged, unchecked): (Vec<_>, Vec<_>) = failed.partition(is_damaged);
+    let Some((name, error)) = damaged.first().or(unchecked.first()).copied() else { return Ok(Exit::Done) };
+    let what = match damaged.len() {
+        0 => format!("cannot verify {}", text::count(unchecked.len(), "backup")),
+        count => format!("{} failed verification", text::count(count, "backup")),
+    };
+    let hint = match (is_path(name), damaged.is_empty()) {
+        (true, _) => way_in(Path::new(name), error, "etcdops backups verify")
+            .unwrap_or_else(|| format!("check the file, then run: {}", etcdops("backups verify").arg(name))),
+        (false, true) => "no corruption was found. Fix the error above, then run: etcdops backups verify".to_owned(),
+        (false, false) => "take a new backup: etcdops backup".to_owned(),
+    };
+    let causes = damaged.iter().chain(&unchecked).map(|(name, error)| format!("{name}: {}", error.message));
+    Err(causes.fold(Failure::new(Exit::Failed, what), Failure::cause).hint(hint))
 }

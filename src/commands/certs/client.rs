@@ -8,6 +8,7 @@ use crate::base::files::{replace, write_public};
 use crate::cluster::certificate::Certificate;
 use crate::op::host::{AuthorityKey, AuthoritySeen};
 use crate::op::{self};
+use crate::procedures::certs::expiry::Expiry;
 use crate::session::confirm::confirm_yes_no;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
@@ -30,7 +31,12 @@ pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, F
     let Some(new) = Certificate::first(&issued.pem) else {
         return Err(Failure::bug("the new certificate cannot be read"));
     };
-    let text = format!("{name}, signed with {}: valid until {}", issued.key, rfc3339(new.not_after));
+    let expiry =
+        Expiry { old: Certificate::first(&old).map_or(new.not_after, |old| old.not_after), new: new.not_after };
+    let text = format!("{name}, signed with {}: {}", issued.key, expiry.text());
+    if let Some(warning) = expiry.warning() {
+        context.ui.warn(&warning);
+    }
     if args.act.plan {
         context.ui.data(&text);
         return Ok(Exit::Done);

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use crate::base::yaml::edit::pointer;
-use crate::session::yaml_line::on_one_line;
+use crate::base::yaml::line::on_one_line;
 
 /// The hosts of a cluster, as its file has them.
 pub(super) struct WrittenHosts(Map<String, Value>);

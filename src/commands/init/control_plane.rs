@@ -1,6 +1,5 @@
 //! `init` on a control-plane node: the inventory comes from the node's own files, so etcd may be down.
 
-use super::draft::{ClusterDraft, LocalHost};
 use super::{InitArgs, Secrets, start};
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
@@ -9,6 +8,8 @@ use crate::cluster::inventory::{ClusterEntry, Inventory};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::observe::{Depth, observe};
+use crate::procedures::discovery::Connect;
+use crate::procedures::discovery::draft::{ClusterDraft, LocalHost};
 use crate::session::settings::{GlobalOptions, Loaded, control_plane, resolve_in};
 use crate::session::{Context, Failure};
 
@@ -38,7 +39,7 @@ pub(super) async fn begin(
     let cluster = settings.cluster;
     let draft = ClusterDraft { name, endpoints, local, ..start::draft_of(cluster.clone(), args) };
     context.ui.status(Some("Listing members"));
-    let live = observe(&cluster, &secrets.connect(&cluster)?, BOUND, Depth::Brief).await;
+    let live = observe(&cluster, &*secrets.connect(&cluster)?, BOUND, Depth::Brief).await;
     let is_current = |host: &&Host| host.client_url.as_ref().is_some_and(|url| draft.endpoints.contains(url));
     let members = hosts.iter().filter(is_current).map(|host| row(host, &live)).collect();
     Ok(Some((draft, secrets, Observed { members, ..Observed::default() })))

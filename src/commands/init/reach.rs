@@ -1,13 +1,8 @@
 //! Gets the member list, and adds to the draft whatever the connection requires: TLS, certificates or an SSH tunnel.
 
-use super::access::{Addresses, Prober, urls_in, with_only};
 use super::ask::Questions;
-use super::borrow::{Borrowed, HostFiles};
-use super::draft::ClusterDraft;
-use super::routes::works_as_advertised;
-use super::start::{Seed, repeat};
-use super::tls_search::{CertificateFile, LARGEST, Owner, Search};
-use super::{InitArgs, Secrets, hosts, refused};
+use super::start::repeat;
+use super::{InitArgs, Secrets, refused};
 use crate::base::clock;
 use crate::base::duration::Span;
 use crate::cluster::inventory::address::{Address, parse_url};
@@ -15,6 +10,12 @@ use crate::cluster::observed::{Cause, CauseKind, Observed, Symptom};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::observe::{Depth, observe};
 use crate::op::ALLOW_FORWARDING;
+use crate::procedures::discovery::access::{Addresses, Prober, urls_in, with_only};
+use crate::procedures::discovery::borrow::{Borrowed, HostFiles};
+use crate::procedures::discovery::draft::ClusterDraft;
+use crate::procedures::discovery::routes::works_as_advertised;
+use crate::procedures::discovery::tls_search::{CertificateFile, LARGEST, Owner, Search};
+use crate::procedures::discovery::{Connect, Seed, hosts};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::{Context, Exit, Failure};
 
@@ -158,7 +159,7 @@ impl Reach<'_> {
         let mut direct = known.direct();
         direct.retain(|access| !draft.endpoints.contains(&access.url));
         self.context.ui.status(Some(&format!("Trying other routes to {}", seed.host)));
-        let prober = Prober { draft, secrets: self.secrets, ssh, member: None };
+        let prober = Prober { draft, connector: self.secrets, ssh, member: None };
         let access = match prober.first_direct(direct).await {
             Some(access) => access,
             None => match prober.first_tunnel(known.tunneled()).await? {
@@ -209,7 +210,7 @@ impl Reach<'_> {
             self.context.ui.talk("That certificate does not work.");
         }
         tried.files = Some(format!("No certificate that etcd accepts from a client was found on {}.", seed.host));
-        files.finish()
+        Ok(files.finish()?)
     }
 
     async fn ask_for_key(
@@ -311,7 +312,7 @@ async fn look(context: &Context, draft: &ClusterDraft, secrets: &Secrets) -> Res
     let cluster = draft.cluster().map_err(refused)?;
     let transport = secrets.connect(&cluster)?;
     context.ui.status(Some("Listing members"));
-    Ok(observe(&cluster, &transport, BOUND, Depth::Brief).await)
+    Ok(observe(&cluster, &*transport, BOUND, Depth::Brief).await)
 }
 
 fn causes(observed: &Observed) -> impl Iterator<Item = &Cause> {

@@ -4,26 +4,20 @@ use std::net::Ipv6Addr;
 use std::path::PathBuf;
 
 use super::ask::Questions;
-use super::draft::ClusterDraft;
-use super::{InitArgs, Secrets, hosts};
+use super::{InitArgs, Secrets};
 use crate::base::hint::{Command, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceSeen;
+use crate::procedures::discovery::draft::ClusterDraft;
+use crate::procedures::discovery::{Seed, hosts};
 use crate::session::settings::{GlobalOptions, Loaded, resolve_in};
 use crate::session::{Context, Failure};
 
 /// Variables that lead to a cluster.
 const VARIABLES: [&str; 4] =
     ["ETCDOPS_ENDPOINTS", "ETCDCTL_ENDPOINTS", "ETCDOPS_DISCOVERY_SRV", "ETCDCTL_DISCOVERY_SRV"];
-
-/// The host from which `init` starts, and what runs etcd there.
-pub(super) struct Seed {
-    /// The name under which SSH reaches it.
-    pub(super) host: String,
-    pub(super) service: Box<ServiceSeen>,
-}
 
 /// The first draft, the secrets, and the host that was named.
 pub(super) async fn begin(

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-use super::draft::ClusterDraft;
 use crate::base::files::{create_private_dir, replace, write_private};
 use crate::base::yaml::SourceFile;
 use crate::cluster::host::{ClusterConfig, Route, Shell};
 use crate::cluster::inventory::Inventory;
 use crate::cluster::inventory::address::parse_url;
+use crate::procedures::discovery::draft::ClusterDraft;
 use crate::session::settings::load;
 use crate::session::{Context, Exit, Failure, folders};
 

@@ -125,6 +125,8 @@ struct Builder<'a> {
     moved_from: Option<String>,
     /// Runbooks being included, outermost first.
     including: Vec<String>,
+    /// The number of steps that were visited, counting each round of a loop.
+    expanded: usize,
     /// The actions that will give back the holds around the current step, with their hosts.
     held: Vec<(Option<String>, Named)>,
     /// The `if_stuck` of the current step, or of the innermost group that has one.
@@ -170,6 +172,7 @@ impl<'a> Builder<'a> {
             impossible: false,
             moved_from: None,
             including: vec![request.name.to_owned()],
+            expanded: 0,
             held: Vec::new(),
             stuck: None,
             summary: Summary::default(),

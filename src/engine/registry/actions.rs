@@ -1,12 +1,12 @@
 //! The list of all actions.
 
 use crate::procedures::backup::steps::{
-    backup_copy, backup_fetch, backup_prune, backup_salvage, backup_send, backup_take, backup_verify, keys_compare,
-    keys_restore,
+    backup_copy, backup_fetch, backup_prune, backup_salvage, backup_send, backup_take, backup_verify,
 };
 use crate::procedures::certs::steps::{
     authorities_inspect, authorities_trust, certificates_inspect, certificates_make, certificates_renew,
 };
+use crate::procedures::keys::steps::{keys_compare, keys_restore};
 use crate::procedures::maintenance::steps::{
     etcd_alarm_disarm, etcd_compact, etcd_defragment, etcd_log_level, host_reboot, leader_move,
 };

@@ -1,7 +1,8 @@
 //! The list of all conditions.
 
-use crate::procedures::backup::checks::{backup, encryption_key, service_address, terminating};
+use crate::procedures::backup::checks::backup;
 use crate::procedures::certs::checks::{certificates, served};
+use crate::procedures::keys::checks::{encryption_key, service_address, terminating};
 use crate::procedures::maintenance::checks::{below_quota, defrag_room, room, way_back};
 use crate::procedures::membership::checks::{
     bootstrap, dns, listens, members, members_listen, peers, spares, unused, version,

@@ -145,7 +145,7 @@ impl Catalogue {
     /// Reads one file; gives its name in the catalogue: of a file of the user's folder its stem, of another its path.
     fn add(&mut self, path: &Path, origin: RunbookOrigin) -> Result<String, CatalogueError> {
         let shown = path.display().to_string();
-        let bytes = std::fs::read(path).map_err(|error| unreadable(path, &error))?;
+        let bytes = SourceFile::read_bytes(path).map_err(|error| unreadable(path, &error))?;
         let name = match origin {
             RunbookOrigin::User(_) => {
                 path.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default()

@@ -38,6 +38,9 @@ pub struct Runbook {
     pub steps: Vec<Step>,
 }
 
+/// The most steps that includes and loops may expand a runbook to.
+pub const MOST_STEPS: usize = 10_000;
+
 impl Runbook {
     /// Whether hosts are asked or changed by this file itself; its includes may do so as well.
     pub fn works_on_hosts(&self) -> bool {

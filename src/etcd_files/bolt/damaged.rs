@@ -61,7 +61,7 @@ impl<'a, S: ReadAt + ?Sized> DamagedDatabase<'a, S> {
         let page_size = metas.first().map_or_else(|| meta::guess_page_size(source), |meta| meta.page_size);
         let there = source.size().div_ceil(u64::from(page_size));
         let known = metas.iter().map(|meta| meta.high_water).max();
-        let all = Meta { page_size, root: 0, high_water: known.unwrap_or(there).max(3), transaction: 0 };
+        let all = Meta { page_size, root: 0, freelist: 0, high_water: known.unwrap_or(there).max(3), transaction: 0 };
         Self {
             trees: metas.into_iter().map(|meta| Database { source, meta }).collect(),
             pages: Database { source, meta: all },

@@ -21,6 +21,8 @@ pub struct Meta {
     pub page_size: u32,
     /// The root page of the tree of buckets.
     pub root: u64,
+    /// The page that lists the free pages, if the file stores that list.
+    pub freelist: u64,
     /// All page numbers are below this.
     pub high_water: u64,
     /// The transaction that wrote it.
@@ -101,6 +103,7 @@ fn parse(bytes: &[u8; HEAD + BODY], offset: u64, number: u64) -> Result<Meta, St
     let meta = Meta {
         page_size: u32_at(body, 8),
         root: u64_at(body, 16),
+        freelist: u64_at(body, 32),
         high_water: u64_at(body, 40),
         transaction: u64_at(body, 48),
     };

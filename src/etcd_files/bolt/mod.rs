@@ -5,6 +5,7 @@
 
 #[cfg(not(etcdops_reader))]
 mod damaged;
+mod freelist;
 mod meta;
 #[cfg(not(etcdops_reader))]
 mod overlay;
@@ -56,6 +57,11 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
     /// Whether the file has a valid meta page, even if other parts are missing.
     pub fn begins(source: &'a S) -> bool {
         meta::read(source).is_ok()
+    }
+
+    /// The size in bytes that a meta page gives, even if only the beginning of the file is here.
+    pub fn declared_size(source: &'a S) -> Option<u64> {
+        meta::read(source).ok().map(|meta| meta.size())
     }
 
     /// Reads the meta pages.

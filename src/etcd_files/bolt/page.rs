@@ -7,6 +7,7 @@ pub(super) const HEAD: usize = 16;
 pub(super) const ELEMENT: usize = 16;
 pub(super) const BRANCH: u16 = 0x01;
 pub(super) const LEAF: u16 = 0x02;
+pub(super) const FREELIST: u16 = 0x10;
 pub(super) const IS_BUCKET: u32 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,7 +13,6 @@ pub use edit::{Edit, Entries};
 /// Bytes of a page. etcd opens files with any usual page size, also if the machine has another one.
 const PAGE: usize = 4096;
 const META: u16 = 0x04;
-const FREE_LIST: u16 = 0x10;
 /// The most elements that the page header can count.
 const MAX_ELEMENTS: usize = 0xFFFE;
 /// The first page of a tree. Before it are two meta pages and the list of free pages.
@@ -70,7 +69,7 @@ impl Writer {
             page.resize(PAGE, 0);
             file.write_all(&page)?;
         }
-        let mut free = head(FIRST_TREE_PAGE - 1, FREE_LIST, 0, 0);
+        let mut free = head(FIRST_TREE_PAGE - 1, super::page::FREELIST, 0, 0);
         free.resize(PAGE, 0);
         file.write_all(&free)?;
         Ok(file)

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::printable::shown_bytes;
 
-/// Bytes that are not UTF-8 are written as they are shown, `\xff`.
+/// Keys and prefixes are in the form of `key_text`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Selection {
     pub prefix: Option<String>,

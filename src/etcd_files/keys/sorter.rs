@@ -5,9 +5,9 @@ use std::collections::BinaryHeap;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::base::files::scratch_dir;
 use crate::etcd_files::key_value::Revision;
 
 /// Bytes that are sorted in memory at a time.
@@ -106,7 +106,7 @@ impl Sorter {
         self.sort();
         let spilled = match &mut self.spilled {
             Some(spilled) => spilled,
-            none => none.insert(Spilled { file: Arc::new(tempfile::tempfile_in(folder())?), ends: Vec::new() }),
+            none => none.insert(Spilled { file: Arc::new(tempfile::tempfile_in(scratch_dir())?), ends: Vec::new() }),
         };
         let mut out = BufWriter::with_capacity(AHEAD, &*spilled.file);
         let mut end = spilled.ends.last().copied().unwrap_or_default();
@@ -144,15 +144,6 @@ impl Sorter {
         }
         Ok(Sorted { parts, heads })
     }
-}
-
-/// The folder for the temporary file: not /tmp by default, which is often in memory.
-fn folder() -> PathBuf {
-    let large = Path::new("/var/tmp");
-    if std::env::var_os("TMPDIR").is_none() && large.is_dir() {
-        return large.to_owned();
-    }
-    std::env::temp_dir()
 }
 
 /// A part of the file.

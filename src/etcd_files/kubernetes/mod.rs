@@ -4,6 +4,7 @@
 
 mod dependents;
 mod detect;
+mod edition;
 mod key_path;
 mod lookup;
 mod manifest;
@@ -18,6 +19,7 @@ mod tests;
 
 pub use dependents::without_owners;
 pub use detect::has_kubernetes;
+pub use edition::{Edition, digest};
 pub use key_path::{KeyPath, REGISTRY};
 pub use lookup::{Likeness, ObjectName};
 pub use metadata::{Metadata, OwnerReference};

@@ -19,7 +19,7 @@ pub struct Traces {
     pub usual_data: bool,
     /// The client certificate that the API server's manifest names.
     pub api_server_certificate: Option<String>,
-    /// On a Kubernetes node, the certificate files next to those of etcd and kubeadm, by path.
+    /// The certificate files next to those of etcd and kubeadm, and the one that etcd's environment names for etcdctl, by path.
     pub certificates: BTreeMap<String, PemFile>,
 }
 

@@ -12,13 +12,17 @@ traces() {
   f=${f%%"$nl"*}
   put api_server_certificate "$f"
   add_certificate "$f"
+  case $text in *ETCDCTL_CERT*)
+    each_line add_certificate "$(printf '%s\n' "$text" | sed -n 's|^[^#]*ETCDCTL_CERT\(_FILE\)\{0,1\}=["'\'']\{0,1\}\(/[^ "'\'']*\).*|\2|p')" ;;
+  esac
   [ -z "$nearby" ] || put nearby_pem "$(nearby_pem)"
 }
-# On a Kubernetes node, adds the directories that may have client certificates. $1 is a need of etcd.
+# Adds the directories that may have client certificates. $1 is a need of etcd.
 add_pki_dirs() {
   case $1 in t/*/*) d=${1#t}; d=${d%/*} ;; *) return 0 ;; esac
-  [ -d /etc/kubernetes ] || [ -f "${d%/*}/apiserver-etcd-client.crt" ] || return 0
-  for f in "$d" "${d%/etcd}" /etc/kubernetes/pki; do
+  set -- "$d"
+  if [ -d /etc/kubernetes ] || [ -f "${d%/*}/apiserver-etcd-client.crt" ]; then set -- "$d" "${d%/etcd}" /etc/kubernetes/pki; fi
+  for f; do
     case $nl$pki_dirs in *"$nl$f$nl"*) ;; *) pki_dirs=$pki_dirs$f$nl ;; esac
   done
 }

@@ -113,7 +113,8 @@ op_restore() {
   said=$(make_data "$@") && code=0 || code=$?
   if [ "$code" != 0 ] || ! whole; then
     give_up
-    said=$(printf '%s\n' "$said" | tail -n 5)
+    # The cause of a panic comes before its stack trace.
+    said=$(printf '%s\n' "$said" | sed '/^panic: /q' | tail -n 5)
     [ "$code" != 0 ] || said="$tool said it had restored, and made no data directory; it said: $said"
     ended_badly
   fi

@@ -1,10 +1,10 @@
 //! Takes, verifies, keeps and reads backups. `store` does the I/O on the backup store and on off-site copies.
 //!
-//! - Commands: `backup`, `backups`, `history`, `restore-keys`, `top`
-//! - Runbooks: `backup`, `backup-offline`, `backup-database`, `salvage`, `restore-keys`, `undo-restore-keys`
+//! - Commands: `backup`, `backups`, `top`
+//! - Runbooks: `backup`, `backup-offline`, `backup-database`, `salvage`
 //! - Actions: `backup.copy`, `backup.fetch`, `backup.prune`, `backup.salvage`, `backup.send`, `backup.take`,
-//!   `backup.verify`, `keys.compare`, `keys.restore`
-//! - Conditions: `backup`, `encryption_key`, `service_address`, `terminating`
+//!   `backup.verify`
+//! - Conditions: `backup`
 
 pub mod accepted;
 pub mod checks;

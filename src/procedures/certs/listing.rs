@@ -133,9 +133,11 @@ impl Overview {
         }
     }
 
-    /// Whether the hosts have certificates for clients, as Kubernetes nodes do.
-    pub fn has_clients_on_hosts(&self) -> bool {
-        self.found.iter().any(|found| found.uses.contains(&used_as(OF_CLIENT)))
+    /// Whether a host has the client certificate that kubeadm issues for the API server.
+    pub fn is_of_kubeadm(&self) -> bool {
+        self.found.iter().any(|found| {
+            found.uses.contains(&used_as(OF_CLIENT)) && found.certificate.subject == "kube-apiserver-etcd-client"
+        })
     }
 
     /// Whether a certificate ends soon or cannot be used. A host that was not looked at proves neither.
@@ -271,7 +273,7 @@ mod tests {
                 (HERE.to_owned(), seen(file("cert", own, &pem))),
             ]);
             let due = overview.due("2025-12-20T00:00:00Z".parse().unwrap(), SignedDuration::ZERO);
-            assert!(overview.has_clients_on_hosts() && due[0].text.starts_with("kube-apiserver-etcd-client: expired"));
+            assert!(overview.is_of_kubeadm() && due[0].text.starts_with("kube-apiserver-etcd-client: expired"));
             due.iter().map(|due| due.hint.to_string()).collect::<Vec<_>>()
         };
         assert_eq!(hints("/pki/client.crt"), ["etcdops certs renew cp-1"]);

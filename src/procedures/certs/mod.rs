@@ -7,6 +7,7 @@
 //! - Conditions: `certificates`, `served`
 
 pub mod checks;
+pub mod expiry;
 pub mod listing;
 mod renewal;
 pub mod steps;

@@ -108,8 +108,10 @@ impl Peer<'_> {
         let first = found.iter().min_by_key(|one| (!one.is_of_api_server, one.certificate.not_after))?;
         let (path, end) = (first.path, first.certificate.not_after);
         let text = |verb: &str| format!("The client certificate {path} on {host} {verb} at {}.", rfc3339(end));
-        let hint = Hint::from(etcdops("certs renew").arg(host))
-            .line("For the other Kubernetes certificates, run on the node: kubeadm certs check-expiration");
+        let mut hint = Hint::from(etcdops("certs renew").arg(host));
+        if self.service.traces.kubeadm {
+            hint = hint.line("For the other Kubernetes certificates, run on the node: kubeadm certs check-expiration");
+        }
         Some(match (end < now, first.is_of_api_server) {
             (true, true) => critical(
                 Code::ClientCertificateExpired,

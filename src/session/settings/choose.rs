@@ -8,7 +8,7 @@ use super::inventory_trust::Trusted;
 use super::overrides::GivenEndpoints;
 use super::{ClusterEntry, GlobalOptions, Inventory, Surroundings, control_plane};
 use crate::base::text::plain;
-use crate::base::yaml::{Diagnostic, SourceFile, render};
+use crate::base::yaml::{Diagnostic, MOST_MISTAKES, SourceFile, render};
 use crate::cluster::inventory::address;
 use crate::host::systemd::write::unescape_name_part;
 use crate::playground::layout::CLUSTER as PLAYGROUND;
@@ -35,8 +35,8 @@ pub fn load(global: &GlobalOptions, surroundings: &Surroundings) -> Result<Loade
         .or_else(|| Some((PathBuf::from(surroundings.environment.get("ETCDOPS_CONFIG")?), "$ETCDOPS_CONFIG")));
     let mut loaded = match named {
         Some((path, by)) => {
-            let bytes =
-                fs::read(&path).map_err(|error| unreadable(&path, &error).hint(format!("check the path in {by}")))?;
+            let bytes = SourceFile::read_bytes(&path)
+                .map_err(|error| unreadable(&path, &error).hint(format!("check the path in {by}")))?;
             parse(&path, &bytes, surroundings)?
         }
         None => first_place(surroundings)?,
@@ -65,7 +65,7 @@ fn first_place(surroundings: &Surroundings) -> Result<Loaded, Failure> {
 
 /// `None`: there is no such file.
 fn read(path: &Path, surroundings: &Surroundings) -> Result<Option<Loaded>, Failure> {
-    match fs::read(path) {
+    match SourceFile::read_bytes(path) {
         Ok(bytes) => parse(path, &bytes, surroundings).map(Some),
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
         Err(error) => Err(unreadable(path, &error)),
@@ -87,8 +87,9 @@ fn parse(path: &Path, bytes: &[u8], surroundings: &Surroundings) -> Result<Loade
     let name = path.to_string_lossy();
     let name = name.strip_prefix("./").unwrap_or(&name);
     let wrong = |source: &SourceFile, problems: &[Diagnostic]| {
-        let count = count(problems.len(), "error");
-        Failure::usage(format!("the inventory {name} has {count}")).exhibit(render(
+        let more = if problems.len() > MOST_MISTAKES { "more than " } else { "" };
+        let count = count(problems.len().min(MOST_MISTAKES), "error");
+        Failure::usage(format!("the inventory {name} has {more}{count}")).exhibit(render(
             problems,
             source,
             surroundings.colour,

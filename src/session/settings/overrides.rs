@@ -194,15 +194,12 @@ fn incomplete_pair(what: &str, path: &std::path::Path, missing: &str, flag: &str
 }
 
 /// The private key that opens backups.
-pub(super) fn identity(inputs: &Inputs<'_>, entry: &mut ClusterEntry) {
+pub(super) fn identity(inputs: &Inputs<'_>) -> Option<(PathBuf, Origin)> {
     let variable = "ETCDOPS_AGE_IDENTITY";
-    let given = match (&inputs.flags.identity, inputs.variables.get(variable)) {
-        (Some(path), _) => (path.clone(), Origin::Flag("--identity")),
-        (None, Some(path)) => (PathBuf::from(path), Origin::Environment(variable.to_owned())),
-        (None, None) => return,
-    };
-    entry.config.backups.encrypt.identity = Some(given.0);
-    entry.origins.set("backups.encrypt.identity", given.1);
+    match &inputs.flags.identity {
+        Some(path) => Some((path.clone(), Origin::Flag("--identity"))),
+        None => Some((PathBuf::from(inputs.variables.get(variable)?), Origin::Environment(variable.to_owned()))),
+    }
 }
 
 /// `--timeout`, or its variable.

@@ -43,7 +43,7 @@ use crate::transport::target::target_of;
 
 pub use manual::manual;
 pub use received::read_all;
-pub use ssh::Forward;
+pub use ssh::{Forward, SshAliases};
 
 /// Calls to a host at a time. They fit on one connection if sshd has its default `MaxSessions` of 10.
 const AT_ONCE: usize = 8;

@@ -1,5 +1,6 @@
 //! The ssh connections to a host, through the user's own `ssh`, so that ssh_config, agent, jump hosts and known_hosts hold.
 
+mod aliases;
 mod cipher;
 mod control;
 mod effective;
@@ -19,6 +20,7 @@ use std::time::{Duration, Instant};
 use openssh::Session;
 use tokio::sync::{Mutex, OnceCell};
 
+pub use self::aliases::SshAliases;
 pub(super) use self::control::ControlFolder;
 use self::effective::SshSettings;
 pub use self::forwards::Forward;

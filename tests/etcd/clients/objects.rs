@@ -12,7 +12,7 @@ use crate::support::wait_until;
 
 const SHOP: [&str; 6] = ["restore-keys", "--namespace", "shop", "--from", "before", "--yes"];
 
-const DEFINITION: &str = "
+pub const DEFINITION: &str = "
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata: {name: widgets.example.com}
@@ -44,7 +44,7 @@ const OBJECTS: &str = "
 
 /// Runs kubectl with these space-separated arguments.
 #[track_caller]
-fn kubectl(kubernetes: &Kubernetes, line: &str) -> String {
+pub fn kubectl(kubernetes: &Kubernetes, line: &str) -> String {
     kubernetes.kubectl(&line.split(' ').collect::<Vec<_>>())
 }
 
@@ -103,7 +103,7 @@ fn identities(kubernetes: &Kubernetes) -> String {
     kubectl(kubernetes, &format!("get -n shop {resources} -o custom-columns=:.kind,:.metadata.name,:.metadata.uid"))
 }
 
-fn is_gone(kubernetes: &Kubernetes, objects: &str) -> bool {
+pub fn is_gone(kubernetes: &Kubernetes, objects: &str) -> bool {
     kubectl(kubernetes, &format!("get {objects} --ignore-not-found -o name")).trim().is_empty()
 }
 

@@ -73,7 +73,7 @@ impl Cluster {
         let stored = play.backups();
         play.kill("etcd-2");
         play.kill("etcd-3");
-        let _ = play.run(&["history", "--prefix", "/app/"]).code(0).says(&["quorum"]).shows(&["10 deleted"]);
+        let _ = play.run(&["history", "--prefix", "/app/"]).code(0).says(&["quorum"]).shows(&["deleted 10 keys"]);
         let _ = play.run(&["backups", "prune", "--yes"]).code(0);
         assert_eq!(play.backups()[1..], stored);
 

@@ -69,8 +69,6 @@ def prepare(lab: Lab) -> None:
             condition.prepare(lab)
         if condition.ssh_config:
             ssh_config += condition.ssh_config(lab)
-    for host in lab.hosts:
-        ssh_config += lines(f"Host {host.ip}", f"  HostKeyAlias {host.name}")
     ssh_config += lines("Host *", "  ConnectTimeout 20", "")
     write(lab.path("ssh", "config"), ssh_config + read(lab.path("ssh", "config")))
     facts.save(lab, layout, [part.bystander for part in (layout, *conditions_of(lab)) if part.bystander])

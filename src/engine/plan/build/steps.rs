@@ -2,11 +2,12 @@
 
 use serde_json::Value;
 
+use crate::base::counted::grouped;
 use crate::engine::plan::bind::{self, Scope};
 use crate::engine::plan::types::HoldRole;
 use crate::engine::registry;
 use crate::engine::runbook::scope::plain;
-use crate::engine::runbook::types::{Allow, Keyed, Runbook, Step, Unreachable};
+use crate::engine::runbook::types::{Allow, Keyed, MOST_STEPS, Runbook, Step, Unreachable};
 use crate::step::{Action, Named};
 
 use super::Builder;
@@ -23,6 +24,10 @@ impl<'a> Builder<'a> {
                 self.refusals.push(Refusal::in_runbook(&path, "steps are nested too deep"));
                 return;
             }
+            // The limit is reported once.
+            if self.expanded > MOST_STEPS {
+                return;
+            }
             let around = self.stuck.clone();
             if let Err(why) = self.step(step, &path, hosts, scope) {
                 self.refusals.push(Refusal::in_runbook(&path, why));
@@ -32,6 +37,10 @@ impl<'a> Builder<'a> {
     }
 
     fn step(&mut self, step: &Step, path: &str, inherited: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
+        self.expanded += 1;
+        if self.expanded > MOST_STEPS {
+            return Err(format!("the runbook expands to more than {} steps", grouped(MOST_STEPS as u64)));
+        }
         scope.follow(self.expression_cache());
         if let Some(list) = &step.for_each {
             let each = |builder: &mut Self, scope: &mut Scope<'a>| {
@@ -88,6 +97,9 @@ impl<'a> Builder<'a> {
             let mut inner = scope.clone();
             inner.set(name, item.into());
             self.step(&once, &format!("{path}[{key}]"), hosts, &mut inner)?;
+            if self.expanded > MOST_STEPS {
+                break;
+            }
         }
         Ok(())
     }

@@ -1,15 +1,18 @@
 //! Includes: there, given what they need, and never in a circle.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value, json};
 
 use super::Checker;
 use super::parameters::schema_of;
 use super::seen::VisibleNames;
 use super::texts::Timing;
+use crate::base::counted::grouped;
 use crate::engine::runbook::catalogue::{Catalogue, CatalogueError};
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::place::child;
-use crate::engine::runbook::types::{Keyed, Runbook};
+use crate::engine::runbook::types::{Keyed, MOST_STEPS, Runbook};
 
 impl<'a> Checker<'a> {
     /// `at` and `with_at`: the places of the name and of the parameters.
@@ -31,9 +34,14 @@ impl<'a> Checker<'a> {
                 return;
             }
         };
-        if let Some(chain) = self.circle(name) {
-            self.wrong_value(at, "includes form a cycle", chain);
-            return;
+        let before = self.included.total;
+        match self.expand(name) {
+            Ok(steps) => self.included.total = before.saturating_add(steps),
+            Err(chain) => return self.wrong_value(at, "includes form a cycle", chain),
+        }
+        if before <= MOST_STEPS && self.included.total > MOST_STEPS {
+            let message = format!("the includes expand to more than {} steps", grouped(MOST_STEPS as u64));
+            self.wrong_value(at, message, "split the work into several runbooks");
         }
         self.given(with, included, with_at, seen);
     }
@@ -66,32 +74,44 @@ impl<'a> Checker<'a> {
         self.with(with, &schema, pointer, seen, Timing::Early);
     }
 
-    /// The chain of includes that leads back to its start, for people.
-    fn circle(&self, first: &str) -> Option<String> {
+    /// Counts the steps that an include adds. The error is the chain of includes that leads back to its start.
+    fn expand(&mut self, first: &str) -> Result<usize, String> {
         let own = &self.place.source.name;
         let here = self.catalogue.entries().find(|entry| entry.source.name == *own).map_or(own, |entry| &entry.name);
-        let mut chain = vec![here.clone(), first.to_owned()];
-        walk(self.catalogue, &mut chain).then(|| chain.join(" → "))
+        let mut chain = vec![here.clone()];
+        steps_of(self.catalogue, first, &mut chain, &mut self.included.sizes).ok_or_else(|| chain.join(" → "))
     }
 }
 
-/// Follows includes from the end of the chain; true if one of them is already in it.
-fn walk(catalogue: &Catalogue, chain: &mut Vec<String>) -> bool {
-    let Some(last) = chain.last().cloned() else {
-        return false;
-    };
-    if chain[..chain.len() - 1].contains(&last) {
-        return true;
+/// The steps that the includes of a runbook add.
+#[derive(Default)]
+pub(super) struct Included {
+    total: usize,
+    /// The steps of each runbook, with those of its includes.
+    sizes: BTreeMap<String, usize>,
+}
+
+/// `None`: a runbook includes itself, and `chain` ends with its name.
+fn steps_of(
+    catalogue: &Catalogue,
+    name: &str,
+    chain: &mut Vec<String>,
+    sizes: &mut BTreeMap<String, usize>,
+) -> Option<usize> {
+    if let Some(known) = sizes.get(name) {
+        return Some(*known);
     }
-    let Ok(document) = catalogue.load(&last) else {
-        return false;
-    };
-    for next in document.runbook.all_steps().into_iter().filter_map(|step| step.include.as_deref()) {
-        chain.push(next.to_owned());
-        if walk(catalogue, chain) {
-            return true;
-        }
-        chain.pop();
+    let is_cycle = chain.iter().any(|outer| outer == name);
+    chain.push(name.to_owned());
+    if is_cycle {
+        return None;
     }
-    false
+    let steps = catalogue.load(name).map(|document| document.runbook.all_steps()).unwrap_or_default();
+    let mut size = steps.len();
+    for next in steps.iter().filter_map(|step| step.include.as_deref()) {
+        size = size.saturating_add(steps_of(catalogue, next, chain, sizes)?);
+    }
+    chain.pop();
+    sizes.insert(name.to_owned(), size);
+    Some(size)
 }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use self::includes::Included;
 use self::seen::{Gives, VisibleNames, reaches};
 use self::texts::Timing;
 use super::catalogue::Catalogue;
@@ -29,7 +30,14 @@ pub fn check(document: &Document, catalogue: &Catalogue) -> Vec<Diagnostic> {
     let steps = runbook.all_steps().into_iter().rev();
     let all_steps: BTreeMap<&str, Gives> = steps.map(|step| (step.id.as_str(), gives(step))).collect();
     let place = CheckedFile { source: &document.source, positions: &document.positions };
-    let mut checker = Checker { runbook, place: &place, catalogue, all_steps: &all_steps, found: Vec::new() };
+    let mut checker = Checker {
+        runbook,
+        place: &place,
+        catalogue,
+        all_steps: &all_steps,
+        included: Included::default(),
+        found: Vec::new(),
+    };
     checker.head();
     checker.steps();
     let mut found = checker.found;
@@ -43,6 +51,7 @@ struct Checker<'a> {
     place: &'a CheckedFile<'a>,
     catalogue: &'a Catalogue,
     all_steps: &'a BTreeMap<&'a str, Gives>,
+    included: Included,
     found: Vec<Diagnostic>,
 }
 

@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use super::super::freelist::NO_FREELIST;
 use super::super::page::{IS_BUCKET, Page, PageKind};
 use super::super::{Bucket, DEEPEST, Database, Patch, meta};
 use super::{Children, META, Writer, bucket_header, head};
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::source::ReadAt;
-
-/// The page number with which a meta page says that there is no freelist. bbolt then finds the free pages when it opens the file.
-const NO_FREE_LIST: u64 = u64::MAX;
 
 /// Keys with their values.
 pub type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -58,7 +56,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         let transaction = self.meta.transaction.saturating_add(1);
         let meta_page = transaction % 2;
         let mut page = head(meta_page, META, 0, 0);
-        page.extend(meta::encode(transaction, (page_size, NO_FREE_LIST), root, writer.next));
+        page.extend(meta::encode(transaction, (page_size, NO_FREELIST), root, writer.next));
         page.resize(page_size, 0);
         let (page_size, first_page) = (u64::from(self.meta.page_size), self.meta.high_water);
         Ok(Patch { page_size, first_page, pages: writer.file, meta_page, meta: page })

@@ -1,6 +1,3 @@
 //! The conditions of this procedure. Pure.
 
 pub mod backup;
-pub mod encryption_key;
-pub mod service_address;
-pub mod terminating;

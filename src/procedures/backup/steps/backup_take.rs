@@ -71,8 +71,7 @@ pub(super) fn output(kept: &StoredBackup) -> Value {
 
 /// What the operator must know about a backup that was taken while the data was in doubt.
 fn alarm_warning(manifest: &Manifest) -> Option<String> {
-    let from_majority =
-        |_| format!("The backup was taken {}, from a member with the majority's hash.", manifest.occasion());
+    let from_majority = |_| format!("The backup has the majority's data. It was taken {}.", manifest.occasion());
     manifest.suspicion().or_else(|| manifest.agreement().map(from_majority))
 }
 

@@ -7,5 +7,3 @@ pub mod backup_salvage;
 pub mod backup_send;
 pub mod backup_take;
 pub mod backup_verify;
-pub mod keys_compare;
-pub mod keys_restore;

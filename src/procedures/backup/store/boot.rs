@@ -13,7 +13,7 @@ use std::path::Path;
 use client::{Hashed, ServedContent};
 use tools::Tools;
 
-use super::{Library, unreadable};
+use super::{Library, is_path, unreadable};
 use crate::etcd_files::hash_kv::hash_kv;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::{Form, Proof, StoredBackup, data_dir};
@@ -62,7 +62,9 @@ impl Library {
         // etcd's programs can open the file by its path as long as `plain` exists.
         let plain = self.plain(kept).map_err(BootFailure::Failed)?;
         let kept = &StoredBackup::new(kept.manifest.clone(), plain.path().display().to_string());
-        let draft = self.draft(&format!("boot-{}", kept.manifest.name), WHAT).map_err(BootFailure::Failed)?;
+        let name = &kept.manifest.name;
+        let name = if is_path(name) { format!("etcdops-{}", std::process::id()) } else { name.clone() };
+        let draft = self.draft(&format!("boot-{name}"), WHAT).map_err(BootFailure::Failed)?;
         watch.line("restores it into a throw-away folder");
         process::restore(kept, draft.folder(), &tools).await?;
         watch.line("starts etcd from it");

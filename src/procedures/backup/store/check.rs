@@ -5,7 +5,7 @@ use std::path::Path;
 use super::boot::BootFailure;
 use super::shelf::MANIFEST;
 use super::take::{digest, read, to_json};
-use super::{Library, Plain, in_use, on_disk, shelf};
+use super::{Library, Plain, in_use, is_path, on_disk, shelf};
 use crate::base::clock;
 use crate::base::files::replace;
 use crate::base::id::RunId;
@@ -17,7 +17,7 @@ use crate::etcd_files::wal::Position;
 use crate::etcd_files::{
     ClientData, Compared, Inspected, Manifest, Proof, READER, StoredBackup, Verified, WantedDigests,
 };
-use crate::op::{CallError, Fault, Watch};
+use crate::op::{CallError, Fault, Unwatched, Watch};
 
 impl Library {
     /// Reads every byte of a backup, and records the result. A file that cannot be read now is an error, and nothing is recorded: it
@@ -30,34 +30,8 @@ impl Library {
     ) -> Result<(), CallError> {
         let what = format!("verify backup {name}");
         let kept = self.kept(name, &what)?;
-        let mut checked = self.checked(&kept).await?;
-        let mut proof = kept.manifest.verified.as_ref().and_then(|verified| verified.boot.clone());
-        let is_closed = kept.manifest.encrypted.is_some() && checked.plain.is_none();
-        if boot && checked.damage.is_none() && is_closed {
-            proof = Some(Proof::NotTried("it is encrypted, and the private key is not here".to_owned()));
-        } else if boot && checked.damage.is_none() {
-            match self.boot(&kept, watch).await {
-                Ok(found) => proof = Some(found),
-                Err(BootFailure::NotTried(why)) => proof = Some(Proof::NotTried(why)),
-                Err(BootFailure::Damage(why)) => checked.damage = Some(why),
-                Err(BootFailure::Failed(error)) => return Err(error),
-            }
-        }
-        let mut manifest = kept.manifest;
-        let failed = checked.damage.clone();
-        manifest.damage = checked.damage;
-        if failed.is_none() {
-            // It was computed together with a correct SHA-256, and proves as much.
-            manifest.blake3 = manifest.blake3.or(checked.blake3);
-            manifest.reader = Some(READER);
-            manifest.content.log_end = manifest.content.log_end.or(checked.log_end);
-            let now = clock::now();
-            if let Some(encrypted) = manifest.encrypted.as_mut().filter(|_| checked.plain.is_some()) {
-                encrypted.content_read = Some(now);
-            }
-            manifest.verified =
-                Some(Verified { at: now, run: run.cloned(), digest: Some(checked.compared), boot: proof });
-        }
+        let manifest = self.examine(&kept, boot, run, watch).await?;
+        let failed = manifest.damage.clone();
         // Damage is reported even if it cannot be recorded: this disk may be full or read-only.
         let recorded = update_manifest(&self.folder, name, |stored| {
             // Other processes may have changed these meanwhile.
@@ -76,6 +50,59 @@ impl Library {
                 ..error
             }),
         }
+    }
+
+    /// Verifies a backup of the store or a file, and returns it with the result.
+    pub async fn verify_named(&self, name: &str, boot: bool) -> Result<StoredBackup, CallError> {
+        let what = format!("verify backup {name}");
+        if !is_path(name) {
+            let ended = self.verify((name, boot), None, &Unwatched).await;
+            self.share_own_entries();
+            return ended.and_then(|()| self.kept(name, &what));
+        }
+        let kept = tokio::task::block_in_place(|| self.open_file(name))?;
+        let manifest = self.examine(&kept, boot, None, &Unwatched).await?;
+        match manifest.damage {
+            Some(why) => Err(damaged_error(what, kept.path, why)),
+            None => Ok(StoredBackup { manifest, ..kept }),
+        }
+    }
+
+    /// The manifest with the result of a new check.
+    async fn examine(
+        &self,
+        kept: &StoredBackup,
+        boot: bool,
+        run: Option<&RunId>,
+        watch: &dyn Watch,
+    ) -> Result<Manifest, CallError> {
+        let mut checked = self.checked(kept).await?;
+        let mut proof = kept.manifest.verified.as_ref().and_then(|verified| verified.boot.clone());
+        let is_closed = kept.manifest.encrypted.is_some() && checked.plain.is_none();
+        if boot && checked.damage.is_none() && is_closed {
+            proof = Some(Proof::NotTried("it is encrypted, and the private key is not here".to_owned()));
+        } else if boot && checked.damage.is_none() {
+            match self.boot(kept, watch).await {
+                Ok(found) => proof = Some(found),
+                Err(BootFailure::NotTried(why)) => proof = Some(Proof::NotTried(why)),
+                Err(BootFailure::Damage(why)) => checked.damage = Some(why),
+                Err(BootFailure::Failed(error)) => return Err(error),
+            }
+        }
+        let mut manifest = Manifest { damage: checked.damage, ..kept.manifest.clone() };
+        if manifest.damage.is_none() {
+            // It was computed together with a correct SHA-256, and proves as much.
+            manifest.blake3 = manifest.blake3.or(checked.blake3);
+            manifest.reader = Some(READER);
+            manifest.content.log_end = manifest.content.log_end.or(checked.log_end);
+            let now = clock::now();
+            if let Some(encrypted) = manifest.encrypted.as_mut().filter(|_| checked.plain.is_some()) {
+                encrypted.content_read = Some(now);
+            }
+            manifest.verified =
+                Some(Verified { at: now, run: run.cloned(), digest: Some(checked.compared), boot: proof });
+        }
+        Ok(manifest)
     }
 
     /// One backup whose file was compared with its digest. Damage is recorded if this disk can be written.
@@ -114,7 +141,7 @@ impl Library {
     async fn checked(&self, kept: &StoredBackup) -> Result<CheckResult, CallError> {
         let path = Path::new(&kept.path);
         let Some(encrypted) = &kept.manifest.encrypted else {
-            return checked(&kept.manifest, path).await;
+            return checked(&kept.manifest, self.plain(kept)?.path()).await;
         };
         let damaged = |why: String| CheckResult::new(Compared::Blake3, Some(why));
         if let Some(why) = changed(path, encrypted).await? {

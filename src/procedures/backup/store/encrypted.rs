@@ -95,6 +95,9 @@ impl Library {
 
     /// The content of a backup. Parallel callers share one decrypted file.
     pub(crate) fn plain(&self, kept: &StoredBackup) -> Result<Plain, CallError> {
+        if let Some(file) = self.unpacked(kept) {
+            return Ok(Plain { path: unnamed_file::path(&file), _file: Some(file) });
+        }
         if kept.manifest.encrypted.is_none() {
             return Ok(Plain { path: PathBuf::from(&kept.path), _file: None });
         }

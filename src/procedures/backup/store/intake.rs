@@ -21,9 +21,9 @@ use crate::op::library::Add;
 use crate::op::{CallError, THIS_MACHINE, Unwatched, Watch};
 
 /// The unpacked file to add.
-struct UnpackedFile {
-    file: File,
-    taken: Timestamp,
+pub(super) struct UnpackedFile {
+    pub(super) file: File,
+    pub(super) taken: Timestamp,
     /// It is the operator's own file, which must stay unchanged.
     is_theirs: bool,
     /// The digest of a file that was written here.
@@ -89,14 +89,11 @@ impl Library {
     /// The backup that `add` would make, or the one in the library with the same content, with `true`. Writes only temporary files.
     pub fn preview(&self, add: &Add) -> Result<(StoredBackup, bool), CallError> {
         let what = format!("read {} as a backup", add.from);
-        if let Some(mut own) = shelf::outside(Path::new(&add.from)).map_err(|why| refused(&what, why))? {
+        if let Some(mut own) = self.own_backup(&add.from, &what)? {
             if let Some(twin) = same_content(&shelf::list(&self.folder)?, &own.manifest) {
                 return Ok((twin.clone(), true));
             }
-            let digest = File::open(&own.path).and_then(sha256_reader).map_err(|error| refused(&what, error))?.0;
-            check_digest(&own, &digest, &what)?;
             own.manifest.name = free(&self.folder, &add.name);
-            own.undecryptable = self.can_decrypt(&own).err().map(|error| error.message);
             return Ok((own, false));
         }
         let content = self.content(add, &Unwatched).map_err(|why| refused(&what, why))?;
@@ -126,7 +123,7 @@ impl Library {
     }
 
     /// The unpacked file, or the folder as an archive.
-    fn content(&self, add: &Add, watch: &dyn Watch) -> Result<UnpackedFile, String> {
+    pub(super) fn content(&self, add: &Add, watch: &dyn Watch) -> Result<UnpackedFile, String> {
         let from = Path::new(&add.from);
         let metadata = std::fs::metadata(from).map_err(|error| error.to_string())?;
         let free = free_space(&self.folder).map_err(|error| error.to_string())?;
@@ -170,7 +167,7 @@ impl Library {
         })
     }
 
-    fn added_manifest(&self, name: &str, found: Inspected, taken: Timestamp) -> Manifest {
+    pub(super) fn added_manifest(&self, name: &str, found: Inspected, taken: Timestamp) -> Manifest {
         let file = if found.form.is_archive() { ARCHIVE } else { SNAPSHOT };
         Manifest {
             taken,
@@ -211,7 +208,7 @@ fn from_start(file: &File) -> io::Result<File> {
 }
 
 /// `Fault::Garbage`: it is damaged, or no backup.
-fn read(file: &File, what: &str) -> Result<Inspected, CallError> {
+pub(super) fn read(file: &File, what: &str) -> Result<Inspected, CallError> {
     let file = file.try_clone().map_err(|error| refused(what, error))?;
     inspect_any(file).map_err(|damage| damaged_error(what.to_owned(), THIS_MACHINE.to_owned(), damage.to_string()))
 }

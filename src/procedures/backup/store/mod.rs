@@ -17,9 +17,9 @@ mod fetch;
 mod hung;
 mod in_use;
 mod intake;
-mod keys;
 mod leases;
 mod off_site;
+mod outside;
 mod pack;
 mod preview;
 mod rewind;
@@ -29,6 +29,7 @@ mod sharing;
 mod shelf;
 mod take;
 mod tool;
+mod undo_records;
 mod unnamed_file;
 mod unpack;
 
@@ -36,10 +37,11 @@ pub use check::note_restore;
 pub use data_dir::with_archive;
 pub(crate) use encrypted::Plain;
 pub use hung::{CHECK_FILE_SERVER, STORE_TIMEOUT};
-pub use keys::KeyChangeList;
 pub use off_site::sent;
+pub use outside::is_path;
 pub use preview::PreviewTransport;
 pub use shelf::list;
+pub(crate) use undo_records::{KEY_LIST_PREFIX, KEY_RECORD_AGE};
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -74,6 +76,7 @@ pub struct Library {
     group: Option<String>,
     encryption: Encrypt,
     decrypted: encrypted::Decrypted,
+    files: outside::OpenFiles,
     /// The folder of etcd's programs, if the inventory names one.
     tools: Option<PathBuf>,
     /// The rules for removing old backups.
@@ -91,6 +94,7 @@ impl Library {
             group: cluster.backups.group.clone(),
             encryption: cluster.backups.encrypt.clone(),
             decrypted: encrypted::Decrypted::default(),
+            files: outside::OpenFiles::default(),
             tools: cluster.tools.clone(),
             keep: cluster.backups.keep,
             off_site: cluster.backups.copies.clone(),
@@ -107,7 +111,7 @@ impl Library {
         watch: &dyn Watch,
     ) -> Result<LibraryAnswer, CallError> {
         let answer = self.carry_out(op, etcd, hosts, bound, watch).await;
-        if op.is_change() || matches!(op, LibraryOp::CompareKeys(_)) {
+        if op.is_change() {
             self.share_own_entries();
         }
         if let Ok(LibraryAnswer::Found(Some(kept))) = &answer {
@@ -165,8 +169,9 @@ impl Library {
             LibraryOp::DisableAuth { from, name } => block_in_place(|| self.disable_auth(from, name, watch)).map(found),
             LibraryOp::Copy { name, to } => block_in_place(|| self.copy(name, to, watch)).map(done),
             LibraryOp::Remove { names } => self.remove(names).map(done),
-            LibraryOp::CompareKeys(compare) => self.compare_keys(compare, etcd, bound, watch).await,
-            LibraryOp::RestoreKeys(restore) => self.restore_keys(restore, etcd, bound, watch).await,
+            LibraryOp::CompareKeys(_) | LibraryOp::RestoreKeys(_) => {
+                Err(CallError::new(Fault::Unsupported, op.what(), THIS_MACHINE, "not an operation of the backup store"))
+            }
             LibraryOp::Fetch(fetch) => match hosts {
                 Some(hosts) => self.fetch(fetch, hosts, watch).await.map(done),
                 None => Err(hosts_missing(&op.what(), &fetch.host)),
@@ -254,7 +259,7 @@ fn disk_error(what: &str, path: &Path, error: &std::io::Error) -> CallError {
     CallError::new(Fault::of_disk(error), what, THIS_MACHINE, message)
 }
 
-fn refused(what: &str, why: impl std::fmt::Display) -> CallError {
+pub(in crate::procedures) fn refused(what: &str, why: impl std::fmt::Display) -> CallError {
     CallError::new(Fault::Refused, what, THIS_MACHINE, why.to_string())
 }
 

@@ -11,7 +11,7 @@ use crate::op::{CallError, Watch};
 
 impl Library {
     /// The database of a backup as of `revision`, or at its last revision. `Plain` lets other readers share a decrypted file.
-    pub(super) fn database(
+    pub(crate) fn database(
         &self,
         kept: &StoredBackup,
         revision: Option<u64>,

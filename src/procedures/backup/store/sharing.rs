@@ -5,7 +5,7 @@ use std::path::Path;
 use rustix::fs::Access;
 
 use super::shelf::{self, MANIFEST};
-use super::{CHECK_FILE_SERVER, Library, STORE_TIMEOUT, keys, off_site, on_disk, refused};
+use super::{CHECK_FILE_SERVER, Library, STORE_TIMEOUT, off_site, on_disk, refused, undo_records};
 use crate::base::files::{create_private_dir, existing_folder, write_private};
 use crate::base::group::Group;
 use crate::base::quote::quote;
@@ -82,7 +82,7 @@ impl Library {
     }
 
     /// Opens all that this account has in the store to the group, including backups from before the store was shared.
-    pub(super) fn share_own_entries(&self) {
+    pub(crate) fn share_own_entries(&self) {
         let (Ok(Some(group)), Ok(entries)) = (self.group(), std::fs::read_dir(&self.folder)) else { return };
         for entry in entries.flatten() {
             if is_of_etcdops(&entry.path(), &entry.file_name().to_string_lossy()) {
@@ -109,7 +109,7 @@ impl Library {
 
 /// Drafts stay private, and files of other programs stay as they are.
 fn is_of_etcdops(path: &Path, name: &str) -> bool {
-    [off_site::RECORD, off_site::LOCK, keys::UNDO_DIRECTORY].contains(&name)
-        || name.starts_with(keys::PREFIX)
+    [off_site::RECORD, off_site::LOCK, undo_records::DIRECTORY].contains(&name)
+        || name.starts_with(undo_records::KEY_LIST_PREFIX)
         || shelf::is_name(name) && path.join(MANIFEST).is_file()
 }

@@ -16,6 +16,7 @@ fn library(folder: &Path) -> Library {
         group: None,
         encryption: Encrypt::default(),
         decrypted: encrypted::Decrypted::default(),
+        files: outside::OpenFiles::default(),
         tools: None,
         keep: Keep::default(),
         off_site: Vec::new(),

@@ -15,6 +15,7 @@ use super::{STRIDE, unnamed_file};
 use crate::base::encryption::{NotDecrypted, PrivateKeys, decrypt};
 use crate::base::size::bytes;
 use crate::etcd_files::archive;
+use crate::etcd_files::bolt::Database;
 use crate::etcd_files::packing::Packing;
 use crate::etcd_files::source::FileSource;
 use crate::op::Watch;
@@ -25,6 +26,8 @@ const DEEPEST: usize = 5;
 const LARGEST: u64 = 128 << 30;
 /// The space on the disk that is left free, in bytes.
 const SPARE: u64 = 256 << 20;
+/// The most bytes after the last page of a database. bbolt preallocates up to 16 MiB.
+const UNUSED_TAIL: u64 = 256 << 20;
 /// The number of file names in the message that asks for a choice.
 const SHOWN: usize = 5;
 
@@ -181,8 +184,8 @@ impl<'a> Unpacker<'a> {
     fn write_out(&self, content: &mut dyn Read, modified: Option<Timestamp>) -> Result<Unpacked, String> {
         let mut goal = BufWriter::with_capacity(STRIDE, self.fresh()?);
         let mut buffer = vec![0; STRIDE];
-        let mut done = 0;
-        loop {
+        let (mut done, mut head, mut useful) = (0, Vec::new(), u64::MAX);
+        while done <= useful {
             let count = content.read(&mut buffer).map_err(|error| match error.kind() {
                 io::ErrorKind::UnexpectedEof => format!("it is cut off: what it holds breaks off after {done} bytes"),
                 _ => format!("it is damaged: what it holds cannot be read after {done} bytes ({error})"),
@@ -196,10 +199,33 @@ impl<'a> Unpacker<'a> {
             }
             goal.write_all(&buffer[..count]).map_err(|error| error.to_string())?;
             self.watch.bytes(done, None);
+            if head.len() < STRIDE {
+                head.extend_from_slice(&buffer[..count]);
+                useful = if head.len() < STRIDE { useful } else { useful_size(&head) };
+            }
+        }
+        if done > useful && useful > 0 {
+            return Err(format!("it unpacks to more than {}, far more than the database at its start", bytes(useful)));
         }
         let file = goal.into_inner().map_err(|error| error.to_string())?;
         Ok(Unpacked::of(file, modified))
     }
+}
+
+/// The most bytes to unpack of a file with this beginning. Of a file that is no backup, the beginning is enough to say so.
+fn useful_size(head: &[u8]) -> u64 {
+    match Database::declared_size(head) {
+        Some(size) => size.saturating_add(UNUSED_TAIL),
+        None if Packing::of(head).is_some() => u64::MAX,
+        None => 0,
+    }
+}
+
+/// `a, b, c, d, e, …`
+fn first_names<'n>(mut names: impl Iterator<Item = &'n str>) -> String {
+    let mut shown: Vec<&str> = names.by_ref().take(SHOWN).collect();
+    shown.extend(names.next().map(|_| "…"));
+    shown.join(", ")
 }
 
 fn timestamp(seconds: u64) -> Option<Timestamp> {
@@ -312,7 +338,7 @@ fn choose(names: &[(String, u64)]) -> Result<BackupInArchive, String> {
             return Err(format!(
                 "it holds {} data directories ({}): unpack it, and take one of them",
                 several.len(),
-                several.join(", ")
+                first_names(several.iter().copied())
             ));
         }
     }
@@ -331,15 +357,11 @@ fn choose(names: &[(String, u64)]) -> Result<BackupInArchive, String> {
     match (files.as_slice(), databases.as_slice()) {
         ([], _) => Err("it holds no file".to_owned()),
         ([only], _) | (_, [only]) => Ok(BackupInArchive::File(*only)),
-        (several, _) => {
-            let shown = several.iter().take(SHOWN).map(|number| names[*number].0.as_str());
-            let more = if several.len() > SHOWN { ", …" } else { "" };
-            Err(format!(
-                "it holds {} files ({}{more}): unpack it, and take the one that is the backup",
-                several.len(),
-                shown.collect::<Vec<_>>().join(", ")
-            ))
-        }
+        (several, _) => Err(format!(
+            "it holds {} files ({}): unpack it, and take the one that is the backup",
+            several.len(),
+            first_names(several.iter().map(|number| names[*number].0.as_str()))
+        )),
     }
 }
 

@@ -5,8 +5,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::certificates_inspect::is_trusted;
+use crate::base::counted::and_list;
 use crate::cluster::certificate::{Certificate, all, chains_to, pem};
-use crate::op::host::CertificateSeen;
+use crate::op::host::{AuthorityKey, CertificateSeen};
 use crate::op::{self, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
 
@@ -32,6 +33,7 @@ const OUTPUT: &[Output] = &[
     Output::list("trusts", "The CAs that are trusted afterwards."),
     Output::text("dropped", "A description of the dropped CAs."),
     Output::text("uses", "A description of which CA issued which certificates. Set only with `drop_unused`."),
+    Output::text("stale_key", "The private key of a dropped CA that is next to the trusted CAs, as `HOST:FILE`."),
     Output::bool("ready", "etcd has a certificate configured, and its files are usable."),
     Output::text("trouble", "Why a file is unusable."),
     Output::SAYS,
@@ -82,6 +84,37 @@ impl AuthoritiesInspect {
         each.join("; ")
     }
 
+    /// The certificates that keep their CAs trusted. `with_clients`: also those of other programs on the hosts.
+    fn in_use<'a>(&'a self, files: &[&'a Vec<CertificateSeen>], with_clients: bool) -> Vec<&'a str> {
+        let files = files.iter().flat_map(|files| files.iter());
+        let used = files.filter(|file| !is_trusted(file) && (with_clients || !file.is_of_client()));
+        used.map(|file| file.pem.as_str()).chain(self.clients.iter().map(String::as_str)).collect()
+    }
+
+    /// The refusal if only certificates of other programs on this host keep a CA in the bundle.
+    fn held_by_clients(
+        &self,
+        site: &Site<'_>,
+        bundle: &CertificateSeen,
+        files: &[&Vec<CertificateSeen>],
+    ) -> Option<String> {
+        let (trusted, needed) = (all(&bundle.pem), self.content(bundle, &self.in_use(files, false)));
+        let is_issued = |file: &CertificateSeen, among: &[CertificateDer<'static>]| {
+            among.iter().any(|authority| chains_to(&file.pem, authority, &trusted))
+        };
+        let clients = files.first()?.iter().filter(|file| file.is_of_client());
+        let held: Vec<&CertificateSeen> =
+            clients.filter(|file| is_issued(file, &trusted) && !is_issued(file, &needed)).collect();
+        let issuer = Certificate::first(&held.first().filter(|_| !needed.is_empty())?.pem)?.issuer;
+        let paths: Vec<&str> = held.iter().map(|file| file.path.as_str()).collect();
+        Some(format!(
+            "cannot retire the CA \"{issuer}\": it issued {} on {}. Delete the files that are unused, or reissue them: \
+             etcdops certs replace-ca --ca FILE --ca-key FILE",
+            and_list(&paths),
+            site.host_name()
+        ))
+    }
+
     /// The new content of a file of authorities.
     fn content(&self, file: &CertificateSeen, used: &[&str]) -> Vec<CertificateDer<'static>> {
         let mut trusted = all(&file.pem);
@@ -104,6 +137,16 @@ fn trouble(host: &str, files: &[CertificateSeen]) -> Option<String> {
         let why = file.trouble.as_ref()?;
         Some(format!("{host}: {}, its {}, {why}", file.path, file.setting))
     })
+}
+
+/// An installer signs with the key next to the CA file, and fails if they do not match.
+fn stale_key(site: &Site<'_>, seen: &Observations, changes: &[Bundle]) -> Option<String> {
+    if changes.is_empty() {
+        return None;
+    }
+    let found = seen.ask(site.host_name(), op::FindAuthority(AuthorityKey { key: None, certificate: None })).ok()?;
+    let is_kept = |bundle: &Bundle| all(&found.pem).iter().any(|authority| all(&bundle.content).contains(authority));
+    (!changes.iter().any(is_kept)).then(|| found.key.clone())
 }
 
 fn subjects<'c>(certificates: impl Iterator<Item = &'c CertificateDer<'static>>) -> impl Iterator<Item = String> {
@@ -132,13 +175,11 @@ impl Action for AuthoritiesInspect {
         if self.spare && !ready {
             let says = trouble.clone().unwrap_or_else(|| "etcd has no certificate configured".to_owned());
             return Ok(json!({
-                "changes": [], "changed": false, "trusts": [], "dropped": "", "uses": "",
+                "changes": [], "changed": false, "trusts": [], "dropped": "", "uses": "", "stale_key": null,
                 "ready": false, "trouble": trouble, SAYS: says,
             }));
         }
-        let used = files.iter().flat_map(|files| files.iter()).filter(|file| !is_trusted(file));
-        let used: Vec<&str> =
-            used.map(|file| file.pem.as_str()).chain(self.clients.iter().map(String::as_str)).collect();
+        let used = self.in_use(&files, true);
         let (mut changes, mut trusts, mut dropped): (Vec<Bundle>, Vec<String>, Vec<String>) = Default::default();
         let mut kept: Vec<CertificateDer<'static>> = Vec::new();
         for file in own.iter().filter(|file| is_trusted(file)) {
@@ -148,6 +189,9 @@ impl Action for AuthoritiesInspect {
             let (before, after) = (all(&file.pem), self.content(file, &used));
             if after.is_empty() && self.spare {
                 continue;
+            }
+            if let Some(why) = self.held_by_clients(site, file, &files) {
+                return conflict(why);
             }
             trusts.extend(subjects(after.iter()));
             dropped.extend(subjects(before.iter().filter(|one| !after.contains(one))));
@@ -170,6 +214,7 @@ impl Action for AuthoritiesInspect {
             "trusts": trusts,
             "dropped": dropped.join(" or "),
             "uses": if self.drop_unused { self.uses(site, &kept, &files) } else { String::new() },
+            "stale_key": self.drop_unused.then(|| stale_key(site, seen, &changes)),
             "ready": ready,
             "trouble": trouble,
             SAYS: says,
@@ -255,6 +300,19 @@ mod tests {
             panic!("one is in use");
         };
         assert_eq!((&found["dropped"], &found["uses"]), (&json!("old"), &json!("")));
+    }
+
+    #[test]
+    fn a_ca_is_not_retired_while_a_program_on_the_host_has_a_certificate_from_it() {
+        let (old, new) = (Authority::new("old"), Authority::new("new"));
+        let action = AuthoritiesInspect { drop_unused: true, ..Default::default() };
+        let host = |client: String| {
+            let bundle = file("trusted-ca-file", &(old.0.pem() + &new.0.pem()));
+            [vec![file("cert-file", &new.issue("etcd-1")), bundle, file("client", &client)]]
+        };
+        let Err(Undone::Conflict(why)) = probed(&action, &host(old.issue("admin"))) else { panic!("it is in use") };
+        assert!(why.contains("\"old\": it issued /pki/client on etcd-1"), "{why}");
+        assert_eq!(probed(&action, &host(new.issue("admin"))).ok().unwrap()["dropped"], "old");
     }
 
     #[test]

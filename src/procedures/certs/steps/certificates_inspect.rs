@@ -9,8 +9,9 @@ use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::ServiceSeen;
-use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, Renewed};
+use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, CertificatesSeen, Renewed};
 use crate::op::{self, Observations};
+use crate::procedures::certs::expiry::Expiry;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
 
 /// Finds the certificates on a host that are due for renewal, and their CA key. Read-only.
@@ -36,6 +37,8 @@ const OUTPUT: &[Output] = &[
     Output::text("made", "The directory of auto-TLS certificates, if they are due."),
     Output::text("ca_key", "The location of the CA key, if a certificate is due."),
     Output::text("short", "A warning if the CA expires before the new certificates."),
+    Output::text("expiry", "The old and the new expiry of the due certificate that lasts longest."),
+    Output::text("earlier", "A warning if that certificate will expire earlier than it does now."),
     Output::SAYS,
 ];
 
@@ -114,6 +117,14 @@ impl CertificatesInspect {
         })
     }
 
+    /// No certificate outlasts its CA.
+    fn expiry(&self, authority: &AuthoritySeen, found: &CertificatesSeen, due: &[Renewed]) -> Option<Expiry> {
+        let is_due = |file: &&CertificateSeen| due.iter().any(|one| one.path == file.path);
+        let old = found.files.iter().filter(is_due).map(|file| file.not_after).max()?;
+        let wanted = found.now.saturating_add(SignedDuration::try_from(self.valid_for?.0).ok()?).ok()?;
+        Some(Expiry { old, new: Certificate::first(&authority.pem).map_or(wanted, |ca| ca.not_after.min(wanted)) })
+    }
+
     /// The authority that will issue the certificates; `None`: none is needed.
     fn authority<'s>(&self, site: &Site<'_>, seen: &'s Observations) -> Result<Option<&'s AuthoritySeen>, String> {
         let key = AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() };
@@ -164,11 +175,15 @@ impl Action for CertificatesInspect {
         let authority = self.authority(site, seen).ok().flatten().filter(|_| !due.is_empty());
         let key = authority.map(|authority| &authority.key);
         let short = authority.and_then(|authority| self.cut_short(authority, found.now));
+        let expiry = authority.and_then(|authority| self.expiry(authority, found, &due));
+        let (expiry, earlier) = (expiry.map(Expiry::text), expiry.and_then(Expiry::warning));
         let says = if due.is_empty() && made.is_none() && left.is_empty() {
             "etcd has no certificates configured".to_owned()
         } else {
             left.join("; ")
         };
-        Ok(json!({ "due": due, "made": made, "ca_key": key, "short": short, SAYS: says }))
+        Ok(
+            json!({ "due": due, "made": made, "ca_key": key, "short": short, "expiry": expiry, "earlier": earlier, SAYS: says }),
+        )
     }
 }

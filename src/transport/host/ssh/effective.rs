@@ -21,7 +21,12 @@ impl SshSettings {
 
     /// Whether ssh connects through a jump host or a command.
     pub(super) fn is_proxied(&self) -> bool {
-        ["proxyjump", "proxycommand"].iter().any(|key| self.get(key).is_some_and(|proxy| proxy != "none"))
+        self.proxy().is_some()
+    }
+
+    /// The jump host or the command through which ssh connects.
+    pub(super) fn proxy(&self) -> Option<&str> {
+        ["proxyjump", "proxycommand"].iter().find_map(|key| self.get(key).filter(|proxy| *proxy != "none"))
     }
 
     /// ssh uses the first value of a setting.

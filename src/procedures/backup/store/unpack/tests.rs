@@ -26,10 +26,19 @@ fn gzip(content: &[u8]) -> File {
     encoder.finish().unwrap()
 }
 
+/// An empty database, filled with zeros to this size.
+fn database_with_tail(size: usize) -> Vec<u8> {
+    let mut writer = crate::etcd_files::bolt::Writer::new(tempfile::tempfile().unwrap()).unwrap();
+    writer.end_bucket(b"key").unwrap();
+    let mut bytes = std::fs::read(unnamed_file::path(&writer.finish().unwrap())).unwrap();
+    bytes.resize(size, 0);
+    bytes
+}
+
 #[test]
 fn a_file_that_unpacks_to_more_than_the_free_space_is_refused() {
     let folder = tempfile::tempdir().unwrap();
-    let packed = gzip(&vec![0; 8 << 20]);
+    let packed = gzip(&database_with_tail(8 << 20));
     let unpacked = |room| {
         let unpacker = Unpacker::new(folder.path(), SPARE + room, Err(String::new()), &Unwatched);
         unpacker.unpacked(&packed).map(|found| found.unwrap().file.metadata().unwrap().len())

@@ -1,0 +1,88 @@
+//! Reads a backup that is given as a path, in any form that `backups add` accepts. Nothing is added to the backup store.
+//!
+//! Such a backup has its path as its name. No name in the store has a slash.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use super::check::damaged_error;
+use super::intake::{check_digest, read};
+use super::{Library, refused, shelf};
+use crate::base::files::scratch_dir;
+use crate::base::hash::sha256_reader;
+use crate::cluster::host::{Encrypt, Keep};
+use crate::etcd_files::StoredBackup;
+use crate::op::library::Add;
+use crate::op::{CallError, Unwatched};
+use crate::transport::lock;
+
+/// The verified files by name, each with its unpacked content. They stay open, so that a command reads one version of a file.
+pub(super) type OpenFiles = Arc<Mutex<HashMap<String, (StoredBackup, Option<Arc<File>>)>>>;
+
+/// Whether the name of a backup is a path.
+pub fn is_path(name: &str) -> bool {
+    name.contains('/')
+}
+
+impl Library {
+    /// A library without a cluster, for reading files. It unpacks them in the directory for temporary files.
+    pub fn for_files(identity: Option<PathBuf>, tools: Option<PathBuf>) -> Self {
+        Self {
+            folder: scratch_dir(),
+            cluster: String::new(),
+            group: None,
+            encryption: Encrypt { to: Vec::new(), identity },
+            decrypted: Arc::default(),
+            files: Arc::default(),
+            tools,
+            keep: Keep::default(),
+            off_site: Vec::new(),
+        }
+    }
+
+    /// Unpacks and verifies the file or directory, once.
+    pub fn open_file(&self, path: &str) -> Result<StoredBackup, CallError> {
+        if let Some((kept, _)) = lock(&self.files).get(path) {
+            return Ok(kept.clone());
+        }
+        let what = format!("read {path} as a backup");
+        let (mut kept, file) = match self.own_backup(path, &what)? {
+            Some(own) => (own, None),
+            None => {
+                let add = Add { from: path.to_owned(), ..Add::default() };
+                let content = self.content(&add, &Unwatched).map_err(|why| refused(&what, why))?;
+                let manifest = self.added_manifest(path, read(&content.file, &what)?, content.taken);
+                (StoredBackup::new(manifest, path.to_owned()), Some(Arc::new(content.file)))
+            }
+        };
+        if let Some(why) = kept.manifest.damage {
+            return Err(damaged_error(what, kept.path, why));
+        }
+        path.clone_into(&mut kept.manifest.name);
+        lock(&self.files).insert(path.to_owned(), (kept.clone(), file));
+        Ok(kept)
+    }
+
+    /// The backup of etcdops at this path, with its manifest, if there is one. Its file must match the manifest.
+    pub(super) fn own_backup(&self, path: &str, what: &str) -> Result<Option<StoredBackup>, CallError> {
+        let Some(mut own) = shelf::outside(Path::new(path)).map_err(|why| refused(what, why))? else {
+            return Ok(None);
+        };
+        let digest = File::open(&own.path).and_then(sha256_reader).map_err(|error| refused(what, error))?.0;
+        check_digest(&own, &digest, what)?;
+        own.undecryptable = self.can_decrypt(&own).err().map(|error| error.message);
+        Ok(Some(own))
+    }
+
+    /// The unpacked content of a backup from [`Self::open_file`].
+    pub(super) fn unpacked(&self, kept: &StoredBackup) -> Option<Arc<File>> {
+        lock(&self.files).get(&kept.manifest.name)?.1.clone()
+    }
+
+    /// The backup with this name or path.
+    pub(crate) fn named(&self, name: &str, what: &str) -> Result<StoredBackup, CallError> {
+        if is_path(name) { self.open_file(name) } else { self.kept(name, what) }
+    }
+}

@@ -1,0 +1,297 @@
+//! The inventory that `init` makes: only what cannot be found out at each command.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::Path;
+
+use crate::base::printable::one_line;
+use crate::base::text::fill;
+use crate::base::yaml::SourceFile;
+use crate::base::yaml::line::scalar;
+use crate::cluster::host::{AuthUser, Become, ClusterConfig, Discovery, TlsFiles};
+use crate::cluster::inventory::address::parse_url;
+use crate::cluster::inventory::{Inventory, Origin};
+use crate::cluster::member::Id;
+use crate::cluster::observed::Observed;
+use crate::cluster::url_policy::UrlPolicy;
+use crate::host::service::identity::ServiceName;
+
+/// A longer list of endpoints has a line for each.
+const WIDEST: usize = 110;
+/// Comments fit in 80 columns with their indentation.
+const COMMENT_WIDTH: usize = 74;
+
+/// A cluster as it will be written.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClusterDraft {
+    pub(crate) name: String,
+    pub(crate) endpoints: Vec<String>,
+    pub(crate) discovery: Option<Discovery>,
+    pub(crate) tls: TlsFiles,
+    pub(crate) auth: AuthUser,
+    /// etcd's own ports are only reached through ssh.
+    pub(crate) through_ssh: bool,
+    pub(crate) ssh_user: Option<String>,
+    pub(crate) ssh_config: Option<String>,
+    /// The service, if it is not the default.
+    pub(crate) unit: Option<ServiceName>,
+    /// Those of hosts with another one, by their names in the inventory.
+    pub(crate) units: BTreeMap<String, ServiceName>,
+    /// For some members, one more name under which SSH may reach the host.
+    pub(crate) other_names: BTreeMap<Id, String>,
+    pub(crate) hosts: Vec<HostLine>,
+    /// The host that is this machine.
+    pub(crate) local: Option<LocalHost>,
+    /// Problems that were found, written as comments.
+    pub(crate) comments: Vec<String>,
+}
+
+/// A host that is reached without SSH.
+#[derive(Clone, Debug)]
+pub(crate) struct LocalHost {
+    pub(crate) name: String,
+    pub(crate) elevate: Become,
+}
+
+/// A host with keys of its own.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HostLine {
+    pub(crate) name: String,
+    pub(crate) keys: Vec<(&'static str, String)>,
+    pub(crate) unit: Option<ServiceName>,
+    /// What could not be found out.
+    pub(crate) unsure: Option<String>,
+}
+
+impl ClusterDraft {
+    /// The lines below `clusters:`.
+    pub(crate) fn text(&self) -> String {
+        let mut out = format!("  {}:\n", scalar(&self.name));
+        let mut line = |key: &str, value: String| {
+            let _ = writeln!(out, "    {key}: {value}");
+        };
+        match &self.discovery {
+            Some(found) => {
+                let name = found.name.as_ref().map(|name| ("name", name.clone()));
+                line("discovery_srv", map([Some(("domain", found.domain.clone())), name]));
+            }
+            None => line("endpoints", list(&self.endpoints)),
+        }
+        if self.through_ssh {
+            line("api", "ssh".to_owned());
+        }
+        let path = |path: &Path| path.display().to_string();
+        let TlsFiles { ca, cert, key } = &self.tls;
+        let files = [("ca", ca), ("cert", cert), ("key", key)];
+        let files = files.map(|(name, file)| Some((name, path(file.as_ref()?))));
+        if files.iter().any(Option::is_some) {
+            line("tls", map(files));
+        }
+        if let Some(user) = &self.auth.user {
+            let file = self.auth.password_file.as_ref();
+            line("auth", map([Some(("user", user.clone())), file.map(|file| ("password_file", path(file)))]));
+        }
+        let elevate = (self.ssh_user.as_deref() == Some("root")).then(|| ("become", "none".to_owned()));
+        let ssh = [
+            self.ssh_config.clone().map(|file| ("config", file)),
+            self.ssh_user.clone().map(|user| ("user", user)),
+            elevate,
+        ];
+        if ssh.iter().any(Option::is_some) {
+            line("ssh", map(ssh));
+        }
+        if let Some(unit) = &self.unit {
+            line("service", service(unit));
+        }
+        let comments = self.comments.iter().flat_map(|comment| comment.lines());
+        for comment in comments.flat_map(|comment| fill(&one_line(comment), COMMENT_WIDTH)) {
+            let _ = writeln!(out, "    # {comment}");
+        }
+        if !self.hosts.is_empty() {
+            out.push_str("    hosts:\n");
+        }
+        for host in &self.hosts {
+            let local = self.local.as_ref().filter(|local| local.name == host.name);
+            let shell = local.map(|local| match local.elevate {
+                Become::None => "ssh: {local: true}".to_owned(),
+                Become::Sudo => "ssh: {local: true, become: sudo}".to_owned(),
+            });
+            let keys = host.keys.iter().filter(|(key, _)| local.is_none() || *key != "ssh");
+            let keys = shell.into_iter().chain(keys.map(|(key, value)| format!("{key}: {}", scalar(value))));
+            let unit = host.unit.iter().map(|unit| format!("service: {}", service(unit)));
+            let keys: Vec<String> = keys.chain(unit).collect();
+            let unsure = host.unsure.as_ref();
+            let unsure = unsure.map_or_else(String::new, |why| format!("      # {why}"));
+            let _ = writeln!(out, "      {}: {{{}}}{unsure}", scalar(&host.name), keys.join(", "));
+        }
+        out
+    }
+
+    /// Replaces the given endpoints with one advertised URL for each member, unless that leaves fewer endpoints.
+    pub(crate) fn take_advertised_endpoints(&mut self, observed: &Observed, policy: &UrlPolicy) {
+        let members = observed.members.iter().filter_map(|seen| seen.member.as_ref());
+        let urls: Vec<String> = members
+            .filter_map(|member| policy.pick(&member.client_urls))
+            .filter(|url| parse_url(url).is_some_and(|address| !address.is_local()))
+            .map(|url| url.trim_end_matches('/').to_owned())
+            .collect();
+        if self.discovery.is_none() && urls.len() >= self.endpoints.len() {
+            self.endpoints = urls;
+        }
+    }
+
+    /// Adds the units that were found. One that all `members` have is a key of the cluster: later members have it, too.
+    pub(crate) fn take_units(&mut self, units: BTreeMap<String, ServiceName>, members: usize) {
+        let mut values = units.values();
+        let first = values.next().cloned();
+        if self.unit.is_none() && units.len() >= members && values.all(|unit| Some(unit) == first.as_ref()) {
+            self.unit = first;
+        } else {
+            self.units.extend(units);
+        }
+    }
+
+    /// The cluster as every other command will read it.
+    ///
+    /// # Errors
+    /// What the reader does not accept.
+    pub(crate) fn cluster(&self) -> Result<ClusterConfig, String> {
+        let source = SourceFile::new("inventory", format!("clusters:\n{}", self.text()));
+        let inventory = Inventory::load(&source).map_err(|found| {
+            let found = found.into_iter().map(|one| one.message);
+            found.collect::<Vec<_>>().join("; ")
+        })?;
+        let mut entry = inventory.clusters.into_iter().next().ok_or("it has no cluster")?;
+        // The text has only the domain. Its records were resolved when the draft was created.
+        if let Some(discovery) = &self.discovery {
+            entry.set_endpoints(self.endpoints.clone(), Origin::Discovered("SRV records".to_owned()));
+            entry.config.discovery = Some(discovery.clone());
+        }
+        Ok(entry.config)
+    }
+}
+
+fn service(name: &ServiceName) -> String {
+    let (key, value) = name.key();
+    map([Some((key, value.to_owned()))])
+}
+
+fn list(items: &[String]) -> String {
+    let items: Vec<String> = items.iter().map(|item| scalar(item)).collect();
+    let line = format!("[{}]", items.join(", "));
+    if line.len() <= WIDEST {
+        return line;
+    }
+    items.iter().map(|item| format!("\n      - {item}")).collect()
+}
+
+fn map(pairs: impl IntoIterator<Item = Option<(&'static str, String)>>) -> String {
+    let pairs = pairs.into_iter().flatten();
+    let pairs: Vec<String> = pairs.map(|(key, value)| format!("{key}: {}", scalar(&value))).collect();
+    format!("{{{}}}", pairs.join(", "))
+}
+
+/// A name for the cluster, from the names of its members: `tools-etcd-1`, `tools-etcd-2` give `tools-etcd`.
+pub(crate) fn common_name(members: &[String]) -> Option<String> {
+    let first = members.first()?;
+    let is_common = |end: &usize| members.iter().all(|name| name.get(..*end) == first.get(..*end));
+    let end = (0..=first.len()).rev().filter(|end| first.is_char_boundary(*end)).find(is_common)?;
+    let name = first[..end].trim_end_matches(|letter: char| letter.is_ascii_digit() || "-_.".contains(letter));
+    (name.len() > 1).then(|| name.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::member::Member;
+    use crate::cluster::observed::MemberSeen;
+
+    #[test]
+    fn the_written_inventory_can_be_read_back() {
+        let draft = ClusterDraft {
+            name: "on".to_owned(),
+            endpoints: vec!["https://etcd-1:2379".to_owned(), "https://[2001:db8::1]:2379".to_owned()],
+            tls: TlsFiles { ca: Some("/etc/my certs/ca.crt".into()), ..TlsFiles::default() },
+            ssh_user: Some("root".to_owned()),
+            unit: Some(ServiceName::Unit("etcd3".to_owned())),
+            comments: vec!["cannot connect\napi: [\rbroken".to_owned()],
+            hosts: vec![HostLine {
+                name: "etcd-9".to_owned(),
+                keys: vec![("peer_url", "https://etcd-9:2380".to_owned())],
+                unit: Some(ServiceName::Unit("etcd-events".to_owned())),
+                unsure: Some("no answer".to_owned()),
+            }],
+            ..ClusterDraft::default()
+        };
+        let cluster = draft.cluster().unwrap();
+        assert_eq!((cluster.name.as_str(), &cluster.endpoints), ("on", &draft.endpoints));
+        assert_eq!(cluster.tls, draft.tls);
+        assert_eq!(cluster.host("etcd-9").unwrap().peer_url.as_deref(), Some("https://etcd-9:2380"));
+        assert_eq!(cluster.host("etcd-1").unwrap().service.unit, "etcd3");
+        assert_eq!(cluster.host("etcd-9").unwrap().service.unit, "etcd-events");
+    }
+
+    #[test]
+    fn this_machine_is_written_as_a_local_host() {
+        let draft = ClusterDraft {
+            name: "kubernetes".to_owned(),
+            endpoints: vec!["https://10.0.0.1:2379".to_owned()],
+            ssh_user: Some("ops".to_owned()),
+            local: Some(LocalHost { name: "cp".to_owned(), elevate: Become::None }),
+            hosts: vec![HostLine {
+                name: "cp".to_owned(),
+                keys: vec![("ssh", "cp".to_owned())],
+                ..HostLine::default()
+            }],
+            ..ClusterDraft::default()
+        };
+        let cluster = draft.cluster().unwrap();
+        let host = cluster.host("cp").unwrap();
+        assert_eq!((&host.shell, host.elevate), (&crate::cluster::host::Shell::Local, Become::None));
+    }
+
+    #[test]
+    fn a_unit_that_all_members_have_is_written_once() {
+        let units = |names: &[(&str, &str)]| {
+            names.iter().map(|(host, unit)| ((*host).to_owned(), ServiceName::Unit((*unit).to_owned()))).collect()
+        };
+        let taken = |names: &[(&str, &str)], members| {
+            let mut draft = ClusterDraft::default();
+            draft.take_units(units(names), members);
+            (draft.unit, draft.units.len())
+        };
+        let two = [("a", "events"), ("b", "events")];
+        assert_eq!(taken(&two, 2), (Some(ServiceName::Unit("events".to_owned())), 0));
+        assert_eq!(taken(&two, 3), (None, 2), "the third has the usual one");
+        assert_eq!(taken(&[("a", "one"), ("b", "two")], 2), (None, 2));
+    }
+
+    #[test]
+    fn the_cluster_is_named_after_its_members() {
+        let named = |names: &[&str]| common_name(&names.iter().map(ToString::to_string).collect::<Vec<_>>());
+        assert_eq!(named(&["tools-etcd-01", "tools-etcd-02"]).unwrap(), "tools-etcd");
+        assert_eq!(named(&["alpha", "beta"]), None);
+        assert_eq!(named(&[]), None);
+    }
+
+    #[test]
+    fn advertised_endpoints_keep_the_scheme_that_was_given() {
+        let endpoints = |given: &str, advertised: &[&[&str]]| {
+            let seen = |urls: &&[&str]| {
+                let client_urls = urls.iter().map(ToString::to_string).collect();
+                let member = Member { id: Id(1), name: "m".to_owned(), peer_urls: vec![], client_urls, learner: false };
+                MemberSeen { member: Some(member), ..MemberSeen::without_answer("") }
+            };
+            let observed = Observed { members: advertised.iter().map(seen).collect(), ..Observed::default() };
+            let mut draft =
+                ClusterDraft { name: "c".to_owned(), endpoints: vec![given.to_owned()], ..ClusterDraft::default() };
+            let policy = UrlPolicy::of(&draft.cluster().unwrap());
+            draft.take_advertised_endpoints(&observed, &policy);
+            draft.endpoints
+        };
+        let both: [&[&str]; 2] = [&["http://a:2378", "https://a:2379"], &["http://b:2378", "https://b:2379"]];
+        assert_eq!(endpoints("https://a:2379", &both), ["https://a:2379", "https://b:2379"]);
+        assert_eq!(endpoints("http://a:2378", &both), ["http://a:2378", "http://b:2378"]);
+        assert_eq!(endpoints("https://a:2379", &[&["http://a:2378"], &["http://b:2378"]]), ["https://a:2379"]);
+    }
+}

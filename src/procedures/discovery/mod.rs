@@ -1,0 +1,42 @@
+//! Discovers a cluster from one address, and drafts its inventory.
+//!
+//! - Commands: `init`
+
+pub(crate) mod access;
+pub(crate) mod borrow;
+pub(crate) mod draft;
+pub(crate) mod hosts;
+pub(crate) mod problems;
+pub(crate) mod routes;
+mod service;
+pub(crate) mod tls_search;
+
+use crate::base::files::FileError;
+use crate::cluster::host::ClusterConfig;
+use crate::host::service::ServiceSeen;
+use crate::op::CallError;
+use crate::transport::Transport;
+use crate::transport::tls::TlsError;
+
+/// Connects to a drafted cluster with the operator's credentials.
+pub(crate) trait Connect: Sync {
+    fn connect(&self, cluster: &ClusterConfig) -> Result<Box<dyn Transport>, DiscoveryError>;
+}
+
+#[derive(Debug)]
+pub(crate) enum DiscoveryError {
+    /// The draft is not a valid inventory.
+    Draft(String),
+    Tls(TlsError),
+    Host(CallError),
+    /// A TLS file from a host cannot be kept in memory.
+    Buffer(&'static str, std::io::Error),
+    File(FileError),
+}
+
+/// The host from which the discovery starts, and what runs etcd there.
+pub(crate) struct Seed {
+    /// The name under which SSH reaches it.
+    pub(crate) host: String,
+    pub(crate) service: Box<ServiceSeen>,
+}

@@ -1,0 +1,235 @@
+//! Gives each member a URL and a route that work from this machine.
+
+use futures_util::future::join_all;
+
+use super::Seed;
+use super::access::{Access, Addresses, Prober, urls_in};
+use super::borrow::{Borrowed, HostFiles};
+use super::draft::{ClusterDraft, HostLine};
+use super::hosts::{self, FoundHost};
+use super::tls_search::Search;
+use super::{Connect, DiscoveryError};
+use crate::cluster::inventory::address::{Address, parse_url};
+use crate::cluster::member::Member;
+use crate::cluster::observed::{CauseKind, MemberSeen, Observed, Symptom};
+use crate::cluster::url_policy::UrlPolicy;
+use crate::op;
+use crate::op::look::HOST_LOOK_BOUND;
+use crate::transport::ask_host;
+use crate::transport::host::SshAliases;
+
+fn addresses(urls: &[String]) -> Vec<Address> {
+    urls.iter().filter_map(|url| parse_url(url)).collect()
+}
+
+fn members(observed: &Observed) -> impl Iterator<Item = &Member> {
+    observed.members.iter().filter_map(|seen| seen.member.as_ref())
+}
+
+/// Whether the member responded at the URL that it advertises, and that URL can be written to the inventory.
+pub(crate) fn works_as_advertised(
+    draft: &ClusterDraft,
+    observed: &Observed,
+    seen: &MemberSeen,
+    policy: &UrlPolicy,
+) -> bool {
+    let picked = seen.member.as_ref().and_then(|member| parse_url(policy.pick(&member.client_urls)?));
+    let Some(picked) = picked else { return true };
+    let is_ambiguous = draft.through_ssh && picked.is_local() && members(observed).count() > 1;
+    let responded = seen.raft_term.is_some() || seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth);
+    responded && !is_ambiguous && parse_url(&seen.endpoint) == Some(picked)
+}
+
+/// Records the host that was named as an SSH name of the members that run there.
+pub(super) fn name_seed(draft: &mut ClusterDraft, observed: &Observed, seed: &Seed) {
+    let own = urls_in(&seed.service, "initial-advertise-peer-urls");
+    let is_own = |member: &Member| {
+        let peers = addresses(&member.peer_urls);
+        // Members that reach each other over loopback share a host.
+        peers.iter().all(Address::is_local)
+            || peers.iter().any(|peer| own.contains(peer))
+            || own.is_empty() && seed.service.setting("name") == Some(member.name.as_str())
+            || members(observed).count() == 1
+    };
+    for member in members(observed).filter(|member| is_own(member)) {
+        draft.other_names.insert(member.id, seed.host.clone());
+    }
+}
+
+/// Has the host that was named resolve the names that this machine does not know. Returns whether it found any address.
+pub(super) async fn resolve_on_seed(
+    draft: &mut ClusterDraft,
+    connector: &dyn Connect,
+    found: &[FoundHost],
+    (seed, aliases): (&Seed, &SshAliases),
+) -> Result<bool, DiscoveryError> {
+    let unknown = found.iter().filter(|one| one.lacks_ssh_name());
+    let unknown: Vec<&Member> = unknown.filter_map(|one| one.member.as_ref()).collect();
+    if unknown.is_empty() {
+        return Ok(false);
+    }
+    let transport = connector.connect(&hosts::with_hosts(draft, std::slice::from_ref(&seed.host))?)?;
+    let peer_urls = unknown.iter().flat_map(|member| member.peer_urls.clone()).collect();
+    let query = op::InspectWithLinks { peer_urls, ..Default::default() };
+    let links =
+        ask_host(&seed.host, query, &*transport, HOST_LOOK_BOUND).await.map(|seen| seen.peer_links).unwrap_or_default();
+    let mut has_new = false;
+    for member in unknown {
+        let own = links.iter().filter(|link| member.peer_urls.contains(&link.url));
+        if let Some(address) = own.filter_map(|link| link.address).find(|address| !address.is_loopback()) {
+            let address = address.to_string();
+            let alias = aliases.find(std::slice::from_ref(&address), Some(&seed.host)).await;
+            let is_known = addresses(&member.peer_urls).iter().any(|peer| peer.host == address);
+            if alias.is_some() || !is_known {
+                draft.other_names.insert(member.id, alias.unwrap_or(address));
+                has_new = true;
+            }
+        }
+    }
+    Ok(has_new)
+}
+
+/// The members that are not reached at their advertised URLs.
+#[derive(Default)]
+pub(crate) struct Routes {
+    /// By the host's name in the inventory.
+    changed: Vec<(String, Access)>,
+    /// Members whose port is closed, and whose host does not allow a tunnel.
+    pub(crate) blocked: Vec<String>,
+}
+
+/// The members and their hosts.
+pub(crate) struct Survey<'a> {
+    pub(crate) connector: &'a dyn Connect,
+    pub(crate) observed: &'a Observed,
+    pub(crate) found: &'a [FoundHost],
+}
+
+/// The result for one member.
+enum Outcome {
+    Unchanged,
+    Changed(Access),
+    Blocked,
+}
+
+impl Survey<'_> {
+    pub(crate) async fn routes(
+        &self,
+        draft: &mut ClusterDraft,
+        borrowed: &mut Borrowed,
+    ) -> Result<Routes, DiscoveryError> {
+        let policy = UrlPolicy::of(&draft.cluster().map_err(DiscoveryError::Draft)?);
+        let row = |one: &FoundHost| {
+            let member = one.member.as_ref()?;
+            self.observed.members.iter().find(|seen| seen.member.as_ref() == Some(member))
+        };
+        let lost = self.found.iter().filter_map(|one| Some((one, row(one)?)));
+        let lost: Vec<_> = lost.filter(|(_, seen)| !works_as_advertised(draft, self.observed, seen, &policy)).collect();
+        for (one, _) in &lost {
+            if let (Ok(ssh), Some(service), true) = (&one.ssh, one.service.as_deref(), borrowed.has_ca(draft)) {
+                let files = HostFiles::of(draft, self.connector, ssh)?;
+                let read = async |path: &str, length: u64| files.read(path, length).await;
+                if let Some(trust) = (Search { service, read }).trust().await {
+                    borrowed.add_ca(draft, ssh, trust)?;
+                }
+            }
+        }
+        let draft = &*draft;
+        let outcomes = join_all(lost.iter().map(|(one, seen)| self.outcome(draft, one, seen, &policy))).await;
+        let mut routes = Routes::default();
+        for ((one, _), outcome) in lost.iter().zip(outcomes) {
+            match outcome? {
+                Outcome::Unchanged => {}
+                Outcome::Changed(access) => routes.changed.push((one.name.clone(), access)),
+                Outcome::Blocked => routes.blocked.push(one.name.clone()),
+            }
+        }
+        Ok(routes)
+    }
+
+    async fn outcome(
+        &self,
+        draft: &ClusterDraft,
+        one: &FoundHost,
+        seen: &MemberSeen,
+        policy: &UrlPolicy,
+    ) -> Result<Outcome, DiscoveryError> {
+        let Some(member) = &one.member else { return Ok(Outcome::Unchanged) };
+        let Some(picked) = policy.pick(&member.client_urls).and_then(parse_url) else { return Ok(Outcome::Unchanged) };
+        let others = addresses(&member.client_urls).into_iter().filter(|at| at.is_https == picked.is_https);
+        let known = Addresses {
+            name: &one.name,
+            ssh: one.ssh.as_deref().ok(),
+            advertised: std::iter::once(picked.clone()).chain(others).collect(),
+            peers: addresses(&member.peer_urls),
+            service: one.service.as_deref(),
+            has_others: members(self.observed).count() > 1,
+        };
+        let prober = Prober { draft, connector: self.connector, ssh: known.ssh, member: Some(member.id) };
+        let is_stopped = known.service.is_some_and(|service| service.exists && !service.is_active());
+        // With several members, the URL that responded may be a load balancer's.
+        let responded = seen.raft_term.map(|_| Access { url: seen.endpoint.clone(), through_ssh: draft.through_ssh });
+        let mut access = responded.clone().filter(|_| !known.has_others);
+        let mut is_blocked = false;
+        if access.is_none() && !is_stopped && !draft.through_ssh {
+            access = prober.first_direct(known.direct()).await;
+        }
+        if access.is_none() && !is_stopped {
+            match prober.first_tunnel(known.tunneled()).await? {
+                Ok(tunnel) => access = Some(tunnel),
+                Err(error) => {
+                    is_blocked = error.is_some_and(|error| error.symptom == Some(Symptom::ForwardingDisabled));
+                }
+            }
+        }
+        // Several hosts cannot share a loopback URL, and on this machine it would lead to another etcd.
+        let fallback = || Access { url: known.on_loopback(&picked).url(), through_ssh: true };
+        let access =
+            access.or(responded).or_else(|| (picked.is_local() && !self.is_on_this_machine(draft)).then(fallback));
+        Ok(match access {
+            Some(access) if access.url != picked.url() || access.through_ssh != draft.through_ssh => {
+                Outcome::Changed(access)
+            }
+            None if is_blocked => Outcome::Blocked,
+            _ => Outcome::Unchanged,
+        })
+    }
+
+    fn is_on_this_machine(&self, draft: &ClusterDraft) -> bool {
+        let is_local =
+            |seen: &MemberSeen| seen.raft_term.is_some() && parse_url(&seen.endpoint).is_some_and(|at| at.is_local());
+        !draft.through_ssh && self.observed.members.iter().any(is_local)
+    }
+}
+
+impl Routes {
+    /// Writes the routes into the draft's hosts and endpoints.
+    pub(crate) fn apply(&self, draft: &mut ClusterDraft, found: &[FoundHost], policy: &UrlPolicy) {
+        if self.changed.is_empty() {
+            return;
+        }
+        let mut endpoints = Vec::new();
+        for (one, member) in found.iter().filter_map(|one| Some((one, one.member.as_ref()?))) {
+            let Some((_, access)) = self.changed.iter().find(|(name, _)| *name == one.name) else {
+                endpoints.extend(policy.pick(&member.client_urls).map(|url| url.trim_end_matches('/').to_owned()));
+                continue;
+            };
+            endpoints.push(access.url.clone());
+            let place = draft.hosts.iter().position(|line| line.name == one.name).unwrap_or_else(|| {
+                draft.hosts.push(HostLine { name: one.name.clone(), ..HostLine::default() });
+                draft.hosts.len() - 1
+            });
+            let keys = &mut draft.hosts[place].keys;
+            keys.retain(|(key, _)| *key != "client_url");
+            keys.push(("client_url", access.url.clone()));
+            if one.name != member.name {
+                // The client URL no longer links the host to its member.
+                keys.extend(member.peer_urls.first().map(|url| ("peer_url", url.clone())));
+            }
+            if access.through_ssh != draft.through_ssh {
+                keys.push(("api", "ssh".to_owned()));
+            }
+        }
+        draft.endpoints = endpoints;
+    }
+}

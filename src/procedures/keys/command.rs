@@ -1,0 +1,39 @@
+//! Builds suggested commands that select keys.
+
+use crate::base::hint::{Command, etcdops};
+use crate::base::printable::key_text;
+use crate::etcd_files::keys::Selection;
+
+/// The command with the selection and these flags. The argument parser takes no key for a flag.
+pub fn selecting(name: &'static str, keys: &Selection, flags: impl IntoIterator<Item = impl AsRef<str>>) -> Command {
+    let mut command = etcdops(name);
+    for (flag, value) in [("--prefix", &keys.prefix), ("--namespace", &keys.namespace)] {
+        command = match value {
+            Some(value) if value.starts_with('-') => command.arg(format!("{flag}={value}")),
+            Some(value) => command.args([flag, value]),
+            None => command,
+        };
+    }
+    match &keys.key {
+        Some(key) if key.starts_with('-') => command.args(flags).args(["--", key]),
+        key => command.args(key).args(flags),
+    }
+}
+
+/// Like [`selecting`], for one key.
+pub fn for_key(name: &'static str, key: &[u8], flags: impl IntoIterator<Item = impl AsRef<str>>) -> Command {
+    selecting(name, &Selection { key: Some(key_text(key)), ..Selection::default() }, flags)
+}
+
+/// The flags that name a backup and, optionally, one of its revisions.
+pub fn source_flags(backup: &str, revision: Option<u64>) -> Vec<String> {
+    let revision = revision.into_iter().flat_map(|revision| ["--revision".to_owned(), revision.to_string()]);
+    revision.chain(["--from", backup].map(str::to_owned)).collect()
+}
+
+/// The command that reverts the selected keys of the row of `history` that has this revision.
+pub fn revert(keys: &Selection, backup: &str, change: u64, (leased, overwrite): (bool, bool)) -> Command {
+    let change = change.to_string();
+    let options = [leased.then_some("--leased"), overwrite.then_some("--overwrite")];
+    selecting("restore-keys", keys, options.into_iter().flatten().chain(["--change", &change, "--from", backup]))
+}

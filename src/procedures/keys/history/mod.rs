@@ -1,0 +1,74 @@
+//! Divides the key history of a database into rows, each of which is probably one action, in bounded memory.
+//!
+//! 1. `changes` turns the entries of each key into changes.
+//! 2. `rows` visits the changes in the order of their revisions, and assigns each revision to a row. `actions` decides for Kubernetes
+//!    objects, and `bursts` for other keys.
+//! 3. `summary` ranks the rows for `history`. `restore-keys --change` reads the members of one row instead.
+//!
+//! The rows do not depend on the selection of keys, so both commands find the same rows.
+
+mod actions;
+mod bursts;
+mod change;
+mod changes;
+mod rows;
+mod scope;
+mod summary;
+mod times;
+
+#[cfg(test)]
+mod tests;
+
+use std::ops::RangeInclusive;
+
+use jiff::Timestamp;
+
+use crate::etcd_files::keys::{DatabasePart, KeyValues, Selection, revisions};
+use crate::etcd_files::{Damage, Manifest};
+
+pub use change::{Change, ChangeKind};
+pub use rows::Members;
+pub use scope::Scope;
+pub use summary::{History, Listing, Row, State, Subject};
+
+/// The part of the history to search.
+#[derive(Clone, Debug)]
+pub struct Query<'a> {
+    /// A selected Kubernetes object includes the objects that were deleted with it.
+    pub selection: &'a Selection,
+    /// The revisions that can be read.
+    pub revisions: RangeInclusive<u64>,
+}
+
+impl<'a> Query<'a> {
+    /// Searches the whole history of a backup.
+    pub fn of(manifest: &Manifest, source: &DatabasePart, selection: &'a Selection) -> Result<Self, Damage> {
+        let revisions = if manifest.lacks_history() { manifest.revisions() } else { revisions(source)? };
+        Ok(Self { selection, revisions })
+    }
+}
+
+/// The rows that are most likely to be mistakes. `taken` is the time at which the database was at its last revision.
+pub fn search(
+    source: &DatabasePart,
+    query: &Query<'_>,
+    listing: Listing,
+    taken: Option<Timestamp>,
+) -> Result<History, Damage> {
+    let values = KeyValues::open(source)?;
+    let (changes, times) = changes::read(source, &values, query, None)?;
+    let assigned = rows::assign(changes, (&values, &times), query, None)?;
+    let mut history = summary::rank(assigned, &values, listing)?;
+    for row in &mut history.rows {
+        row.time = times.at(row.first, taken);
+    }
+    Ok(history)
+}
+
+/// The first revision of the row that has this revision, and its selected changes. `None`: no row has it.
+pub fn row_at(source: &DatabasePart, query: &Query<'_>, revision: u64) -> Result<Option<(u64, Members)>, Damage> {
+    let values = KeyValues::open(source)?;
+    let (changes, times) = changes::read(source, &values, query, Some(revision))?;
+    let assigned = rows::assign(changes, (&values, &times), query, Some(revision))?;
+    Ok(assigned.members.only.map(|row| (row, assigned.members)))
+}

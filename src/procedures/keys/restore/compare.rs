@@ -1,0 +1,212 @@
+//! Compares a backup with the cluster. Both are read in the order of their keys.
+
+use std::cmp::Ordering;
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+
+use tokio::task::block_in_place;
+
+use super::handling::Handling;
+use super::leased::LeasedKeys;
+use super::list::{Difference, ListDraft};
+use super::live::LiveKeys;
+use super::tally::Tally;
+use super::{AskedMember, KeyRestorer, MOST_AT_ONCE, objects, refused, revert, undo};
+use crate::etcd_files::StoredBackup;
+use crate::etcd_files::keys::{DatabasePart, Keys, Mark};
+use crate::op::etcd::COMPACTED;
+use crate::op::keys::{CompareKeys, KeySeen, KeysCompared};
+use crate::op::{CallError, LibraryAnswer};
+use crate::procedures::keys::history::{Query, row_at};
+
+const WHAT: &str = "compare the cluster with the backup";
+/// Bytes of values that are requested at a time. They are counted in the backup; the values in the cluster may be longer.
+const VALUES_AT_ONCE: u64 = 4 << 20;
+/// The most differences that are held in memory.
+const MOST_WAITING: usize = 10_000;
+/// The number of attempts: the cluster may compact the revision that a comparison reads.
+const TRIES: usize = 3;
+
+impl KeyRestorer<'_> {
+    pub(super) async fn compare(
+        self,
+        compare: &CompareKeys,
+        member: AskedMember<'_>,
+    ) -> Result<LibraryAnswer, CallError> {
+        self.forget_old_lists();
+        member.watch.line("reads the backup");
+        let kept = block_in_place(|| self.source(&compare.backup, compare.undo, WHAT))?;
+        let (stored, _plain) = block_in_place(|| self.0.database(&kept, compare.revision))?;
+        let mut tries = 1;
+        loop {
+            match Box::pin(self.make_list((&kept, &stored), compare, member)).await {
+                Err(error) if error.message.contains(COMPACTED) && tries < TRIES => tries += 1,
+                Err(error) => {
+                    self.forget_list(&compare.run);
+                    return Err(error);
+                }
+                Ok(found) => return Ok(LibraryAnswer::KeysCompared(Box::new(found))),
+            }
+        }
+    }
+
+    async fn make_list(
+        self,
+        (kept, stored): (&StoredBackup, &DatabasePart),
+        compare: &CompareKeys,
+        member: AskedMember<'_>,
+    ) -> Result<KeysCompared, CallError> {
+        let folder = self.list_folder(&compare.run);
+        let Some(change) = compare.change else {
+            let draft = ListDraft::begin(&folder)?;
+            let found = if compare.undo {
+                Box::pin(undo::compare(stored, member, draft)).await?
+            } else {
+                Box::pin(compare_all(stored, compare, member, draft)).await?
+            };
+            return Box::pin(objects::prepare(found, &folder, [stored, stored], compare, member)).await;
+        };
+        let damaged = |damage| refused(WHAT, damage);
+        let query = Query::of(&kept.manifest, stored, &compare.selection).map_err(damaged)?;
+        let Some((row, members)) = block_in_place(|| row_at(stored, &query, change)).map_err(damaged)? else {
+            return Ok(KeysCompared::default());
+        };
+        // The objects that the row needs are looked up as they were before it.
+        let revision = Some(row.saturating_sub(1).max(*query.revisions.start()));
+        let (earlier, _plain) = block_in_place(|| self.0.database(kept, revision))?;
+        let compare = &CompareKeys { revision, ..compare.clone() };
+        let sources = [stored, &earlier];
+        let found = Box::pin(revert::compare(members, sources, compare, member, ListDraft::begin(&folder)?)).await?;
+        Box::pin(objects::prepare(found, &folder, sources, compare, member)).await
+    }
+}
+
+async fn compare_all(
+    stored: &DatabasePart,
+    compare: &CompareKeys,
+    member: AskedMember<'_>,
+    draft: ListDraft,
+) -> Result<KeysCompared, CallError> {
+    let hasher = RandomState::new();
+    let keys = block_in_place(|| Keys::hashed(stored, &compare.selection, &hasher));
+    let mut keys = keys.map_err(|damage| refused(WHAT, damage))?;
+    let mut live = LiveKeys::new(member, &compare.selection);
+    let mut comparison = KeyComparison {
+        compare,
+        member,
+        hasher,
+        tally: Tally::new(draft),
+        waiting: Vec::new(),
+        open: (0, 0),
+        leased: LeasedKeys::new(stored, compare),
+    };
+    let mut next = || keys.next_present().map_err(|damage| refused(WHAT, damage));
+    let (mut wanted, mut seen) = (next()?, live.next().await?);
+    comparison.tally.found.revision = live.revision;
+    loop {
+        let order = match (&wanted, &seen) {
+            (None, None) => break,
+            (Some(_), None) => Ordering::Less,
+            (None, Some(_)) => Ordering::Greater,
+            (Some((key, _)), Some(seen)) => key.cmp(&seen.key),
+        };
+        let pair = (if order.is_le() { wanted.take() } else { None }, if order.is_ge() { seen.take() } else { None });
+        comparison.take(pair).await?;
+        if order.is_le() {
+            wanted = next()?;
+        }
+        if order.is_ge() {
+            seen = live.next().await?;
+        }
+    }
+    comparison.finish().await
+}
+
+/// The result of a full read of a key in the cluster.
+struct LiveValue {
+    hash: u64,
+    leased: bool,
+    object: Handling,
+}
+
+struct KeyComparison<'a> {
+    compare: &'a CompareKeys,
+    member: AskedMember<'a>,
+    hasher: RandomState,
+    tally: Tally,
+    /// Possible differences. Those whose key is in the cluster are open: their value and lease are not read yet.
+    waiting: Vec<(Difference, Mark)>,
+    /// The number of open keys, and the bytes of their values in the backup.
+    open: (usize, u64),
+    leased: LeasedKeys<'a>,
+}
+
+impl KeyComparison<'_> {
+    /// Takes a key of the backup, of the cluster, or of both.
+    async fn take(&mut self, pair: (Option<(Vec<u8>, Mark)>, Option<KeySeen>)) -> Result<(), CallError> {
+        let (wanted, seen) = pair;
+        let modified = seen.as_ref().map_or(0, |seen| seen.modified);
+        let (key, mark) = match (wanted, seen) {
+            (Some(wanted), _) => wanted,
+            (None, Some(seen)) if self.compare.delete_extra => (seen.key, Mark::default()),
+            _ => return Ok(()),
+        };
+        let exists = mark != Mark::default();
+        self.tally.found.in_backup += u64::from(exists);
+        if self.leased.withholds(&key, mark.leased).map_err(|damage| refused(WHAT, damage))? {
+            return Ok(());
+        }
+        if mark.leased && !self.compare.leased {
+            self.tally.found.leased += 1;
+            return Ok(());
+        }
+        let value = exists.then_some((mark.revision.main, mark.revision.sub));
+        let despite_lease = self.compare.leased && exists;
+        let difference = Difference { key, seen: modified, value, despite_lease, object: Handling::default() };
+        if difference.is_in_cluster() {
+            self.open.0 += 1;
+            self.open.1 += mark.bytes;
+        }
+        self.waiting.push((difference, mark));
+        if self.open.0 == MOST_AT_ONCE || self.open.1 > VALUES_AT_ONCE || self.waiting.len() > MOST_WAITING {
+            self.settle().await?;
+        }
+        Ok(())
+    }
+
+    /// Checks the values and leases of open keys, and adds all differences to the list.
+    async fn settle(&mut self) -> Result<(), CallError> {
+        let waiting = std::mem::take(&mut self.waiting);
+        self.open = (0, 0);
+        let open = waiting.iter().filter(|(difference, _)| difference.is_in_cluster());
+        let keys: Vec<Vec<u8>> = open.map(|(difference, _)| difference.key.clone()).collect();
+        let mut live = HashMap::new();
+        let hasher = &self.hasher;
+        self.member
+            .read(keys, self.tally.found.revision, |key, _, content| {
+                let hash = hasher.hash_one(content.value.expose().as_slice());
+                let object = Handling::of_live(&key, content.value.expose());
+                live.insert(key, LiveValue { hash, leased: content.leased, object });
+            })
+            .await?;
+        for (mut difference, mark) in waiting {
+            let live = live.get(&difference.key);
+            if live.is_some_and(|live| live.leased) && !difference.despite_lease {
+                self.tally.found.leased += 1;
+                continue;
+            }
+            if difference.value.is_some() && live.is_some_and(|live| live.hash == mark.value) {
+                self.tally.found.same += 1;
+                continue;
+            }
+            difference.object = live.map(|live| live.object.clone()).unwrap_or_default();
+            self.tally.add(&difference, mark.bytes)?;
+        }
+        Ok(())
+    }
+
+    async fn finish(mut self) -> Result<KeysCompared, CallError> {
+        self.settle().await?;
+        self.tally.finish(self.member, Some(&self.compare.selection), self.leased.warnings()).await
+    }
+}

@@ -1,0 +1,179 @@
+//! Restores keys of a backup in the cluster: compares both, and then writes the differences from the list that the comparison made.
+//!
+//! The list is in a hidden folder of the library, one for each run. It has names of keys and revisions, but no values. With it a run
+//! that was killed continues where it was, and notices which keys other clients have changed since. It is removed when the run no
+//! longer needs it.
+
+mod batch;
+mod compare;
+mod handling;
+mod leased;
+mod list;
+mod live;
+mod objects;
+mod revert;
+mod tally;
+mod undo;
+mod verify;
+mod write;
+
+pub use list::KeyChangeList;
+
+use std::collections::HashSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::base::clock;
+use crate::base::files::safe_name;
+use crate::base::id::RunId;
+use crate::base::ownership::{self, Kind};
+use crate::etcd_files::StoredBackup;
+use crate::op::keys::{KeyContent, KeySeen, KeysRestored};
+use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, LibraryAnswer, LibraryOp, Watch};
+use crate::procedures::backup::store::{KEY_LIST_PREFIX, KEY_RECORD_AGE, Library, refused};
+use crate::transport::etcd::Etcd;
+
+const READ: &str = "read keys";
+/// The default of etcd's `--max-txn-ops`.
+const MOST_AT_ONCE: usize = 128;
+/// The most names of keys that are reported.
+const NAMES: usize = 20;
+
+/// Restores keys from the backups of one cluster.
+#[derive(Clone, Copy)]
+pub struct KeyRestorer<'a>(pub &'a Library);
+
+impl KeyRestorer<'_> {
+    /// `None`: the operation is not about keys. `bound` is the time limit of each answer.
+    pub async fn perform(
+        self,
+        op: &LibraryOp,
+        etcd: &Etcd,
+        bound: Duration,
+        watch: &dyn Watch,
+    ) -> Option<Result<LibraryAnswer, CallError>> {
+        let member = |endpoint| AskedMember { etcd, endpoint, bound, watch };
+        let answer = match op {
+            LibraryOp::CompareKeys(compare) => self.compare(compare, member(&compare.endpoint)).await,
+            LibraryOp::RestoreKeys(restore) => self.write(restore, member(&restore.endpoint)).await,
+            _ => return None,
+        };
+        self.0.share_own_entries();
+        Some(answer)
+    }
+
+    fn list_folder(self, run: &RunId) -> PathBuf {
+        self.0.directory().join(format!("{KEY_LIST_PREFIX}{run}"))
+    }
+
+    /// The list of a run with this BLAKE3, if there is one.
+    pub fn listed(self, run: &RunId, list: &str) -> Result<Option<KeyChangeList>, CallError> {
+        KeyChangeList::open(self.list_folder(run).join(safe_name(list)))
+    }
+
+    /// What a run has written.
+    pub fn restored(self, run: &RunId) -> KeysRestored {
+        KeyChangeList::progress(&self.list_folder(run)).restored
+    }
+
+    /// Removes the list of a run, which then cannot be resumed.
+    pub fn forget_list(self, run: &RunId) {
+        // If this fails, the list does no harm, and is removed later.
+        let _ = ownership::delete(&self.list_folder(run), Kind::KeyLists);
+    }
+
+    fn forget_old_lists(self) {
+        let Ok(entries) = std::fs::read_dir(self.0.directory()) else {
+            return;
+        };
+        for entry in entries.flatten() {
+            let changed = entry.metadata().and_then(|metadata| metadata.modified()).ok();
+            let age = changed.and_then(|at| std::time::SystemTime::from(clock::now()).duration_since(at).ok());
+            let name = entry.file_name();
+            let run = name.to_str().and_then(|name| name.strip_prefix(KEY_LIST_PREFIX));
+            let is_list = run.is_some_and(|run| run.parse::<RunId>().is_ok());
+            if is_list && age.is_some_and(|age| age > KEY_RECORD_AGE) {
+                let _ = ownership::delete(&entry.path(), Kind::KeyLists);
+            }
+        }
+    }
+
+    /// Finds a backup, or with `undo` the undo record of the run with this name.
+    fn source(self, name: &str, undo: bool, what: &str) -> Result<StoredBackup, CallError> {
+        if undo { self.0.undo_records().named(name, what) } else { self.0.named(name, what) }
+    }
+}
+
+/// The member that gets the requests.
+#[derive(Clone, Copy)]
+struct AskedMember<'a> {
+    etcd: &'a Etcd,
+    endpoint: &'a str,
+    bound: Duration,
+    watch: &'a dyn Watch,
+}
+
+impl AskedMember<'_> {
+    async fn ask(self, op: &EtcdOp) -> Result<EtcdAnswer, CallError> {
+        self.etcd.perform(self.endpoint, op, self.bound, self.watch).await
+    }
+
+    /// Reads keys with their content at a revision (0: the latest), and calls `each` for every key that exists.
+    async fn read(
+        self,
+        keys: Vec<Vec<u8>>,
+        revision: u64,
+        mut each: impl FnMut(Vec<u8>, u64, KeyContent) + Send,
+    ) -> Result<(), CallError> {
+        self.read_in_parts(keys, revision, true, |seen| {
+            let content = seen.content.ok_or_else(|| self.unexpected_answer(READ))?;
+            each(seen.key, seen.modified, content);
+            Ok(())
+        })
+        .await
+    }
+
+    /// The keys among these that exist now.
+    async fn existing(self, keys: Vec<Vec<u8>>) -> Result<HashSet<Vec<u8>>, CallError> {
+        let mut found = HashSet::new();
+        self.read_in_parts(keys, 0, false, |seen| {
+            found.insert(seen.key);
+            Ok(())
+        })
+        .await?;
+        Ok(found)
+    }
+
+    /// Halves each request that exceeds a limit of the cluster, such as `--max-txn-ops`.
+    async fn read_in_parts(
+        self,
+        keys: Vec<Vec<u8>>,
+        revision: u64,
+        values: bool,
+        mut each: impl FnMut(KeySeen) -> Result<(), CallError> + Send,
+    ) -> Result<(), CallError> {
+        let mut parts: Vec<Vec<Vec<u8>>> = keys.chunks(MOST_AT_ONCE).map(<[_]>::to_vec).collect();
+        while let Some(mut keys) = parts.pop() {
+            match self.ask(&EtcdOp::ReadKeys { keys: keys.clone(), revision, values }).await {
+                Ok(EtcdAnswer::Keys { keys, .. }) => keys.into_iter().try_for_each(&mut each)?,
+                Ok(_) => return Err(self.unexpected_answer(READ)),
+                Err(error) if is_too_large(&error) && keys.len() > 1 => {
+                    let rest = keys.split_off(keys.len() / 2);
+                    parts.extend([rest, keys]);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// An answer that does not fit the question.
+    fn unexpected_answer(self, what: &str) -> CallError {
+        CallError::new(Fault::Garbage, what, self.endpoint, "an answer of another kind")
+    }
+}
+
+/// Whether etcd refused a request because it, or its answer, was too long.
+fn is_too_large(error: &CallError) -> bool {
+    ["too large", "larger than max", "too many operations"].iter().any(|text| error.message.contains(text))
+}

@@ -1,0 +1,218 @@
+//! Prepares a list of differences that has Kubernetes objects: adds the objects that they need, finds conflicts with the cluster, and
+//! sorts the writes. The list is read several times. Only owners, volumes, namespaces, CRDs and services are held in memory.
+
+mod conflicts;
+mod needs;
+mod order;
+mod owners;
+mod survey;
+
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+
+use tokio::task::block_in_place;
+
+use self::order::{Order, is_new};
+use self::owners::{MAX_TRACKED, parents_of};
+use self::survey::Survey;
+use super::list::{Difference, KeyChangeList, ListDraft};
+use super::{AskedMember, refused};
+use crate::base::counted::{and_list, grouped};
+use crate::etcd_files::keys::{DatabasePart, KeyValues, Mark, Sorter, unsorted};
+use crate::etcd_files::kubernetes::{REGISTRY, Value};
+use crate::op::CallError;
+use crate::op::keys::{CompareKeys, KeysCompared};
+use crate::procedures::keys::role::{Role, definition_of};
+
+const WHAT: &str = "order the Kubernetes objects";
+/// The number of objects that a plan names for one kind of warning.
+const EXAMPLES: usize = 3;
+
+/// The differences with the values that they write.
+struct Changes<'a> {
+    folder: &'a Path,
+    digest: String,
+    stored: &'a DatabasePart,
+    additions: Vec<Difference>,
+}
+
+impl Changes<'_> {
+    fn open(&self) -> Result<KeyChangeList, CallError> {
+        KeyChangeList::open(self.folder.join(&self.digest))?.ok_or_else(|| refused(WHAT, "the list of keys is missing"))
+    }
+
+    /// The value is `Other` for a deletion, and for a key outside `/registry/`.
+    fn each(&self, mut visit: impl FnMut(Difference, &Value) -> Result<(), CallError>) -> Result<(), CallError> {
+        block_in_place(|| {
+            let values = KeyValues::open(self.stored).map_err(|damage| refused(WHAT, damage))?;
+            let mut list = self.open()?;
+            let listed = std::iter::from_fn(|| list.next_difference().transpose());
+            for difference in listed.chain(self.additions.iter().cloned().map(Ok)) {
+                let difference = difference?;
+                let value = Value::parse(&value_of(&values, &difference)?);
+                visit(difference, &value)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Adds differences outside the selection, and counts them.
+    fn extend(
+        &mut self,
+        more: Vec<Difference>,
+        survey: &mut Survey,
+        found: &mut KeysCompared,
+    ) -> Result<(), CallError> {
+        let values = KeyValues::open(self.stored).map_err(|damage| refused(WHAT, damage))?;
+        for difference in more {
+            let value = value_of(&values, &difference)?;
+            survey.add(&difference, &Value::parse(&value));
+            found.added += 1;
+            found.bytes += value.len() as u64;
+            self.additions.push(difference);
+        }
+        Ok(())
+    }
+}
+
+fn value_of(values: &KeyValues<'_, DatabasePart>, difference: &Difference) -> Result<Vec<u8>, CallError> {
+    match difference.revision().filter(|_| difference.key.starts_with(REGISTRY.as_bytes())) {
+        Some(revision) => values.at(revision, &difference.key).map_err(|damage| refused(WHAT, damage)),
+        None => Ok(Vec::new()),
+    }
+}
+
+/// Replaces the list of a comparison. A list without readable or encrypted objects stays as it is.
+///
+/// `stored` has the values of the list. The objects that they need are looked up in `earlier`.
+pub(super) async fn prepare(
+    mut found: KeysCompared,
+    folder: &Path,
+    [stored, earlier]: [&DatabasePart; 2],
+    compare: &CompareKeys,
+    member: AskedMember<'_>,
+) -> Result<KeysCompared, CallError> {
+    if !found.kubernetes {
+        return Ok(found);
+    }
+    let mut changes = Changes { folder, digest: found.list.clone(), stored, additions: Vec::new() };
+    let mut survey = Survey::default();
+    changes.each(|difference, value| {
+        survey.add(&difference, value);
+        Ok(())
+    })?;
+    if !survey.has_objects {
+        return Ok(found);
+    }
+    let needs = needs::find(&mut survey, earlier, compare, member).await?;
+    changes.extend(needs.additions, &mut survey, &mut found)?;
+    changes.each(|difference, value| {
+        if is_new(&difference, value) {
+            survey.owners.add_new(&difference.key, value);
+        }
+        Ok(())
+    })?;
+    survey.owners.measure();
+
+    let mut findings = conflicts::find(&survey, member).await?;
+    let mut warnings = needs.warnings;
+    let mut kept = Vec::new();
+    if compare.undo {
+        let list = changes.open()?;
+        let occupied = conflicts::occupied(&survey, list, member).await?;
+        warnings.extend(conflicts::occupied_warnings(&occupied));
+        found.removed -= occupied.len() as u64;
+        kept.extend(occupied.into_keys());
+    } else {
+        warnings.extend(needs::missing_owners(&mut survey.owners, compare, member).await?);
+        if !survey.encryptions.is_empty() && compare.selection.namespace.is_none() {
+            warnings.push(
+                "Kubernetes deletes an object whose owner is gone. Owners of encrypted objects are unknown.".into(),
+            );
+        }
+    }
+    if survey.owners.overflow {
+        let limit = grouped(MAX_TRACKED as u64);
+        warnings.push(format!("Only {limit} owners and volumes are checked. Restore fewer namespaces at a time."));
+    }
+    findings.warnings.splice(..0, warnings);
+    found.objects = Some(findings);
+    found.list = write_in_order(&changes, &survey, compare.undo, |difference, value| {
+        // The owner was written since, and has pods of its own.
+        let is_orphan = compare.change.is_some()
+            && !difference.is_in_cluster()
+            && matches!(value, Value::Object(object) if survey.owners.is_orphan(&difference.key, &parents_of(object)));
+        found.added -= u64::from(is_orphan);
+        is_orphan || kept.contains(&difference.key)
+    })?;
+    changes.open()?.remove();
+    Ok(found)
+}
+
+/// Writes the sorted list, and returns its digest.
+fn write_in_order(
+    changes: &Changes<'_>,
+    survey: &Survey,
+    is_undo: bool,
+    mut is_left_out: impl FnMut(&Difference, &Value) -> bool,
+) -> Result<String, CallError> {
+    let mut order = order_of(survey, is_undo);
+    if !survey.encryptions.is_empty() {
+        changes.each(|difference, value| {
+            order.custom_depth = order.custom_depth.max(custom_depth(survey, &difference, value));
+            Ok(())
+        })?;
+    }
+    let failed = |error: std::io::Error| refused(WHAT, unsorted(&error));
+    let mut sorter = Sorter::default();
+    changes.each(|difference, value| {
+        if is_left_out(&difference, value) {
+            return Ok(());
+        }
+        for (position, write) in order.place(difference, value) {
+            // The sorter carries the write behind its sort key.
+            let mut entry = position.sort_key(&write.key);
+            let mark = Mark { bytes: entry.len() as u64, ..Mark::default() };
+            serde_json::to_writer(&mut entry, &write).map_err(|error| refused(WHAT, error))?;
+            sorter.push(&entry, mark).map_err(failed)?;
+        }
+        Ok(())
+    })?;
+    let mut draft = ListDraft::begin_ordered(changes.folder)?;
+    let mut previous = None;
+    for entry in sorter.sorted().map_err(failed)? {
+        let (entry, mark) = entry.map_err(failed)?;
+        let json = usize::try_from(mark.bytes).ok().and_then(|start| entry.get(start..)).unwrap_or_default();
+        let mut write: Difference = serde_json::from_slice(json).map_err(|error| refused(WHAT, error))?;
+        let stage = entry[0];
+        write.object.wait = previous.filter(|previous| *previous != stage).map(|previous| order.wait(previous, stage));
+        previous = Some(stage);
+        draft.add(&write)?;
+    }
+    draft.finish()
+}
+
+fn order_of(survey: &Survey, is_undo: bool) -> Order<'_> {
+    let mut definitions = survey.owners.custom_in_between().filter_map(definition_of);
+    let needs_discovery = definitions.any(|key| survey.added_definitions.contains(key.as_bytes()));
+    Order { owners: &survey.owners, custom_depth: 0, needs_discovery, is_undo }
+}
+
+/// The depth of a new custom resource, and 0 for any other object.
+fn custom_depth(survey: &Survey, difference: &Difference, value: &Value) -> u8 {
+    match value {
+        Value::Object(object) if Role::of(&difference.key) == Role::Custom && is_new(difference, value) => {
+            survey.owners.depth_below(&parents_of(object))
+        }
+        _ => 0,
+    }
+}
+
+/// `a, b, c and 7 more`
+fn some_of(names: impl ExactSizeIterator<Item = String>) -> String {
+    let more = names.len().saturating_sub(EXAMPLES);
+    let shown: Vec<String> = names.take(EXAMPLES).chain((more > 0).then(|| format!("{more} more"))).collect();
+    and_list(&shown)
+}

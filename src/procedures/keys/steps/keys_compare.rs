@@ -1,0 +1,170 @@
+//! The action `keys.compare`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::base::hint::etcdops;
+use crate::etcd_files::keys::Selection;
+use crate::op::keys::{CompareKeys, KeysCompared};
+use crate::op::{LibraryOp, Look, Observations};
+use crate::procedures::keys::command::revert;
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, majority, unknown};
+
+/// Compares the keys of a backup with the live cluster. Read-only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct KeysCompare {
+    /// The backup's name in the backup store, or its absolute path.
+    pub backup: String,
+    /// Read the backup as of this revision instead of its last one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// Select only the keys of the row of `history` that has this revision, with their values from before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub change: Option<u64>,
+    /// With `change`, include the keys that were written since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overwrite: bool,
+    /// Select the keys with this prefix.
+    #[serde(default)]
+    pub prefix: Option<String>,
+    /// Select this Kubernetes namespace and its objects.
+    #[serde(default)]
+    pub namespace: Option<String>,
+    /// Select this key.
+    #[serde(default)]
+    pub key: Option<String>,
+    /// Mark keys that are not in the backup for deletion.
+    #[serde(default)]
+    pub delete_extra: bool,
+    /// Include keys that have a lease. They are restored without it.
+    #[serde(default)]
+    pub leased: bool,
+    /// Compare the state before the `restore-keys` run whose ID is in `backup`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undo: bool,
+    /// The client URL of a healthy voter, if there is one.
+    #[serde(default)]
+    pub endpoint: Option<String>,
+}
+
+pub const KIND: ActionKind = ActionKind::of::<KeysCompare>("keys.compare").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::number("total", "How many keys differ."),
+    Output::number("added", "The number of keys that the cluster lacks."),
+    Output::number("changed", "The number of keys with a different value."),
+    Output::number("removed", "The number of keys to delete."),
+    Output::number("same", "The number of unchanged keys."),
+    Output::number("leased", "The number of keys skipped because of a lease."),
+    Output::number("written_since", "The number of keys skipped because they were written after `change`."),
+    Output::text("overwrite_command", "With `change`, the command that also reverts those keys."),
+    Output::number("bytes", "The size of the values to write."),
+    Output::bool("kubernetes", "The selection includes Kubernetes objects."),
+    Output::list("without_namespace", "The missing namespaces of restored objects."),
+    Output::bool("objects", "Some values are readable or encrypted Kubernetes objects."),
+    Output::list("terminating", "The terminating namespaces and CRDs in the cluster."),
+    Output::list("terminating_in_backup", "The terminating namespaces and CRDs in the backup."),
+    Output::list("unused_encryption_keys", "The encryption keys that no live value uses."),
+    Output::list("taken_addresses", "The cluster IPs and node ports that other services have."),
+    Output::list("warnings", "Warnings for the plan."),
+    Output::text("list", "The digest of the list of differences, for `keys.restore`."),
+];
+
+impl KeysCompare {
+    fn selection(&self) -> Selection {
+        let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
+        Selection { prefix: given(&self.prefix), namespace: given(&self.namespace), key: given(&self.key) }
+    }
+
+    fn nothing_selected(&self) -> String {
+        let backup = &self.backup;
+        if let Some(change) = self.change {
+            let list = etcdops("history").args(["--all", "--backup", backup]);
+            return format!(
+                "backup {backup} has no change of these keys at revision {change}. To list its changes: {list}"
+            );
+        }
+        let revision = self.revision.into_iter().flat_map(|revision| ["--revision".to_owned(), revision.to_string()]);
+        let list = etcdops("backups keys").arg(backup).args(revision);
+        format!("backup {backup} has none of these keys: {list} lists those that it has")
+    }
+}
+
+impl Action for KeysCompare {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        format!("compare keys with those of backup {}", self.backup)
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        if self.backup.is_empty() {
+            return unknown("cannot restore keys: set the parameter `backup` or `file`");
+        }
+        if self.change.is_some() && (self.revision.is_some() || self.delete_extra || self.undo) {
+            return unknown("cannot combine `change` with `revision`, `delete_extra` or `undo`");
+        }
+        let Some(endpoint) = &self.endpoint else {
+            return unknown("cannot restore keys: no voter responds, and writes need quorum");
+        };
+        // The member that is compared may have diverged.
+        if majority::has_alarm(seen.cluster()?) {
+            return unknown(
+                "cannot restore keys: etcd refuses writes while a CORRUPT alarm is active. Next: etcdops alarms",
+            );
+        }
+        let found: &KeysCompared = seen.read(&Look::Library(LibraryOp::CompareKeys(CompareKeys {
+            backup: self.backup.clone(),
+            undo: self.undo,
+            revision: self.revision,
+            change: self.change,
+            overwrite: self.overwrite,
+            selection: self.selection(),
+            delete_extra: self.delete_extra,
+            leased: self.leased,
+            endpoint: endpoint.clone(),
+            run: site.run.clone(),
+        })))?;
+        // The prefix may be mistyped: with `delete_extra`, all keys below the wrong prefix would be deleted.
+        if found.in_backup == 0 && !self.undo {
+            return unknown(self.nothing_selected());
+        }
+        let overwrite = self.change.map(|change| revert(&self.selection(), &self.backup, change, (self.leased, true)));
+        let overwrite = overwrite.map(|command| command.to_string()).unwrap_or_default();
+        if found.written_since > 0 && found.added + found.changed + found.removed + found.same == 0 {
+            let skipped = found.warnings.first().map_or("", String::as_str);
+            return unknown(format!(
+                "cannot undo the change: all its keys were written since. {skipped} To discard those writes: {overwrite}"
+            ));
+        }
+        Ok(output(found, &overwrite))
+    }
+}
+
+fn output(found: &KeysCompared, overwrite_command: &str) -> Value {
+    let objects = found.objects.clone().unwrap_or_default();
+    let warnings = [found.warnings.clone(), objects.warnings].concat();
+    json!({
+        "total": found.added + found.changed + found.removed,
+        "added": found.added,
+        "changed": found.changed,
+        "removed": found.removed,
+        "same": found.same,
+        "leased": found.leased,
+        "written_since": found.written_since,
+        "overwrite_command": overwrite_command,
+        "bytes": found.bytes,
+        "kubernetes": found.kubernetes,
+        "without_namespace": found.without_namespace,
+        "objects": found.objects.is_some(),
+        "terminating": objects.terminating,
+        "terminating_in_backup": objects.terminating_in_backup,
+        "unused_encryption_keys": objects.unused_encryption_keys,
+        "taken_addresses": objects.taken_addresses,
+        "warnings": warnings,
+        "list": found.list,
+    })
+}

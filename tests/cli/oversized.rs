@@ -1,0 +1,92 @@
+//! Oversized input is refused with a short message, in bounded memory.
+
+use std::fs::File;
+use std::io::Write;
+use std::path::Path;
+
+use crate::support::cli::{Cli, program_path};
+
+const INVENTORY: &str = "clusters:\n  c:\n    endpoints: [http://127.0.0.1:1]\n    backups: {store: library}\n";
+
+/// Runs a command with 200 MB for data, 20 s of CPU time and files of 100 MB. It must end with `code` and say `words`.
+#[track_caller]
+fn refused(cli: &Cli, arguments: &[&str], code: i32, words: &str) {
+    let limits = "ulimit -d 200000; ulimit -t 20; ulimit -f 200000; exec \"$0\" \"$@\"";
+    let mut shell = cli.program_at(Path::new("/bin/sh"));
+    // Each thread of the runtime counts with its whole stack.
+    shell.env("TOKIO_WORKER_THREADS", "2").env("MALLOC_ARENA_MAX", "1");
+    let ended = shell.args(["-c", limits]).arg(program_path()).args(arguments).output().unwrap();
+    let said = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
+    assert!(said.len() < 20_000, "{arguments:?}: {} bytes of output", said.len());
+    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(ended.status.code() == Some(code) && said.contains(words), "{arguments:?}: {}: {said}", ended.status);
+}
+
+#[test]
+fn compressed_zeros_are_not_unpacked() {
+    let cli = Cli::new();
+    cli.write("etcdops.yaml", INVENTORY);
+    let frame = zstd::encode_all(&vec![0_u8; 16 << 20][..], 1).unwrap();
+    File::create(cli.work().join("zeros.zst")).unwrap().write_all(&frame.repeat(4096)).unwrap();
+    refused(&cli, &["backups", "add", "zeros.zst"], 3, "not a backup of etcd");
+    refused(&cli, &["backups", "verify", "zeros.zst"], 1, "not a backup of etcd");
+}
+
+#[test]
+fn an_archive_of_many_data_directories_names_five() {
+    let cli = Cli::new();
+    cli.write("etcdops.yaml", INVENTORY);
+    let mut archive = tar::Builder::new(std::io::BufWriter::new(File::create(cli.work().join("all.tar")).unwrap()));
+    for number in 0..60_000 {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(0);
+        header.set_mode(0o600);
+        archive.append_data(&mut header, format!("{number:05}/member/snap/db"), &[][..]).unwrap();
+    }
+    archive.into_inner().unwrap().flush().unwrap();
+    refused(
+        &cli,
+        &["backups", "add", "all.tar"],
+        3,
+        "60000 data directories (00000/, 00001/, 00002/, 00003/, 00004/, …)",
+    );
+}
+
+#[test]
+fn inventories_are_bounded_in_expansion_and_errors() {
+    let cli = Cli::new();
+    cli.write("etcdops.yaml", &format!("a: &a {}\nb:\n{}", "x".repeat(400_000), "- *a\n".repeat(100_000)));
+    refused(&cli, &["config", "show"], 2, "expands to more than 32 MiB");
+    for (head, indent) in [("", ""), (INVENTORY, "    "), ("clusters:\n", "  ")] {
+        let keys: String = (0..50_000).map(|number| format!("{indent}key{number}: 1\n")).collect();
+        cli.write("etcdops.yaml", &format!("{head}{keys}"));
+        refused(&cli, &["config", "show"], 2, "has more than 20 errors");
+    }
+}
+
+#[test]
+fn a_huge_file_is_not_read() {
+    let cli = Cli::new();
+    cli.write("etcdops.yaml", INVENTORY);
+    File::create(cli.work().join("huge.yaml")).unwrap().set_len(3 << 30).unwrap();
+    refused(&cli, &["--config", "huge.yaml", "health"], 2, "larger than 4 MiB");
+    refused(&cli, &["runbooks", "check", "huge.yaml"], 2, "larger than 4 MiB");
+    refused(&cli, &["apply", "huge.yaml"], 2, "larger than 32 MiB");
+    refused(&cli, &["certs", "replace-ca", "--ca", "huge.yaml", "--ca-key", "k"], 2, "larger than 4 MiB");
+}
+
+#[test]
+fn includes_cannot_multiply_without_bounds() {
+    let mut cli = Cli::new();
+    cli.write("etcdops.yaml", INVENTORY);
+    cli.set("XDG_CONFIG_HOME", &cli.work().to_string_lossy());
+    cli.write("etcdops/runbooks/level0.yaml", "title: A note\nsteps: [{id: a, do: {note: {text: a}}}]\n");
+    for level in 1..=12 {
+        let steps: String = (0..10).map(|id| format!("  - {{id: s{id}, include: level{}}}\n", level - 1)).collect();
+        cli.write(&format!("etcdops/runbooks/level{level}.yaml"), &format!("title: Ten\nsteps:\n{steps}"));
+    }
+    let _ = cli.run(["runbooks", "check", "level3"]).code(0);
+    for command in [&["runbooks", "check", "level7"][..], &["runbooks", "check", "level12"], &["plan", "level7"]] {
+        refused(&cli, command, 2, "more than 10,000 steps");
+    }
+}

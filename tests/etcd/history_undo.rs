@@ -1,0 +1,207 @@
+//! The first command of `history` reverts one accident and nothing else.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use etcd_client::{Client, CompactionOptions, DeleteOptions, PutOptions, Txn, TxnOp};
+use tokio::runtime::Runtime;
+
+use crate::etcd::backups_boot::serving;
+use crate::etcd::history::{Random, State, json, state_at, undo};
+use crate::etcd::restore_keys::{cli_for, suggested, value};
+use crate::support::cli::{Cli, program_path};
+use crate::support::etcd::{Etcds, USUAL};
+
+/// A client that also applies its intended writes to a model.
+struct Writer {
+    runtime: Runtime,
+    client: Client,
+    random: Random,
+    /// The keys as they would be without the accident.
+    intended: State,
+    jobs: u64,
+    lease: i64,
+}
+
+impl Writer {
+    /// Starts with an empty, compacted cluster.
+    fn new(etcds: &Etcds, seed: u64) -> Self {
+        let runtime = Runtime::new().unwrap();
+        let mut client = runtime.block_on(Client::connect([etcds.url(0)], None)).unwrap();
+        runtime.block_on(client.delete("", Some(DeleteOptions::new().with_all_keys()))).unwrap();
+        let lease = runtime.block_on(client.lease_grant(3600, None)).unwrap().id();
+        Self { runtime, client, random: Random(seed), intended: State::new(), jobs: 0, lease }
+    }
+
+    /// Sends one transaction, and returns its revision. A key without a value is deleted.
+    fn send(&mut self, writes: &[(String, Option<String>)]) -> i64 {
+        let operation = |(key, value): &(String, Option<String>)| match value {
+            Some(value) => {
+                let lease = key.starts_with("/locks/").then(|| PutOptions::new().with_lease(self.lease));
+                TxnOp::put(key.as_str(), value.as_str(), lease)
+            }
+            None => TxnOp::delete(key.as_str(), None),
+        };
+        let txn = Txn::new().and_then(writes.iter().map(operation).collect::<Vec<_>>());
+        self.runtime.block_on(self.client.txn(txn)).unwrap().header().unwrap().revision()
+    }
+
+    fn put(&mut self, key: &str) -> i64 {
+        let value = self.random.below(u64::MAX).to_string();
+        self.intended.insert(key.to_owned(), value.clone());
+        self.send(&[(key.to_owned(), Some(value))])
+    }
+
+    fn delete(&mut self, key: &str) {
+        self.intended.remove(key);
+        self.send(&[(key.to_owned(), None)]);
+    }
+
+    /// Heartbeats, a leased key, new keys and a queue.
+    fn traffic(&mut self, requests: u64) {
+        for _ in 0..requests {
+            let number = self.random.below(4);
+            match self.random.below(6) {
+                0 => _ = self.put(&format!("/locks/{number}")),
+                1 => {
+                    let name = self.random.below(u64::MAX);
+                    self.put(&format!("/app/config/new-{name}"));
+                }
+                2 => {
+                    self.jobs += 1;
+                    self.put(&format!("/app/jobs/{}", self.jobs + 1));
+                    self.delete(&format!("/app/jobs/{}", self.jobs));
+                }
+                _ => _ = self.put(&format!("/app/status/{number}")),
+            }
+        }
+    }
+
+    /// Returns the keys that it changes.
+    fn accident(&mut self, kind: u64) -> Vec<String> {
+        let mut keys: Vec<String> = (0..30).map(config).collect();
+        keys.retain(|_| self.random.below(2) == 0);
+        let bad = Some("bad".to_owned());
+        let mut writes: Vec<_> = keys.iter().map(|key| (key.clone(), bad.clone().filter(|_| kind % 2 == 1))).collect();
+        match kind {
+            0 | 1 => _ = self.send(&writes),
+            2 | 3 => {
+                for write in writes {
+                    self.send(&[write]);
+                    let pause = self.random.below(8);
+                    self.traffic(pause);
+                }
+            }
+            _ => {
+                writes.extend(keys.iter().map(|key| (key.replace("/app/", "/moved/"), bad.clone())));
+                writes.push(("/settings".to_owned(), bad));
+                self.send(&writes);
+            }
+        }
+        keys
+    }
+}
+
+fn config(number: u64) -> String {
+    format!("/app/config/k{number:02}")
+}
+
+fn check_accident(etcds: &Etcds, cli: &Cli, seed: u64) {
+    let mut writer = Writer::new(etcds, seed);
+    (0..31).for_each(|number| _ = writer.put(&config(number)));
+    let revision = writer.put("/settings");
+    writer.runtime.block_on(writer.client.compact(revision, Some(CompactionOptions::new()))).unwrap();
+    writer.traffic(120);
+    let damaged = writer.accident(seed % 5);
+    // A loop cannot be told from a similar write that follows it closely.
+    writer.traffic(if matches!(seed % 5, 2 | 3) { 110 } else { 3 });
+    let untouched: Vec<String> = (0..31).map(config).filter(|key| !damaged.contains(key)).collect();
+    writer.put(&untouched[0]);
+    if seed.is_multiple_of(2) && !matches!(seed % 5, 1 | 3) {
+        writer.delete(&untouched[1]);
+    }
+    // One of the damaged keys is written before the snapshot, and one after it.
+    writer.put(&damaged[0]);
+    let history = json(cli, &["history"]);
+    writer.put(&damaged[1]);
+    writer.traffic(10);
+
+    let undone = cli.run(undo(&history["changes"][0])).code(0);
+    assert_eq!(state_at(USUAL, &etcds.url(0), 0), writer.intended, "seed {seed}: {history:#}");
+    let said = format!("{}{}", undone.stdout, undone.stderr);
+    let skipped = said.split_once("written since:").unwrap().1.split_once('.').unwrap().0;
+    let skipped: BTreeSet<&str> = skipped.split(',').map(str::trim).collect();
+    assert_eq!(skipped, [damaged[0].as_str(), &damaged[1]].into(), "seed {seed}");
+    let rows = json(cli, &["history"])["changes"].as_array().unwrap().clone();
+    assert!(rows.iter().all(|row| row["keys"].as_u64() < Some(5)), "seed {seed}: still listed: {rows:#?}");
+}
+
+#[test]
+fn the_first_command_gives_the_state_without_the_accident() {
+    let etcds = serving(USUAL, &[]);
+    let cli = cli_for(&etcds);
+    for seed in 0..20 {
+        check_accident(&etcds, &cli, seed);
+    }
+}
+
+#[test]
+fn later_writes_are_overwritten_only_on_request() {
+    let etcds = serving(USUAL, &[]);
+    let cli = cli_for(&etcds);
+    let values = || ["a", "b", "c", "d"].map(|name| value(&etcds, &format!("/acct/{name}")));
+    for name in ["a", "b", "c", "d"] {
+        etcds.control(0, &["put", &format!("/acct/{name}"), "100"]);
+    }
+    etcds.control(0, &["del", "/acct/a", "/acct/c"]);
+    etcds.control(0, &["put", "/acct/c", "250"]);
+    etcds.control(0, &["del", "/acct/d"]);
+    let history = json(&cli, &["history"]);
+    let first = undo(&history["changes"][0]);
+    for name in ["a", "b"] {
+        etcds.control(0, &["put", &format!("/acct/{name}"), "7"]);
+    }
+    let _ = cli.run(&first).code(3).says(&["all its keys were written since", "/acct/a, /acct/b", "--overwrite"]);
+    assert_eq!(values(), ["7", "7", "250", ""]);
+
+    etcds.control(0, &["del", "/acct/a"]);
+    let partly = cli.run(&first).code(0).says(&["skips 1 key that was written since: /acct/b."]);
+    assert_eq!(values(), ["100", "7", "250", ""]);
+    let _ = cli.run(&first).code(0).says(&["Nothing to write", "/acct/b"]);
+    let forced = cli.run(suggested(&partly, "To revert the skipped keys")).code(0);
+    assert_eq!(values(), ["100", "100", "250", ""]);
+    let _ = cli.run(suggested(&forced, "To undo")).code(0);
+    assert_eq!(values(), ["100", "7", "250", ""]);
+    let _ = cli.run(["restore-keys", "--change", "2", "--yes"]).code(3).says(&["no change of these keys"]);
+}
+
+/// Pastes the first printed command into a shell.
+fn paste(cli: &Cli, output: &str) -> String {
+    let start = output.find("  etcdops ").unwrap_or_else(|| panic!("no command in {output}"));
+    let line = output[start..].replace("\\\n", "").lines().next().unwrap().to_owned();
+    let script = format!("etcdops() {{ c=$1; shift; \"$0\" \"$c\" --yes \"$@\"; }}; {line}");
+    let ended = cli.program_at(Path::new("/bin/sh")).args(["-c", &script]).arg(program_path()).output().unwrap();
+    assert!(ended.status.success(), "{line}: {ended:?}");
+    line
+}
+
+#[test]
+fn every_printed_command_works_for_any_key() {
+    let etcds = serving(USUAL, &[]);
+    let cli = cli_for(&etcds);
+    let mut writer = Writer::new(&etcds, 0);
+    let keys =
+        ["a\tb", "a\nb", "a\u{1b}[2J", "a\0b", "a\u{202e}", r"a\xff", r"a\tb", "-n", "it's $(a) b", "a --change b"];
+    for key in keys {
+        writer.put(key);
+        let listed = cli.run(["history"]).code(0).stderr;
+        let backup = listed.split_once("Backup: ").unwrap().1.lines().next().unwrap().to_owned();
+        let shown = cli.run(["backups", "keys", &backup]).code(0).stdout;
+        writer.send(&[(key.to_owned(), None)]);
+        let history = cli.run(["history", "--", shown.trim_end_matches('\n')]).code(0);
+        let line = paste(&cli, &history.stdout);
+        assert_eq!(state_at(USUAL, &etcds.url(0), 0), writer.intended, "{line}");
+        writer.delete(key);
+    }
+    let _ = cli.run(["history", "nothing"]).code(0).shows(&["nothing did not exist"]);
+}

@@ -1,0 +1,87 @@
+//! A cluster as kubespray installs it: members with other names than their hosts, and client certificates next to etcd's.
+
+use std::fs;
+
+use etcdops::base::files::write_public;
+
+use crate::support::lab::{Finished, Lab};
+
+const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
+const SSL: &str = "/etc/ssl/etcd/ssl";
+
+/// Both outputs on one line. The command must have ended with `code`.
+#[track_caller]
+fn said(ended: &Finished, code: i32) -> String {
+    assert_eq!(ended.code, Some(code), "{ended:#?}");
+    format!("{} {}", ended.stdout, ended.stderr).split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn init_finds_the_ssh_aliases_of_addresses_or_names_the_line_to_add() {
+    let lab = Lab::up(&["--layout", "kubespray"]);
+    let run = |user: &str, words: &[&str]| {
+        let words = [&["--unset=ETCDOPS_CONFIG", env!("CARGO_BIN_EXE_etcdops")], words].concat();
+        Finished::from(lab.other_bastion(user).command("env", &words).output().unwrap())
+    };
+    let inventory =
+        |user: &str| fs::read_to_string(lab.other_bastion(user).home().join(".config/etcdops/etcdops.yaml")).unwrap();
+    run("aliases", &["init", "etcd-1", "--yes"]).good();
+    let written = inventory("aliases");
+    assert!((1..=3).all(|number| written.contains(&format!("etcd{number}: {{ssh: etcd-{number},"))), "{written}");
+    run("aliases", &["config", "check"]).good();
+
+    let (config, partial) = (lab.folder().join("ssh/config"), lab.folder().join("ssh/partial"));
+    write_public(&partial, fs::read_to_string(config).unwrap().replace("Host etcd-3\n", "Host *.none\n").as_bytes())
+        .unwrap();
+    let shown = said(&run("partial", &["init", "etcd-1", "--yes", "--ssh-config", &partial.to_string_lossy()]), 0);
+    assert!(shown.contains("etcd3: {ssh: NAME, ...}") && shown.contains("host key"), "{shown}");
+    let written = inventory("partial");
+    assert!(written.contains("etcd2: {ssh: etcd-2,") && written.contains("# add `ssh: NAME`"), "{written}");
+}
+
+#[test]
+fn a_new_ca_reaches_the_installers_other_certificates() {
+    let lab = Lab::up(&["--layout", "kubespray"]);
+    let pki = lab.folder().join("pki");
+    lab.put(&pki.join("ca.key"), "etcd-1", &format!("{SSL}/ca-key.pem"), "600");
+    // etcdops cannot renew the last file, because it has its key.
+    lab.exec("etcd-1", &format!("cd {SSL}; cp admin-etcd-1.pem node-cp.pem; cat admin-etcd-1*.pem >combined.pem"));
+    lab.exec(
+        "etcd-2",
+        &format!(
+            "mv {SSL}/admin-etcd-2.pem /opt/; sed -i 's|{SSL}/admin-etcd-2.pem|/opt/admin-etcd-2.pem|' /etc/etcd.env"
+        ),
+    );
+    lab.exec("etcd-2", "systemctl restart etcd");
+    let listed = lab.etcdops(&["certs"]).good();
+    assert!(
+        ["node-cp.pem", "admin-etcd-3.pem", "/opt/admin-etcd-2.pem"].iter().all(|name| listed.contains(name)),
+        "{listed}"
+    );
+
+    let (ca, key) = (pki.join("new.crt").display().to_string(), pki.join("new.key").display().to_string());
+    let script = format!(
+        "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=new -days 3650 -keyout {key} -out {ca} && cat {ca} >>{}",
+        pki.join("ca.crt").display()
+    );
+    Finished::from(lab.bastion().command("sh", &["-c", &script]).output().unwrap()).good();
+    let replace = ["certs", "replace-ca", "--ca", &ca, "--ca-key", &key, "--valid-for", "60d", "--yes"];
+    let shown = said(&lab.etcdops(&replace), 0);
+    for words in ["new CA (expiry 20", "The expiry becomes earlier", "give it the new CA and its key"] {
+        assert!(shown.contains(words), "{words}: {shown}");
+    }
+    lab.etcdops(&["certs", "renew", "--client", "--ca-key", &key, "--yes"]).good();
+
+    let bundle = || lab.exec("etcd-1", &format!("grep -c BEGIN {SSL}/ca.pem"));
+    let shown = said(&lab.etcdops(&["certs", "retire-ca", "--yes"]), 3);
+    assert!(shown.contains(&format!("issued {SSL}/combined.pem on 10.77.0.11")), "{shown}");
+    assert_eq!(bundle().trim(), "2");
+    lab.exec("etcd-1", &format!("rm {SSL}/combined.pem"));
+    let shown = said(&lab.etcdops(&["certs", "retire-ca", "--yes"]), 0);
+    assert!(shown.contains(&format!("Replace 10.77.0.11:{SSL}/ca-key.pem")), "{shown}");
+    assert_eq!(bundle().trim(), "1");
+    lab.exec("etcd-1", &format!("cd {SSL}; openssl verify -CAfile ca.pem node-cp.pem"));
+    for host in HOSTS {
+        lab.exec(host, "export $(grep ^ETCDCTL_ /etc/etcd.env); /usr/local/bin/etcdctl put by-admin 1");
+    }
+}
