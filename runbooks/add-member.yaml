@@ -38,4 +38,4 @@ steps:
       - id: result
         do: {plan.result: {text: "Added ${{ host.name }}"}}
       - id: clients
-        do: {plan.next_step: {text: "Add ${{ address }} to the endpoints of clients and load balancers."}}
+        do: {plan.next_step: {text: "Add ${{ address }} to clients, load balancers and configuration management."}}

@@ -53,7 +53,7 @@ steps:
         when: missing > 0 or surplus > 0
         do:
           plan.next_step:
-            text: "Update clients and load balancers to the new list of members"
+            text: "Update the list of members in clients, load balancers and configuration management"
             command: "etcdops members"
       - id: backup
         phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}

@@ -47,4 +47,4 @@ steps:
         do: {plan.result: {text: "Promoted ${{ member.name }} to voter"}}
       - id: clients
         when: tell
-        do: {plan.next_step: {text: "Add ${{ address }} to the endpoints of clients and load balancers."}}
+        do: {plan.next_step: {text: "Add ${{ address }} to clients, load balancers and configuration management."}}

@@ -139,4 +139,7 @@ steps:
     do: {plan.next_step: {text: "${{ advice }}", command: "${{ advice_command }}"}}
   - id: clients
     when: departed | length > 0 or spares | length > 0 or promote | length > 0
-    do: {plan.next_step: {text: Update clients and load balancers to the new list of members, command: etcdops members}}
+    do:
+      plan.next_step:
+        text: "Update the list of members in clients, load balancers and configuration management"
+        command: etcdops members

@@ -60,6 +60,11 @@ steps:
   - id: new_clients
     when: moves and old_address == ''
     do: {plan.next_step: {text: "Add ${{ new_address }} to the endpoints of clients and load balancers."}}
+  - id: managed
+    when: moves
+    do:
+      plan.next_step:
+        text: "Replace ${{ member.host or known_as }} with ${{ host.name }} in configuration management before its next run."
   - id: ready
     phase:
       title: Remove ${{ member.name or member.host or member.id }}
