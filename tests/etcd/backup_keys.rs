@@ -43,9 +43,10 @@ fn keys_are_listed_compared_and_printed_as_they_are() {
     assert_eq!(keys, "/registry/namespaces/shop\n/registry/pods/shop/web\n");
     // What a terminal would obey is visible, and a program gets every byte.
     let keys = cli.run(["backups", "keys", "new", "--prefix", "/app/"]).code(0).stdout;
-    assert_eq!(keys, "/app/\\u{1b}[31mred\n");
-    let get = ["backups", "get", "/app/\u{1b}[31mred", "--from", "new"];
-    assert_eq!(cli.run(get).code(0).stdout, "\u{1b}]0;title\u{7}");
+    assert_eq!(keys, "/app/\\x1b[31mred\n");
+    for key in ["/app/\u{1b}[31mred", keys.trim_end()] {
+        assert_eq!(cli.run(["backups", "get", key, "--from", "new"]).code(0).stdout, "\u{1b}]0;title\u{7}");
+    }
     let missing = cli.run(["backups", "get", "/app/gone", "--from", "new"]).code(3).stderr;
     assert!(missing.contains("key /app/gone not found in backup new"), "{missing}");
 

@@ -71,11 +71,9 @@ fn a_leftover_unit_is_never_used_and_a_deliberate_move_is_possible() {
         "etcd-3",
         "systemctl cat etcd@main | sed s/%i/main/g >/etc/systemd/system/kv.service; systemctl daemon-reload",
     );
-    let moved = inventory(
-        &lab,
-        "moved.yaml",
-        &format!("    {LINE}\n    hosts:\n      10.77.0.13: {{service: {{unit: kv}}}}\n"),
-    );
+    let moved = inventory(&lab, "moved.yaml", &format!("    {LINE}\n"));
+    let text = fs::read_to_string(&moved).unwrap();
+    fs::write(&moved, text.replace("{ssh: etcd-3}", "{ssh: etcd-3, service: {unit: kv}}")).unwrap();
     let start = ["--config", &moved, "start", "10.77.0.13", "--yes"];
     assert_ends(&lab.etcdops(&start), 3, &["last ran in", "--accept service_moved"]);
     lab.etcdops(&[&start[..], &["--accept", "service_moved"]].concat()).good();
