@@ -167,7 +167,7 @@ fn later_writes_are_overwritten_only_on_request() {
     etcds.control(0, &["del", "/acct/a"]);
     let partly = cli.run(&first).code(0).says(&["skips 1 key that was written since: /acct/b."]);
     assert_eq!(values(), ["100", "7", "250", ""]);
-    let _ = cli.run(&first).code(0).says(&["Nothing to write", "/acct/b"]);
+    let _ = cli.run(&first).code(0).shows(&["Nothing to write", "/acct/b"]);
     let forced = cli.run(suggested(&partly, "To revert the skipped keys")).code(0);
     assert_eq!(values(), ["100", "100", "250", ""]);
     let _ = cli.run(suggested(&forced, "To undo")).code(0);
