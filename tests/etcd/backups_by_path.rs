@@ -85,6 +85,16 @@ fn every_form_is_read_without_an_inventory() {
 }
 
 #[test]
+fn an_invalid_inventory_is_reported_and_does_not_stop_the_reading() {
+    let (etcds, cli) = (saved(), Cli::new());
+    let snapshot = etcds.path("new.db").display().to_string();
+    let read = || cli.run(["backups", "keys", &snapshot]).code(0).stdout("/app/a\nfirst\n");
+    assert!(!read().stderr.contains("warning"));
+    cli.write("etcdops.yaml", "clusters: {c: {endpionts: []}}");
+    let _ = read().says(&["ignoring the configuration: the inventory etcdops.yaml has"]);
+}
+
+#[test]
 fn keys_are_restored_from_a_file_that_is_not_added_to_the_store() {
     let etcds = saved();
     let cli = cli_for(&etcds);

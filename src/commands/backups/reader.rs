@@ -56,7 +56,11 @@ impl<'a> BackupReader<'a> {
             return Self::of(context, context.settings().await?);
         }
         // An inventory is optional. It may name the private key.
-        let settings = resolve(&context.global, &context.surroundings()).await.ok();
+        let settings = resolve(&context.global, &context.surroundings()).await;
+        if let Some(failure) = settings.as_ref().err().filter(|failure| failure.no_cluster.is_none()) {
+            context.ui.warn(&format!("ignoring the configuration: {}", failure.what));
+        }
+        let settings = settings.ok();
         let is_any_name = names.iter().flatten().any(|name| !is_path(name));
         let shelf = settings.as_ref().filter(|_| is_any_name).and_then(|settings| shelf_of(&settings.cluster).ok());
         Ok(Self::with(context, settings, shelf.unwrap_or_default()))
