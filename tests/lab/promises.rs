@@ -83,9 +83,13 @@ fn a_start_and_a_survivor_recovery_that_serve_older_data_fail() {
     let survivor = ["recover", "--from-survivor", "etcd-1", "--dead", "etcd-2"];
     for (members, command) in [("1", &["start", "etcd-1"][..]), ("2", &survivor)] {
         let lab = Lab::up(&["--members", members, "--inventory", "smallest"]);
+        if command == survivor {
+            // A leader that stops hands over its role, which adds a Raft entry.
+            lab.etcdops(&["move-leader", "etcd-2", "--yes"]).good();
+        }
         lab.etcdctl(&["put", "key", "old"]);
         lab.exec("etcd-1", "cp -a /var/lib/etcd/default /root/old");
-        // After more writes, the forced start would already fail on its Raft index.
+        // After more than one entry, the forced start would already fail on its Raft index.
         lab.exec("etcd-1", "etcdctl put key new && systemctl stop etcd");
         if command == survivor {
             lab.kill("etcd-2");
