@@ -123,6 +123,7 @@ fn what_manual_prints_is_shell_on_the_bastion_and_on_the_hosts() {
         panic!("{why}{wrong:#?}");
     }
     // These depend on an earlier step or a look: `--manual` prints a remark instead. And there is nothing to freeze here.
+    // `members.expect` changes only the plan's member list, and makes no call.
     let later = [
         "authorities.trust",
         "backup.fetch",
@@ -135,6 +136,7 @@ fn what_manual_prints_is_shell_on_the_bastion_and_on_the_hosts() {
         "keys.restore",
         "leader.move",
         "member.promote",
+        "members.expect",
     ];
     let later = later.map(str::to_owned).into();
     assert!(silent.is_subset(&later), "changes that no line stands for: {silent:?}");
