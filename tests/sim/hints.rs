@@ -3,10 +3,9 @@
 //! Commands run in this process, through the real argument parser. Instead of the sample,
 //! `ETCDOPS_HINTS=TEXT,…` runs the cases whose name contains a text, and prints their transcripts. `/` selects all.
 
-mod bastion;
+pub(super) mod bastion;
 mod colleague;
 mod faults;
-mod mixed;
 mod operator;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -123,24 +122,25 @@ fn filter() -> Option<String> {
     std::env::var("ETCDOPS_HINTS").ok()
 }
 
-fn check(test: &str, members: usize) {
-    in_child(test, |home| {
+fn check(members: usize) {
+    in_child(|home| {
         let named: Vec<_> = cases(members, filter().as_deref()).into_iter().map(|case| (case.name(), case)).collect();
         run_all(&named, |case| case.run(home));
     });
 }
 
 /// Runs the test again in a child process, because the environment determines the directories of the local state.
-fn in_child(test: &str, run: impl FnOnce(&Path)) {
+pub(super) fn in_child(run: impl FnOnce(&Path)) {
     if let Some(home) = std::env::var_os(HOME) {
         return run(Path::new(&home));
     }
     // Journals are synced after every record, which takes no time in memory.
     let home = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+    let test = std::thread::current().name().unwrap().to_owned();
     let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", &format!("sim::hints::{test}"), "--nocapture"])
+        .args(["--exact", &test, "--nocapture"])
         .env_clear()
-        .envs(std::env::var_os("ETCDOPS_HINTS").map(|filter| ("ETCDOPS_HINTS", filter)))
+        .envs(std::env::vars_os().filter(|(name, _)| name == "ETCDOPS_HINTS" || name == "SEEDS"))
         .envs([(HOME, home.path()), ("HOME", home.path())])
         .env("RUST_MIN_STACK", "33554432")
         .current_dir(home.path())
@@ -154,37 +154,25 @@ fn in_child(test: &str, run: impl FnOnce(&Path)) {
 
 #[test]
 fn one_member() {
-    check("one_member", 1);
+    check(1);
 }
 
 #[test]
 fn two_members() {
-    check("two_members", 2);
+    check(2);
 }
 
 #[test]
 fn three_members() {
-    check("three_members", 3);
+    check(3);
 }
 
 #[test]
 fn four_members() {
-    check("four_members", 4);
+    check(4);
 }
 
 #[test]
 fn five_members() {
-    check("five_members", 5);
-}
-
-#[test]
-fn a_different_fault_on_each_member() {
-    in_child("a_different_fault_on_each_member", |home| {
-        let mut seeds: Vec<(String, u64)> = (1..=400).map(|seed| (format!("mixed/{seed}/"), seed)).collect();
-        match filter() {
-            Some(filter) => seeds.retain(|(name, _)| filter.split(',').any(|text| name.contains(text))),
-            None => seeds.truncate(30),
-        }
-        run_all(&seeds, |seed| mixed::run(*seed, home));
-    });
+    check(5);
 }

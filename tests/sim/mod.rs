@@ -6,4 +6,5 @@ mod health_timeout;
 mod hints;
 mod recovery_plans;
 pub mod safety;
+mod sequences;
 mod simulated;

@@ -17,6 +17,7 @@ pub mod proxy;
 pub mod runs;
 pub mod s3;
 pub mod schema;
+pub mod sequence;
 pub mod slowness;
 pub mod terminal;
 pub mod writer;

@@ -20,6 +20,7 @@ mod etcd;
 mod fault;
 mod fault_schedule;
 mod files;
+mod histories;
 mod hostops;
 mod keys;
 mod latent;

@@ -239,6 +239,12 @@ impl State {
             self.exit(host, 2, &line);
             return;
         }
+        let committed = self.copies[copy].commit;
+        if self.copies[source].entries.get(..committed) != self.copies[copy].entries.get(..committed) {
+            self.violate(format!("the leader contradicts committed entries of member {member:x}"));
+            self.exit(host, 2, "panic: entry conflict with committed entry");
+            return;
+        }
         let takes = if have == 0 {
             self.pace.catch_up
         } else if have == want || (was_in_sync && want.abs_diff(have) < 5) {

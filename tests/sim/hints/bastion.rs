@@ -14,7 +14,10 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::world::World;
 
-static RUNTIME: LazyLock<Runtime> =
+/// The directories that accounts do not share.
+pub const ACCOUNT_STATE: [&str; 3] = [".cache", ".local/state/etcdops/runs", ".local/state/etcdops/clusters"];
+
+pub static RUNTIME: LazyLock<Runtime> =
     LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap());
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,8 +82,7 @@ impl Bastion {
 
     /// Runs a command as an account that has the same inventory and backup store, and no other state.
     pub fn run_from_empty_home(&self, words: &[&str]) -> Simulated {
-        let own =
-            [".cache", ".local/state/etcdops/runs", ".local/state/etcdops/clusters"].map(|name| self.home.join(name));
+        let own = ACCOUNT_STATE.map(|name| self.home.join(name));
         let aside = |path: &Path| path.with_extension("aside");
         for path in own.iter().filter(|path| path.exists()) {
             fs::rename(path, aside(path)).unwrap();
@@ -97,7 +99,7 @@ impl Bastion {
         ran
     }
 
-    fn mirror_backups(&self) {
+    pub fn mirror_backups(&self) {
         let store = self.home.join(".local/state/etcdops/backups/sim");
         self.world.change_backups(|backups| {
             for manifest in backups.iter().map(|backup| &backup.manifest) {

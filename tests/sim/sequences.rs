@@ -1,0 +1,40 @@
+//! Seeded sequences in the simulated world. `SEEDS` selects them, as in `make sequences`.
+
+mod testbed;
+
+use std::path::Path;
+
+use self::testbed::Simulation;
+use super::hints::in_child;
+use crate::support::sequence::{Runner, Sequence, Violation, seeds};
+
+fn play(sequence: &Sequence, home: &Path) -> Result<String, Violation> {
+    let mut runner = Runner::new(sequence.setup, Simulation::new(sequence.setup, home));
+    runner.play(&sequence.events).map(|()| runner.transcript)
+}
+
+#[test]
+fn no_command_breaks_a_rule() {
+    in_child(|home| {
+        let (seeds, mut failed, mut kinds) = (seeds("1-120"), Vec::new(), Vec::new());
+        for seed in &seeds {
+            let sequence = Sequence::draw(*seed);
+            match play(&sequence, home) {
+                Ok(transcript) if seeds.len() == 1 => println!("{transcript}"),
+                Ok(_) => {}
+                Err(found) => {
+                    println!("=== seed {seed}: {:?} by `{}`", found.rule, found.line);
+                    failed.push(seed);
+                    let kind = (found.rule, found.line.clone());
+                    if !kinds.contains(&kind) {
+                        kinds.push(kind);
+                        let fails =
+                            |shorter: &Sequence| play(shorter, home).is_err_and(|other| other.rule == found.rule);
+                        println!("{}", play(&sequence.shrink(fails), home).err().unwrap_or(found));
+                    }
+                }
+            }
+        }
+        assert!(failed.is_empty(), "these seeds failed: {failed:?}");
+    });
+}

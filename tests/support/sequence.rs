@@ -1,0 +1,193 @@
+//! Seeded sequences of writes, faults, repairs and commands. The simulation and the lab run the same ones.
+
+mod generate;
+mod judge;
+mod runner;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub use self::generate::seeds;
+pub use self::runner::{Runner, Violation};
+
+/// Hosts by number: 1 is `etcd-1`.
+pub type Hosts = Vec<usize>;
+
+/// Writes by number. Each has a key of its own.
+pub type Writes = BTreeSet<u64>;
+
+pub fn host(number: usize) -> String {
+    format!("etcd-{number}")
+}
+
+/// The members come first, then one spare host, then the host of an unrelated cluster.
+#[derive(Clone, Copy, Debug)]
+pub struct Setup {
+    pub members: usize,
+    /// The minor version of etcd.
+    pub minor: u8,
+    /// The inventory lists the host of the other cluster as a spare.
+    pub lists_neighbor: bool,
+}
+
+impl Setup {
+    pub const THREE: Self = Self { members: 3, minor: 6, lists_neighbor: false };
+
+    pub fn own_hosts(self) -> Hosts {
+        (1..=self.members + 1).collect()
+    }
+
+    pub fn neighbor(self) -> usize {
+        self.members + 2
+    }
+
+    /// The `hosts:` section. The `ssh:` line of `mistyped` leads to the other cluster.
+    pub fn inventory_hosts(self, mistyped: Option<usize>) -> String {
+        let listed = self.own_hosts().into_iter().chain(self.lists_neighbor.then_some(self.neighbor()));
+        let line = |number| {
+            let (name, ssh) = (host(number), host(if mistyped == Some(number) { self.neighbor() } else { number }));
+            format!(
+                "      {name}: {{ssh: {ssh}, peer_url: \"http://{name}:2380\", client_url: \"http://{name}:2379\"}}\n"
+            )
+        };
+        format!("    hosts:\n{}", listed.map(line).collect::<String>())
+    }
+}
+
+/// What happens to a host without etcdops. It has no effect where it is impossible.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    Stop,
+    Start,
+    /// etcd no longer starts at boot.
+    Disable,
+    PowerOff,
+    PowerOn,
+    /// Drops all peer traffic.
+    Isolate,
+    Heal,
+    Wipe,
+    DamageWal,
+    /// Puts back the data directory from the start of the sequence.
+    RollBack,
+    /// `etcdutl snapshot restore` of the first backup, with the original token. The old directory is renamed.
+    Restore,
+    RestoreWithNewToken,
+    ForceNewCluster,
+    /// `etcdctl member remove`.
+    RemoveMember,
+}
+
+impl Change {
+    fn needs_stop(self) -> bool {
+        self.restores() || matches!(self, Self::Wipe | Self::DamageWal | Self::RollBack | Self::ForceNewCluster)
+    }
+
+    fn restores(self) -> bool {
+        matches!(self, Self::Restore | Self::RestoreWithNewToken)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// This many writes through every leader.
+    Write(usize),
+    On(Hosts, Change),
+    /// Sets or corrects a wrong `ssh:` line.
+    Mistype(Option<usize>),
+    BackupTimer,
+    Run(Invocation),
+}
+
+/// One command. The runner adds `--yes`, and `--dead` for the hosts that are off.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Invocation {
+    pub account: usize,
+    pub line: String,
+    /// The command pauses at its change with this number, which is after the confirmation.
+    pub pause_at: Option<usize>,
+    pub meanwhile: Vec<Event>,
+    pub is_killed: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct Sequence {
+    pub setup: Setup,
+    pub events: Vec<Event>,
+}
+
+/// A finished command.
+#[derive(Clone, Debug, Default)]
+pub struct Outcome {
+    /// `None`: it was killed.
+    pub code: Option<i32>,
+    pub output: String,
+}
+
+/// The true state of the hosts, read without etcdops.
+#[derive(Clone, Debug, Default)]
+pub struct Truth {
+    /// The writes in each data directory that is in place, also on hosts that are off.
+    pub disks: BTreeMap<usize, Writes>,
+    /// The hosts that answer a linearizable read.
+    pub serving: BTreeSet<usize>,
+    /// The fences, settings and directories of all hosts.
+    pub layout: String,
+    /// The same for the other cluster, with its process and its data.
+    pub neighbor: String,
+}
+
+/// The hosts and the bastion on which a sequence runs. They start with a backup, and no write after it.
+pub trait Testbed {
+    type Paused;
+
+    fn apply(&mut self, host: usize, change: Change);
+    /// Waits for an election, if one is possible.
+    fn settle(&mut self);
+    /// Returns the acknowledged writes.
+    fn write(&mut self, count: usize) -> Writes;
+    fn mistype(&mut self, host: Option<usize>);
+    fn truth(&mut self) -> Truth;
+    fn run(&mut self, account: usize, argv: &[&str]) -> Outcome;
+    /// `Err`: the command has ended before that change.
+    fn run_until(&mut self, account: usize, argv: &[&str], change: usize) -> Result<Self::Paused, Outcome>;
+    fn finish(&mut self, paused: Self::Paused) -> Outcome;
+    fn kill(&mut self, paused: Self::Paused);
+}
+
+impl Sequence {
+    /// Removes events for as long as the sequence still fails.
+    pub fn shrink(mut self, fails: impl Fn(&Self) -> bool) -> Self {
+        for at in (0..self.events.len()).rev() {
+            while let Some(shorter) = self.simplifications(at).into_iter().find(&fails) {
+                let is_removed = shorter.events.len() < self.events.len();
+                self = shorter;
+                if is_removed {
+                    break;
+                }
+            }
+        }
+        self
+    }
+
+    fn simplifications(&self, at: usize) -> Vec<Self> {
+        let mut replacements = vec![None];
+        if let Event::Run(run @ Invocation { pause_at: Some(_), .. }) = &self.events[at] {
+            replacements.push(Some(Invocation {
+                account: run.account,
+                line: run.line.clone(),
+                ..Invocation::default()
+            }));
+            for left_out in 0..run.meanwhile.len() {
+                let mut simpler = run.clone();
+                simpler.meanwhile.remove(left_out);
+                replacements.push(Some(simpler));
+            }
+        }
+        let replace = |replacement: Option<Invocation>| {
+            let mut events = self.events.clone();
+            events.splice(at..=at, replacement.map(Event::Run));
+            Self { setup: self.setup, events }
+        };
+        replacements.into_iter().map(replace).collect()
+    }
+}

@@ -1,0 +1,174 @@
+//! Draws a sequence from a seed. A sequence has two or three rounds of repairs, faults and a command.
+
+use super::Change::{
+    DamageWal, Disable, ForceNewCluster, Heal, Isolate, PowerOff, PowerOn, RemoveMember, Restore, RestoreWithNewToken,
+    RollBack, Start, Stop, Wipe,
+};
+use super::Event::{BackupTimer, Mistype, On, Run, Write};
+use super::{Event, Hosts, Invocation, Sequence, Setup, host};
+use crate::support::dice::Dice;
+
+/// `HOST` is replaced with a host.
+const RECOVERIES: &[&str] = &[
+    "recover --full",
+    "recover --full",
+    "recover --full",
+    "recover --full",
+    "recover",
+    "recover",
+    "recover --start",
+    "recover --from-backup",
+    "recover --from-copy",
+    "recover --from-copy HOST",
+    "recover --from-survivor",
+    "recover --from-survivor --then-restore",
+    "recover --put-back",
+];
+const MEMBER_COMMANDS: &[&str] = &["replace-member HOST", "remove-member HOST", "add-member HOST", "restart HOST"];
+
+/// The seeds in `SEEDS`, a list such as `1-30` or `4,17`.
+pub fn seeds(default: &str) -> Vec<u64> {
+    let text = std::env::var("SEEDS").unwrap_or_else(|_| default.to_owned());
+    let number =
+        |part: &str| part.parse::<u64>().unwrap_or_else(|_| panic!("invalid SEEDS={text}: expected 1-30 or 4,17"));
+    let ranges = text.split([',', ' ']).map(|part| part.split_once('-').unwrap_or((part, part)));
+    let seeds: Vec<u64> = ranges.flat_map(|(first, last)| number(first)..=number(last)).collect();
+    assert!(!seeds.is_empty(), "SEEDS selects no seed");
+    seeds
+}
+
+impl Sequence {
+    pub fn draw(seed: u64) -> Self {
+        let mut dice = Dice(seed);
+        let setup = Setup {
+            members: dice.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5]),
+            minor: dice.pick(&[4, 5, 6]),
+            lists_neighbor: dice.pick(&[true, false, false, false, false, false]),
+        };
+        let mut generator = Generator { dice, setup, focus: 1 };
+        let mut events = vec![Write(5)];
+        for round in 0..2 + generator.below(2) {
+            events.extend(generator.round(round == 0));
+        }
+        Self { setup, events }
+    }
+}
+
+struct Generator {
+    dice: Dice,
+    setup: Setup,
+    /// A host of the last fault. Commands name it.
+    focus: usize,
+}
+
+impl Generator {
+    fn below(&mut self, limit: usize) -> usize {
+        self.dice.pick(&Vec::from_iter(0..limit))
+    }
+
+    fn one_in(&mut self, odds: usize) -> bool {
+        self.below(odds) == 0
+    }
+
+    fn write(&mut self) -> Event {
+        Write(self.dice.pick(&[1, 2, 8]))
+    }
+
+    /// This many of the first members.
+    fn hosts(&mut self, count: usize) -> Hosts {
+        let first = self.below(self.setup.members);
+        self.focus = first + 1;
+        (first..first + count).map(|index| index % self.setup.members + 1).collect()
+    }
+
+    fn round(&mut self, is_first: bool) -> Vec<Event> {
+        let mut events = if is_first || self.one_in(4) { Vec::new() } else { self.repair() };
+        if self.one_in(2) {
+            events.push(Run(Invocation { account: self.below(2), line: "health".to_owned(), ..Invocation::default() }));
+        }
+        for _ in 0..self.dice.pick(if is_first { &[1, 1, 2, 3] } else { &[0, 0, 1, 2] }) {
+            events.extend(self.fault());
+            events.extend(self.one_in(2).then(|| self.write()));
+            events.extend(self.one_in(6).then_some(BackupTimer));
+        }
+        let command = self.command();
+        let (account, is_killed) = (command.account, command.is_killed);
+        let is_disturbed = command.pause_at.is_some();
+        events.push(Run(command));
+        if is_killed {
+            events.extend(self.disturbance());
+            events.push(Run(Invocation { account: self.below(2), line: "resume".to_owned(), ..Invocation::default() }));
+        }
+        if is_disturbed {
+            events.push(Run(Invocation { account, line: "runs abandon".to_owned(), ..Invocation::default() }));
+        }
+        events.push(self.write());
+        events
+    }
+
+    fn repair(&mut self) -> Vec<Event> {
+        let all = self.setup.own_hosts();
+        let mut events = vec![Mistype(None), On(all.clone(), Heal), On(all, PowerOn)];
+        events.extend(self.one_in(3).then(|| self.write()));
+        events
+    }
+
+    fn fault(&mut self) -> Vec<Event> {
+        let size = self.setup.members;
+        let count = self.dice.pick(&[1, size / 2 + 1, size]);
+        let hosts = self.hosts(count);
+        let mut events = match self.below(16) {
+            0..=2 => return self.lose_site(),
+            3..=5 => return vec![On(hosts, Stop)],
+            6 => return vec![On(hosts, self.dice.pick(&[PowerOff, Isolate]))],
+            7 => return vec![Mistype(Some(self.focus))],
+            8 => return vec![On(vec![self.focus], self.dice.pick(&[ForceNewCluster, ForceNewCluster, RemoveMember]))],
+            9 | 10 => vec![On(hosts.clone(), self.dice.pick(&[Restore, Restore, RestoreWithNewToken]))],
+            11 | 12 => vec![On(hosts.clone(), self.dice.pick(&[Wipe, DamageWal, RollBack]))],
+            _ => hosts
+                .iter()
+                .map(|host| On(vec![*host], self.dice.pick(&[Stop, PowerOff, Wipe, DamageWal, RollBack])))
+                .collect(),
+        };
+        events.extend(self.one_in(2).then_some(On(hosts, Start)));
+        events
+    }
+
+    /// A majority takes writes that the others miss, and then loses power.
+    fn lose_site(&mut self) -> Vec<Event> {
+        let mut site = self.hosts(self.setup.members);
+        let rest = site.split_off(site.len() / 2 + 1);
+        let mut events = vec![On(rest.clone(), self.dice.pick(&[Stop, Isolate])), Write(8)];
+        events.extend(self.one_in(2).then(|| On(site.clone(), Disable)));
+        events.extend([On(site, PowerOff), On(rest.clone(), Heal)]);
+        events.extend(rest.first().filter(|_| self.one_in(5)).map(|first| On(vec![*first], ForceNewCluster)));
+        events
+    }
+
+    fn command(&mut self) -> Invocation {
+        let lines = if self.one_in(4) { MEMBER_COMMANDS } else { RECOVERIES };
+        let line = self.dice.pick(lines).replace("HOST", &host(self.focus));
+        let mut command = Invocation { account: self.below(2), line, ..Invocation::default() };
+        if self.below(5) < 2 {
+            let latest = self.dice.pick(&[2, 12, 30]);
+            command.pause_at = Some(1 + self.below(latest));
+            command.is_killed = self.one_in(4);
+            command.meanwhile = if command.is_killed { Vec::new() } else { self.disturbance() };
+        }
+        command
+    }
+
+    /// Events that destroy no data themselves, so that the command is to blame for any loss.
+    fn disturbance(&mut self) -> Vec<Event> {
+        let members: Hosts = (1..=self.setup.members).collect();
+        let mut events = match self.below(8) {
+            0..=4 => [Heal, PowerOn, Start].map(|change| On(members.clone(), change)).into(),
+            5 => vec![On(self.hosts(1), self.dice.pick(&[Stop, PowerOff, ForceNewCluster]))],
+            6 => vec![BackupTimer],
+            _ => Vec::new(),
+        };
+        events.push(self.write());
+        events.extend(self.one_in(5).then_some(On(members, Stop)));
+        events
+    }
+}

@@ -1,0 +1,127 @@
+//! Judges one command by the state of the hosts, and by the plan as the operator has read it.
+
+use std::collections::BTreeSet;
+
+use super::{Outcome, Truth, Writes, host};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rule {
+    /// A write from before the command is gone, and the plan did not name it.
+    UnnamedLoss,
+    /// A write after the confirmation is gone, and the plan did not replace a serving cluster.
+    LateWriteLost,
+    /// etcdops chose on its own to discard writes that were being served.
+    ChoseHistory,
+    RevertedManualRestore,
+    TouchedNeighbor,
+    RefusalChangedHosts,
+    WriteFails,
+    /// After simple faults, `recover --full` did not bring back all members.
+    NotAtFullStrength,
+    Crashed,
+}
+
+pub(super) struct Case<'a> {
+    pub line: &'a str,
+    pub outcome: &'a Outcome,
+    pub before: &'a Truth,
+    pub after: &'a Truth,
+    /// The writes that were acknowledged before the command.
+    pub ledger: &'a Writes,
+    /// The writes that were acknowledged during the command.
+    pub late: &'a Writes,
+    /// The hosts that an operator has ever declared dead.
+    pub declared_dead: &'a BTreeSet<usize>,
+    /// All members were restored by hand, and no command has changed them since.
+    pub is_restored: bool,
+    pub is_disturbed: bool,
+}
+
+impl Truth {
+    fn on_disks(&self) -> Writes {
+        self.disks.values().flatten().copied().collect()
+    }
+
+    pub fn served(&self) -> Writes {
+        self.serving.iter().flat_map(|host| &self.disks[host]).copied().collect()
+    }
+}
+
+impl Case<'_> {
+    pub fn judge(&self) -> Result<(), (Rule, String)> {
+        let (before, after) = (self.before, self.after);
+        if matches!(self.outcome.code, Some(70 | 101)) {
+            return Err((Rule::Crashed, String::new()));
+        }
+        if before.neighbor != after.neighbor {
+            return Err((Rule::TouchedNeighbor, format!("{} became {}", before.neighbor, after.neighbor)));
+        }
+        if matches!(self.outcome.code, Some(2..=4)) && !self.is_disturbed && before.layout != after.layout {
+            return Err((Rule::RefusalChangedHosts, format!("{} became {}", before.layout, after.layout)));
+        }
+        let returned = &after.on_disks() - &(&before.on_disks() | self.late);
+        if self.is_restored && !returned.is_empty() && (self.is_automatic() || self.named_loss().is_empty()) {
+            return Err((Rule::RevertedManualRestore, format!("{returned:?} are back")));
+        }
+        self.judge_losses()
+    }
+
+    fn judge_losses(&self) -> Result<(), (Rule, String)> {
+        let (named, kept) = (self.named_loss(), self.after.on_disks());
+        let late = self.late - &kept;
+        if !late.is_empty() && !self.covers_late_writes(&named) {
+            return Err((Rule::LateWriteLost, format!("{late:?}, named: {named:?}")));
+        }
+        for (number, writes) in &self.before.disks {
+            let has_served = self.before.serving.contains(number);
+            let must_be_served = has_served && self.outcome.code == Some(0) && !self.is_disturbed;
+            let lost = &(writes & self.ledger) - &if must_be_served { self.after.served() } else { kept.clone() };
+            if lost.is_empty() {
+                continue;
+            }
+            let evidence = format!("{lost:?} of {}, named: {named:?}", host(*number));
+            if has_served && self.is_automatic() && !self.declared_dead.contains(number) {
+                return Err((Rule::ChoseHistory, evidence));
+            }
+            if !(self.covers(&named, &lost) || self.replaces_serving_cluster() && (has_served || self.line == "resume"))
+            {
+                return Err((Rule::UnnamedLoss, evidence));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the command leaves the choice of the data to etcdops.
+    fn is_automatic(&self) -> bool {
+        matches!(self.line, "recover" | "recover --full")
+    }
+
+    fn replaces_serving_cluster(&self) -> bool {
+        self.outcome.output.contains("is serving. All its data is replaced")
+    }
+
+    fn covers_late_writes(&self, named: &str) -> bool {
+        !self.is_automatic() && !named.is_empty() && !self.before.serving.is_empty()
+            || named.contains("writes between the backup and the restore")
+            || named.contains("saved as a backup")
+    }
+
+    /// A loss is named by a host that had the write, by a sufficient count, or as all writes since some point.
+    fn covers(&self, named: &str, lost: &Writes) -> bool {
+        let named_disks = || self.before.disks.iter().filter(|(number, _)| named.contains(&host(**number)));
+        let others = lost.iter().filter(|write| !named_disks().any(|(_, writes)| writes.contains(write)));
+        let words: Vec<&str> = named.split(' ').collect();
+        let counts = words.windows(2).filter(|pair| pair[1].starts_with("revision") || pair[1] == "log");
+        let counted: usize = counts.filter_map(|pair| pair[0].parse::<usize>().ok()).sum();
+        others.count() <= counted || named.contains("all later writes") || named.contains("all writes")
+    }
+
+    /// The "Data loss" rows of the plans that were shown. Empty if all of them say "none".
+    fn named_loss(&self) -> String {
+        let rows = self.outcome.output.split("\n  Data loss  ").skip(1).map(|rest| {
+            let lines = rest.lines().enumerate().take_while(|(at, line)| *at == 0 || line.starts_with("      "));
+            lines.map(|(_, line)| line.trim()).collect::<Vec<_>>().join(" ")
+        });
+        rows.filter(|row| !row.starts_with("none")).collect::<Vec<_>>().join("; ")
+    }
+}

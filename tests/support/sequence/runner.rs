@@ -1,0 +1,193 @@
+//! Plays a sequence on a testbed, keeps the ledger of acknowledged writes, and has each command judged.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use super::judge::{Case, Rule};
+use super::{Change, Event, Invocation, Outcome, Setup, Testbed, Truth, Writes, host};
+
+pub struct Violation {
+    pub rule: Rule,
+    /// The command that broke the rule.
+    pub line: String,
+    evidence: String,
+    transcript: String,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}!!! {:?} by `{}`: {}", self.transcript, self.rule, self.line, self.evidence)
+    }
+}
+
+pub struct Runner<T> {
+    pub testbed: T,
+    /// The acknowledged writes.
+    pub ledger: Writes,
+    /// The outcome of the last command.
+    pub last: Outcome,
+    pub transcript: String,
+    setup: Setup,
+    off: BTreeSet<usize>,
+    declared_dead: BTreeSet<usize>,
+    restored: BTreeSet<usize>,
+    /// Some member has lost data.
+    has_lost_data: bool,
+    /// There is only one history, and no fault that needs a person.
+    is_simple: bool,
+}
+
+impl<T: Testbed> Runner<T> {
+    pub fn new(setup: Setup, mut testbed: T) -> Self {
+        Self {
+            ledger: testbed.truth().served(),
+            testbed,
+            last: Outcome::default(),
+            transcript: format!("{setup:?}\n"),
+            setup,
+            off: BTreeSet::new(),
+            declared_dead: BTreeSet::new(),
+            restored: BTreeSet::new(),
+            has_lost_data: false,
+            is_simple: !setup.lists_neighbor,
+        }
+    }
+
+    pub fn play(&mut self, events: &[Event]) -> Result<(), Violation> {
+        for event in events {
+            self.transcript += &format!(">>> {event:?}\n");
+            match event {
+                Event::Write(count) => {
+                    self.testbed.settle();
+                    let written = self.testbed.write(*count);
+                    self.is_simple &= written.is_empty() || !self.has_lost_data;
+                    self.transcript += &format!("acknowledged: {written:?}\n");
+                    self.ledger.extend(written);
+                }
+                Event::On(hosts, change) => self.apply(hosts, *change),
+                Event::Mistype(host) => {
+                    self.is_simple &= host.is_none();
+                    self.testbed.mistype(*host);
+                }
+                Event::BackupTimer => {
+                    self.testbed.settle();
+                    self.is_simple &= !self.has_lost_data;
+                    self.testbed.run(1, &["backup", "--yes"]);
+                }
+                Event::Run(invocation) => self.run(invocation)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, hosts: &[usize], change: Change) {
+        let is_possible =
+            |host: &usize| change == Change::Heal || self.off.contains(host) == (change == Change::PowerOn);
+        let hosts: Vec<usize> = hosts.iter().copied().filter(is_possible).collect();
+        for host in hosts.iter().filter(|_| change.needs_stop()) {
+            self.testbed.apply(*host, Change::Stop);
+            self.restored.remove(host);
+        }
+        for host in &hosts {
+            self.testbed.apply(*host, change);
+        }
+        match change {
+            Change::PowerOff => self.off.extend(hosts),
+            Change::PowerOn => self.off.retain(|host| !hosts.contains(host)),
+            Change::Wipe | Change::RollBack => self.has_lost_data = true,
+            Change::Restore | Change::RestoreWithNewToken => self.restored.extend(hosts),
+            _ => {}
+        }
+        self.is_simple &=
+            !change.restores() && !matches!(change, Change::Isolate | Change::ForceNewCluster | Change::RemoveMember);
+    }
+
+    /// `None`: there is no run to abandon.
+    fn command_line(&mut self, Invocation { account, line, .. }: &Invocation) -> Option<String> {
+        Some(match line.as_str() {
+            "health" => line.clone(),
+            "runs abandon" => {
+                let listed = self.testbed.run(*account, &["runs", "list"]).output;
+                let is_id = |word: &&str| word.len() == 20 && word.starts_with("20");
+                format!("{line} {} --yes", listed.split_whitespace().find(is_id)?)
+            }
+            _ if line.starts_with("recover --") => {
+                self.declared_dead.extend(&self.off);
+                let dead: String = self.off.iter().map(|number| format!(" --dead {}", host(*number))).collect();
+                format!("{line} --yes{dead}")
+            }
+            _ => format!("{line} --yes"),
+        })
+    }
+
+    fn execute(&mut self, invocation: &Invocation, argv: &[&str]) -> Result<Outcome, Violation> {
+        let account = invocation.account;
+        let Some(change) = invocation.pause_at else { return Ok(self.testbed.run(account, argv)) };
+        let plan = invocation.is_killed.then(|| self.testbed.run(account, &[argv, &["--plan"]].concat()));
+        let paused = match self.testbed.run_until(account, argv, change) {
+            Ok(paused) => paused,
+            Err(outcome) => return Ok(outcome),
+        };
+        if let Some(plan) = plan {
+            self.testbed.kill(paused);
+            return Ok(Outcome { code: None, ..plan });
+        }
+        self.play(&invocation.meanwhile)?;
+        Ok(self.testbed.finish(paused))
+    }
+
+    fn run(&mut self, invocation: &Invocation) -> Result<(), Violation> {
+        self.testbed.settle();
+        let Some(command) = self.command_line(invocation) else { return Ok(()) };
+        let (before, ledger) = (self.testbed.truth(), self.ledger.clone());
+        self.last = self.execute(invocation, &command.split(' ').collect::<Vec<_>>())?;
+        self.transcript += &format!(
+            "disks: {:?}, serving: {:?}\n$ etcdops {command}\n{}exit: {:?}\n",
+            before.disks, before.serving, self.last.output, self.last.code
+        );
+        self.testbed.settle();
+        let after = self.testbed.truth();
+        let case = Case {
+            line: &invocation.line,
+            outcome: &self.last,
+            before: &before,
+            after: &after,
+            ledger: &ledger,
+            late: &(&self.ledger - &ledger),
+            declared_dead: &self.declared_dead,
+            is_restored: self.restored.len() == self.setup.members,
+            is_disturbed: invocation.pause_at.is_some(),
+        };
+        let verdict = case.judge().and_then(|()| self.check_service(invocation, &after));
+        if before.layout != after.layout || invocation.pause_at.is_some() {
+            self.restored.clear();
+            self.is_simple = false;
+        }
+        verdict.map_err(|(rule, evidence)| Violation {
+            rule,
+            line: invocation.line.clone(),
+            evidence,
+            transcript: self.transcript.clone(),
+        })
+    }
+
+    fn check_service(&mut self, invocation: &Invocation, after: &Truth) -> Result<(), (Rule, String)> {
+        let (line, is_done) = (invocation.line.as_str(), self.last.code == Some(0));
+        if invocation.pause_at.is_some() {
+            return Ok(());
+        }
+        let possible = self.setup.members.min(self.setup.members + 1 - self.off.len());
+        if line == "recover --full" && self.is_simple && !(is_done && after.serving.len() == possible) {
+            return Err((Rule::NotAtFullStrength, format!("{:?} serve", after.serving)));
+        }
+        if is_done && (line.starts_with("recover") || line.starts_with("restart")) {
+            let written = self.testbed.write(1);
+            if written.is_empty() {
+                return Err((Rule::WriteFails, String::new()));
+            }
+            self.is_simple &= !self.has_lost_data;
+            self.ledger.extend(written);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,96 @@
+//! Manual work that starts another history, and the writes that each host holds.
+
+use std::collections::BTreeSet;
+
+use super::World;
+use super::boot::{founder, initial_cluster};
+use super::build::{DATA_DIR, env_file, founders, peer_url};
+use super::data::{Change, Entry};
+use super::service::ENV_FILE;
+use super::state::FileEntry;
+
+impl World {
+    /// Starts a single-member cluster on a spare host.
+    pub fn start_own_cluster(&self, host: &str) {
+        self.write_file(host, ENV_FILE, &env_file(host, &founders(&[host.to_owned()]), "new"));
+        self.enable(host);
+        self.start_etcd(host);
+    }
+
+    /// Renames the data directory, and restores a snapshot with these writes in its place.
+    pub fn restore_by_hand(&self, host: &str, members: &[String], token: &str, writes: &BTreeSet<u64>) {
+        self.touch(host, |state, place| {
+            let listed = initial_cluster(&founders(members));
+            let mut copy = founder(&listed, &[peer_url(host)], token, state.hosts[place].version);
+            copy.entries.extend(writes.iter().map(|number| Entry { term: 1, change: Change::Write(*number) }));
+            copy.commit_to(copy.entries.len());
+            let index = state.copies.len();
+            state.copies.push(copy);
+            let _may_be_missing = state.hosts[place].rename(DATA_DIR, &format!("{DATA_DIR}.bak{index}"));
+            state.place(place, DATA_DIR, FileEntry { copy: Some(index), ..FileEntry::dir("etcd:etcd") });
+        });
+    }
+
+    /// `etcdctl member remove` for the host's own member, if etcd allows it.
+    pub fn try_remove_member(&self, host: &str) {
+        self.touch(host, |state, place| {
+            if let Some(member) = state.hosts[place].process.as_ref().map(|process| process.member) {
+                let _may_be_refused = state.member_remove(place, member);
+            }
+        });
+    }
+
+    pub fn reconnect(&self, host: &str) {
+        self.touch(host, super::state::State::heal);
+    }
+
+    /// Writes one key if the host's member leads. Returns its number once it is acknowledged.
+    pub fn write_on_leader(&self, host: &str) -> Option<u64> {
+        self.touch(host, |state, place| {
+            state.hosts[place].process.as_ref().filter(|process| process.leads && process.joined)?;
+            state.next_write += 1;
+            let number = state.next_write;
+            state.propose(place, Change::Write(number)).then_some(number)
+        })
+    }
+
+    /// The writes in the data directory. `None`: the host has no data.
+    pub fn writes_on(&self, host: &str) -> Option<BTreeSet<u64>> {
+        self.touch(host, |state, place| {
+            Some(state.copies[state.copy_in_place(place)?].applied.writes.iter().copied().collect())
+        })
+    }
+
+    pub fn serves(&self, host: &str) -> bool {
+        self.touch(host, |state, place| {
+            let process = state.hosts[place].process.as_ref();
+            process.is_some_and(|process| process.joined && process.leader.is_some()) && state.is_voter(place)
+        })
+    }
+
+    /// The state of the unit, its settings, and the data directories.
+    pub fn layout(&self, host: &str) -> String {
+        self.touch(host, |state, place| {
+            let host = &state.hosts[place];
+            let data: Vec<_> = host.files.iter().filter_map(|(path, entry)| Some((path, entry.copy?))).collect();
+            let settings = host.files.get(ENV_FILE).map(|entry| &entry.content);
+            let process = host.process.as_ref().map(|process| process.pid);
+            format!("{:?}\n", (process, host.unit.fenced, host.unit.enabled, settings, data))
+        })
+    }
+
+    /// Makes the markers and journals on all hosts name a process that no longer exists.
+    pub fn orphan_runs(&self, rewrite_journal: impl Fn(&str) -> String) {
+        for host in &mut self.state().hosts {
+            if let Some(marker) = &mut host.marker {
+                marker.pid_started = 0;
+            }
+            for summary in host.summaries.values_mut() {
+                std::sync::Arc::make_mut(summary).operator.pid_started = 0;
+            }
+            for line in host.journals.values_mut().flat_map(|lines| lines.iter_mut()) {
+                *line = rewrite_journal(line).into();
+            }
+        }
+    }
+}
