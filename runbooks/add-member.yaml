@@ -33,6 +33,7 @@ steps:
         when: take_backup
         include: backup
         with: {copies: false, purpose: "before-add-${{ host.name }}"}
+      - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ host }}", take_backup: "${{ take_backup }}"}}
       - {id: join, include: join-member, with: {host: "${{ host }}"}}
       - {id: tell, do: {members.tell: {client_urls: "${{ cluster.client_urls }}", peer_urls: "${{ cluster.peer_urls }}"}}}
       - id: result

@@ -84,6 +84,7 @@ steps:
           done: Added ${{ item }}
         for_each: joining
         steps:
+          - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ item }}", take_backup: "${{ take_backup }}"}}
           - {id: join, include: join-member, with: {host: "${{ item }}", dialled: true, several: true}}
       - id: shrink
         phase:

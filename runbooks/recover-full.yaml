@@ -8,6 +8,7 @@ parameters:
   backup: {type: backup, default: none, help: The backup to restore.}
   copy_of: {type: text, default: none, help: The host from whose data directory that backup was just made.}
   voters: {type: text, many: true, help: The hosts of the voters that serve in the end.}
+  save: {type: host, many: true, default: "${{ [] }}", help: The hosts with writes from before an earlier recovery.}
   overrule: {type: host, many: true, default: "${{ [] }}", help: The hosts whose data must not count toward a quorum.}
   restart: {type: host, many: true, default: "${{ [] }}", help: The hosts on which etcd hangs.}
   start: {type: host, many: true, default: "${{ [] }}", help: The hosts on which etcd starts with its own data.}
@@ -35,6 +36,14 @@ requires:
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ inventory.alive }}", members: "${{ facts.dead.members }}"}
 steps:
   - {id: warnings, do: {plan.warn: {text: "${{ warnings }}"}}}
+  - id: returned
+    phase:
+      title: Fence ${{ save | map(attribute='name') | join(', ') }} and save the old data as a backup
+      running: Saving the old data of ${{ save | map(attribute='name') | join(', ') }}
+      done: Saved the old data of ${{ save | map(attribute='name') | join(', ') }}
+    for_each: save
+    steps:
+      - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ item }}", assume: true}}
   - id: revive
     when: quorum == 'kept' and start | length > 0
     phase:

@@ -127,8 +127,13 @@ steps:
     for_each: facts.old.next_steps
     do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}
   - {id: take_backup, do: {plan.next_step: {text: Take a backup, command: etcdops backup}}}
+  - id: only_copy
+    when: replaced | length > 0 and facts.old.data_loss != ''
+    do:
+      plan.next_step:
+        text: Keep the replaced data (*.etcdops-${{ run.id }}.old). It may have the only copy of the lost writes.
   - id: replaced
-    when: replaced | length > 0
+    when: replaced | length > 0 and facts.old.data_loss == ''
     do:
       plan.next_step:
         text: Later, delete the replaced data on ${{ replaced | join(', ') }} (*.etcdops-${{ run.id }}.old)

@@ -17,7 +17,7 @@ facts:
 let:
   hung: ${{ (facts.hosts.hung + restart) | unique | list }}
 requires:
-  - startable: {hosts: "${{ hosts }}", seen: "${{ facts.hosts.seen }}", of_cluster: "${{ cluster.known_id }}"}
+  - startable: {hosts: "${{ facts.hosts.current }}", seen: "${{ facts.hosts.seen }}", of_cluster: "${{ cluster.known_id }}"}
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ hosts }}", quorum: "${{ facts.dead.quorum }}", members: "${{ facts.dead.members }}"}
 steps:
   - {id: impact, do: {plan.impact: {data_loss: "${{ facts.hosts.data_loss }}"}}}

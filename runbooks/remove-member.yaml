@@ -37,6 +37,11 @@ steps:
   - id: gone
     when: not member.is_member
     do: {note: {text: "${{ member.name }} is not a member of ${{ cluster.name }}; nothing to remove"}}
+  # A runbook that includes this one turns off both parameters, and saves the data itself.
+  - id: own_writes
+    when: fences and (take_backup or tell)
+    include: parts/save-own-writes
+    with: {host: "${{ member.host }}", take_backup: "${{ take_backup }}"}
   - id: out
     when: member.is_member
     steps:

@@ -35,6 +35,10 @@ steps:
     when: take_backup
     include: backup
     with: {copies: false, purpose: "before-replace-${{ known_as }}"}
+  - id: old_data
+    for_each: "[member.host, host.name] | select | unique | list"
+    steps:
+      - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ item }}", take_backup: "${{ take_backup }}"}}
   - id: stopped
     when: member.is_member and not member.up and not runs and whole and not exited
     do:

@@ -22,6 +22,19 @@ impl fmt::Debug for Id {
     }
 }
 
+/// The IDs that identify an etcd and its data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberIds {
+    pub cluster: Id,
+    pub member: Id,
+}
+
+impl fmt::Display for MemberIds {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "member {} of cluster {}", self.member, self.cluster)
+    }
+}
+
 /// The text is not an ID.
 #[derive(Debug, thiserror::Error)]
 #[error("`{0}` is not a member or cluster ID (expected up to 16 hex digits)")]

@@ -156,6 +156,27 @@ pub fn restored_hosts<'c, 'm>(
     if last.len() >= before.len() { last } else { before }
 }
 
+/// The hosts of the observed members, if none of them is at an endpoint of the inventory. Either the cluster has moved,
+/// or it is down and another cluster responds on spare hosts.
+pub fn spare_hosts_serving<'a>(config: &ClusterConfig, observed: &'a Observed) -> Vec<&'a String> {
+    let members = || observed.members.iter().filter(|row| row.member.is_some());
+    let is_own = |url: &String| {
+        let host = config.host_of_url(url).map(|host| &host.name);
+        members().any(|row| row.endpoint == *url || host.is_some() && row.host.as_ref() == host)
+            || observed.members.iter().any(|row| row.endpoint == *url && row.cluster_id == observed.cluster_id)
+    };
+    // An endpoint that is not the URL of a host may be a load balancer.
+    let is_of_hosts = config.endpoints.iter().any(|url| config.host_of_url(url).is_some());
+    if observed.cluster_id.is_none()
+        || !is_of_hosts
+        || !observed.proxies.is_empty()
+        || config.endpoints.iter().any(is_own)
+    {
+        return Vec::new();
+    }
+    members().filter_map(|row| row.host.as_ref()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::{find, find_at, in_names};

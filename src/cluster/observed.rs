@@ -13,6 +13,7 @@ use super::model::{Model, ModelMember};
 use super::proxy::Proxy;
 use super::side::ServingSide;
 use super::version::Version;
+use crate::cluster::runs::placement::Placement;
 
 /// Why a query failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -192,6 +193,8 @@ pub struct Remembered {
     pub members: Vec<Member>,
     #[serde(default, skip_serializing_if = "Earlier::is_empty")]
     pub earlier: Earlier,
+    #[serde(default, skip_serializing_if = "Placement::is_empty")]
+    pub placement: Placement,
 }
 
 /// The IDs that a cluster and its members had before restores and rebuilds, the oldest first.
@@ -219,6 +222,15 @@ impl Earlier {
 }
 
 impl Remembered {
+    /// The state for a recovery from the data on a host that the operator names, even if a run has retired that host.
+    #[must_use]
+    pub fn choosing(mut self, host: Option<&str>) -> Self {
+        if host.is_some_and(|host| self.placement.retired.contains_key(host)) {
+            self.placement.retired.clear();
+        }
+        self
+    }
+
     /// The highest revision that was seen of this cluster; 0 if another one was seen.
     pub fn revision_of(&self, cluster: Option<Id>) -> u64 {
         if self.cluster_id.is_none() || self.cluster_id == cluster { self.revision } else { 0 }
@@ -333,6 +345,7 @@ impl Observed {
         }
         Remembered {
             earlier,
+            placement: before.placement.clone(),
             cluster_id: self.cluster_id.or(before.cluster_id),
             revision: self.highest_revision().unwrap_or_default().max(before.revision),
             members: self.members_or(before).into_iter().cloned().collect(),

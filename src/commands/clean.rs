@@ -16,7 +16,7 @@ use crate::connect::RealTransport;
 use crate::engine::run::consent::{Question, QuestionKind};
 use crate::observe::{Depth, observe};
 use crate::op::{self, Unwatched};
-use crate::procedures::maintenance::old_copies::{CopyDecision, ask, decide, find_put_back};
+use crate::procedures::maintenance::old_copies::{CopyDecision, ask, decide, find_put_back, mark_other_histories};
 use crate::session::calls::{on_host, shelf};
 use crate::session::confirm::confirm;
 use crate::session::settings::Settings;
@@ -166,7 +166,7 @@ async fn examine(
 ) -> Result<Vec<CopyDecision>, Failure> {
     let cluster = &settings.cluster;
     let all: Vec<&Host> = cluster.hosts.iter().collect();
-    let (found, observed, listed, units) = tokio::join!(
+    let (mut found, observed, listed, units) = tokio::join!(
         ask(&all, transport, LOOK, true),
         observe(cluster, transport, settings.look_timeout(), Depth::Thorough),
         shelf(transport, LOOK),
@@ -185,6 +185,7 @@ async fn examine(
     if found.iter().all(|(_, seen)| seen.is_err()) {
         return Err(Failure::new(Exit::Unknown, "cannot check any host for old data").hint("etcdops config check"));
     }
+    mark_other_histories(&mut found, &observed, transport, LOOK).await;
     let mut fates = decide(&found, &observed, &shelf);
     fates.retain(|fate| hosts.iter().any(|host| host.name == fate.host));
     find_put_back(&mut fates, &observed, transport, LOOK).await;

@@ -24,7 +24,7 @@ use crate::session::act::{act_on, given};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
-use crate::ui::Format;
+use crate::ui::{Format, can_ask};
 
 /// The time limit for reading and verifying a backup.
 const ADDING: Span = Span::seconds(3600);
@@ -122,8 +122,16 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
     let options = &ActOptions { write_inventory: args.write_inventory, ..args.act.clone() };
     let without_password = args.disable_auth.then(|| context.without_password());
     let context = without_password.as_ref().unwrap_or(context);
-    let (settings, transport) = &context.connected().await?;
-    carry_out(&Restorer { context, options, settings, transport }, args, method).await
+    loop {
+        let (settings, transport) = &context.connected().await?;
+        match carry_out(&Restorer { context, options, settings, transport }, args, method.clone()).await {
+            Err(failure) if failure.needs_new_plan && !options.yes && !options.only_shows() && can_ask() => {
+                context.ui.warn(&format!("{}. {}", failure.what, failure.causes.join(" ")));
+                context.ui.talk("\nPlanning again from the present state.\n");
+            }
+            ended => return ended,
+        }
+    }
 }
 
 /// What all parts of a recovery share. The one transport remembers the data that it has read, and the hosts that did not respond.

@@ -219,6 +219,7 @@ fn summary_json(summary: &Summary) -> String {
         ("whole", &summary.whole),
         ("kubernetes", &summary.kubernetes),
         ("leased", &leased_json(&summary.leased)),
+        ("recent_writes", &list(&summary.recent_writes, |(main, sub, checksum)| format!("[{main},{sub},{checksum}]"))),
     ])
 }
 

@@ -1,15 +1,24 @@
 //! Summarises a database: its last entry, members and alarms. Reads a few of its pages, or all of them.
 
+use std::collections::VecDeque;
 use std::time::Instant;
 
 use super::bolt::{Bucket, Database, Visited};
 use super::damage::Damage;
 use super::leased::{LeaseScan, Leased};
-use super::proto;
 use super::source::ReadAt;
+use super::{crc, proto};
 
 /// The prefix of the keys of Kubernetes.
 pub(super) const KUBERNETES: &[u8] = b"/registry/";
+
+/// The number of writes that a summary identifies.
+const RECENT_WRITES: usize = 1024;
+/// The bytes at each end of a write that its checksum covers.
+const SAMPLE: usize = 192;
+
+/// The revision of a write, its place in the transaction, and a checksum of its key and value.
+pub type WriteDigest = (u64, u64, u32);
 
 /// The part of a database that is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +55,8 @@ pub struct Summary {
     pub kubernetes: bool,
     /// Its leased keys. Only found if all pages are read.
     pub leased: Leased,
+    /// Its last writes, the oldest first. Only found if all pages are read.
+    pub recent_writes: Vec<WriteDigest>,
 }
 
 /// Takes a key with its value; the error is the fault in them.
@@ -102,7 +113,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     if let ReadingDepth::All(until) = depth {
         let read = ["members", "members_removed", "alarm"].map(str::as_bytes);
         let rest = buckets.iter().filter(|bucket| !read.contains(&bucket.name.as_slice()));
-        found.whole = read_rest(&database, rest, &mut visited, until, &mut found.kubernetes, &mut scan)?;
+        found.whole = read_rest(&database, rest, &mut visited, until, &mut found, &mut scan)?;
         if found.whole {
             database.check_freelist(&mut visited)?;
             found.leased = scan.finish(&database, &buckets)?;
@@ -117,10 +128,11 @@ fn read_rest<'b, S: ReadAt + ?Sized>(
     buckets: impl Iterator<Item = &'b Bucket>,
     visited: &mut Visited,
     until: Instant,
-    kubernetes: &mut bool,
+    found: &mut Summary,
     scan: &mut LeaseScan,
 ) -> Result<bool, Damage> {
     let (mut late, mut last) = (false, 0);
+    let mut recent = VecDeque::with_capacity(RECENT_WRITES + 1);
     for bucket in buckets {
         let keys = bucket.name == b"key";
         let read = database.each(bucket, visited, |page, key, value| {
@@ -140,7 +152,11 @@ fn read_rest<'b, S: ReadAt + ?Sized>(
             }
             let user_key = proto::first_bytes(value, 1)
                 .ok_or_else(|| Damage::page(page, "a value that is not a key of a client"))?;
-            *kubernetes |= user_key.starts_with(KUBERNETES);
+            found.kubernetes |= user_key.starts_with(KUBERNETES);
+            recent.extend(digest_write(key, value));
+            if recent.len() > RECENT_WRITES {
+                recent.pop_front();
+            }
             Ok(())
         });
         if late {
@@ -148,7 +164,15 @@ fn read_rest<'b, S: ReadAt + ?Sized>(
         }
         read?;
     }
+    found.recent_writes = recent.into();
     Ok(true)
+}
+
+/// `None` for the empty entry that raises the revision in a restore.
+fn digest_write(revision: &[u8], value: &[u8]) -> Option<WriteDigest> {
+    let (head, rest) = value.split_at(value.len().min(SAMPLE));
+    let checksum = crc::append(crc::append(0, head), &rest[rest.len().saturating_sub(SAMPLE)..]);
+    (!value.is_empty()).then_some((big_endian(revision.get(..8)?)?, big_endian(revision.get(9..17)?)?, checksum))
 }
 
 pub(super) fn big_endian(bytes: &[u8]) -> Option<u64> {

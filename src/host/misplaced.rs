@@ -1,8 +1,10 @@
 //! Finds hosts whose ssh or unit leads to another etcd than that of their member. A plan for such a host would change the wrong one.
 
+mod ids;
 mod ports;
 mod service;
 
+pub use ids::{IDENTITY, SAME_CLUSTER};
 use ports::{outside_unit, unit_line};
 pub use ports::{ports_in, runs_another};
 pub use service::{SAME_SERVICE, SERVICE_MOVED};
@@ -116,7 +118,10 @@ impl<'a> Homes<'a> {
         self.on_another_host(host, units).or_else(|| {
             let seen = units(&host.name)?;
             let by_service = || self.in_another_service(host, seen, units);
-            outside_unit(host, seen).or_else(by_service).or_else(|| self.in_another_unit(host, seen))
+            outside_unit(host, seen)
+                .or_else(by_service)
+                .or_else(|| self.in_another_unit(host, seen))
+                .or_else(|| self.with_other_ids(host, seen))
         })
     }
 

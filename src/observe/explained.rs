@@ -22,6 +22,9 @@ impl KnownRuns {
         let is_explained = |seen: &LookResult<'_>, before: &LastKnown, lost: &Lost| {
             self.explain(seen, before, lost) || is_intended(seen, before, lost)
         };
+        if self.placement().is_unconfirmed(seen.cluster, seen.observed, before.and_then(|before| before.cluster_id)) {
+            return LastKnown::after(Some(before?), seen, &|_, _, _| false);
+        }
         let mut record = LastKnown::after(before, seen, &is_explained)?;
         if record.findings.is_empty() && seen.observed.read_revision.is_some() {
             let is_rewritten = |before| self.unseen(before, seen.now).any(RunSummary::rewrites_history);

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
+use crate::cluster::runs::placement::Placement;
 use crate::cluster::runs::summary::RunSummary;
 use crate::op::CallError;
 use crate::op::host::LeftoversSeen;
@@ -78,6 +79,10 @@ impl KnownRuns {
 
     pub fn summaries(&self) -> impl DoubleEndedIterator<Item = &RunSummary> + Clone {
         self.0.iter().map(|run| &run.summary)
+    }
+
+    pub fn placement(&self) -> Placement {
+        Placement::after(self.summaries().rev())
     }
 
     pub fn find(&self, run: &RunId) -> Option<&KnownRun> {

@@ -196,6 +196,7 @@ impl LastKnown {
             revision: self.revision.unwrap_or_default(),
             members: self.members.clone(),
             earlier: self.earlier.clone(),
+            ..Remembered::default()
         }
     }
 

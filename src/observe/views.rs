@@ -59,7 +59,10 @@ pub(super) fn views(endpoints: &[EndpointAnswers]) -> Vec<MemberListVersion> {
         }
     }
     // The term comes last, because an isolated member raises its own: a known leader and the number of endpoints count more.
-    views.sort_by_key(|view| (!view.knows_leader, std::cmp::Reverse((view.sources.len(), view.term))));
+    views.sort_by_key(|view| {
+        let is_configured = view.sources.iter().any(|index| endpoints[*index].configured);
+        (!view.knows_leader, std::cmp::Reverse((view.sources.len(), is_configured, view.term)))
+    });
     views
 }
 

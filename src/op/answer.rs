@@ -19,6 +19,7 @@ use super::look::{Observation, StoresSeen};
 use crate::cluster::observed::Observed;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{OffSiteCopies, Sent};
+use crate::etcd_files::summary::WriteDigest;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::findings::Report;
 use crate::host::service::{DiskSeen, ServiceSeen};
@@ -117,6 +118,7 @@ answers! {
     Option<LocalTool>: Observation::Library(LibraryAnswer::Tool(seen)) => seen,
     KeysCompared: Observation::Library(LibraryAnswer::KeysCompared(seen)) => seen,
     Leased: Observation::Library(LibraryAnswer::Leased(seen)) => seen,
+    Vec<WriteDigest>: Observation::Library(LibraryAnswer::RecentWrites(seen)) => seen,
     u64: Observation::Library(LibraryAnswer::Room(seen)) => seen,
 }
 

@@ -1,17 +1,21 @@
 //! A member's copy of the data, as found in its data directory.
 
+mod relation;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use serde::Serialize;
 
+pub use self::relation::{LEAST_BUMP, Relation};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 use crate::etcd_files::leased::Leased;
+use crate::etcd_files::summary::WriteDigest;
 
 /// The content of a host's data directory. Read without changing it; while etcd runs it may be a moment old.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CopySeen {
     pub data_dir: Option<String>,
     /// The log's directory, if it is outside the data directory.
@@ -73,6 +77,11 @@ pub struct CopySeen {
     /// The leased keys in the database and in the unapplied requests.
     pub leased: Leased,
     pub wal_end: WalEnd,
+    /// The members that the database lists as removed.
+    pub removed: Vec<Id>,
+    /// It was made by a restore. etcd purges the evidence after some raft snapshots.
+    pub restored: bool,
+    pub recent_writes: Vec<WriteDigest>,
 }
 
 /// The place at which a WAL continues.
@@ -122,6 +131,7 @@ pub struct SetAsideData {
     pub unapplied: u64,
     /// It has an alarm or authentication, either of which can keep etcdops from changing its membership.
     pub is_restricted: bool,
+    pub recent_writes: Vec<WriteDigest>,
 }
 
 impl SetAsideData {
@@ -166,6 +176,11 @@ pub enum MemberRole {
 }
 
 impl CopySeen {
+    /// A database outside a data directory, for [`Self::relation_to`].
+    pub fn of_database(cluster: Option<Id>, revision: u64, recent_writes: Vec<WriteDigest>) -> Self {
+        Self { there: true, sound_database: true, cluster, revision, recent_writes, ..Self::default() }
+    }
+
     /// etcd can start from it.
     pub fn intact(&self) -> bool {
         self.there && self.damage.is_empty() && self.member.is_some()
@@ -174,6 +189,11 @@ impl CopySeen {
     /// Its members have elected a leader. Until then restored data has only entries of term 1.
     pub fn has_served(&self) -> bool {
         self.there && self.last_term > 1
+    }
+
+    /// A restore has put it in place, and it has not served yet. A restore by etcdops keeps the host fenced until then.
+    pub fn is_restored_by_hand(&self) -> bool {
+        self.restored && !self.has_served() && !self.fenced
     }
 
     /// Its database was read whole, and never had a key.

@@ -7,6 +7,7 @@ use crate::base::id::RunId;
 use crate::cluster::version::Version;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
+use crate::etcd_files::summary::WriteDigest;
 use crate::etcd_files::{Agreement, BackupSource, Form, Shelf, StoredBackup};
 
 /// An operation on the library of the transport's cluster.
@@ -21,6 +22,8 @@ pub enum LibraryOp {
     Check { name: String },
     /// The leased keys in the file of a backup.
     LeasedKeys(Box<StoredBackup>),
+    /// The last writes in the file of a backup.
+    RecentWrites(Box<StoredBackup>),
     /// The free space for backups, in bytes.
     Room,
     /// Compares keys of a backup with those of the cluster, and keeps the list of differences for a run.
@@ -141,6 +144,7 @@ impl LibraryOp {
                 | Self::Find { .. }
                 | Self::Check { .. }
                 | Self::LeasedKeys(_)
+                | Self::RecentWrites(_)
                 | Self::Room
                 | Self::CompareKeys(_)
                 | Self::Tool { .. }
@@ -155,6 +159,7 @@ impl LibraryOp {
             Self::List => "list the backups".to_owned(),
             Self::Find { name } => format!("look for backup {name}"),
             Self::Check { name } => format!("check backup {name}"),
+            Self::RecentWrites(kept) => format!("read the last writes of backup {}", kept.manifest.name),
             Self::LeasedKeys(kept) => format!("read the leased keys of backup {}", kept.manifest.name),
             Self::Room => "check the disk space for backups".to_owned(),
             Self::Tool { name } => format!("look for {name} on this machine"),
@@ -184,6 +189,7 @@ pub enum LibraryAnswer {
     Shelf(Shelf),
     Found(Option<Box<StoredBackup>>),
     Leased(Box<Leased>),
+    RecentWrites(Vec<WriteDigest>),
     Room(u64),
     KeysCompared(Box<KeysCompared>),
     KeysRestored(KeysRestored),

@@ -17,7 +17,7 @@ use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::base::yaml;
 use crate::cluster::model::Model;
-use crate::cluster::observed::Observed;
+use crate::cluster::observed::{Observed, Remembered};
 use crate::engine::event::{Event, Renderer, RunOutcome};
 use crate::engine::plan::request::Request;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
@@ -32,6 +32,7 @@ use crate::engine::runbook::catalogue::Catalogue;
 use crate::engine::runbook::check::check;
 use crate::procedures::backup::store::Library;
 use crate::procedures::health::notes::backup_elsewhere;
+use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
 use crate::transport::Transport;
 use crate::ui::live;
 use crate::ui::plan_view::{self, View};
@@ -158,8 +159,12 @@ pub(crate) async fn make_plan(
     check_names(options, &settings.cluster)?;
     let caught_up = Box::pin(catch_up::record(context, settings, &options.dead, transport));
     let (mut prepared, caught_up) = tokio::join!(prepare(&request, transport), caught_up);
-    let again =
-        async || prepare(&Request { remembered: &last_known(&settings.cluster.name), ..request }, transport).await;
+    caught_up.check_cluster(settings, options)?;
+    let placement = caught_up.placement.clone();
+    let again = async || {
+        let remembered = &Remembered { placement: placement.clone(), ..last_known(&settings.cluster.name) };
+        prepare(&Request { remembered, ..request }, transport).await
+    };
     if caught_up.is_changed() {
         prepared = again().await;
     }
@@ -169,7 +174,7 @@ pub(crate) async fn make_plan(
         prepared = again().await;
     }
     let refusals = match prepared {
-        Ok(plan) => return Ok(plan),
+        Ok(plan) => return check_agreed_loss(options, &plan).map(|()| plan),
         Err(refusals) => refusals,
     };
     let mut failure = refusals_failure(&name, &refusals);
@@ -178,6 +183,15 @@ pub(crate) async fn make_plan(
         failure.causes.extend(backup_elsewhere(&shared_runs::known(context, unknown, &options.dead, transport).await));
     }
     Err(failure)
+}
+
+fn check_agreed_loss(options: &ActOptions, plan: &Plan) -> Result<(), Failure> {
+    let excess = options.agreed_loss.as_ref().map(|agreed| agreed.excess(&plan.loss)).unwrap_or_default();
+    if excess.is_empty() {
+        return Ok(());
+    }
+    let failure = Failure { needs_new_plan: true, ..Failure::refused(EXCEEDED) };
+    Err(excess.into_iter().fold(failure, Failure::cause).cause("No data was replaced.").hint(PLAN_AGAIN))
 }
 
 /// Embedded runbooks, and the user's own.

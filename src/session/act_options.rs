@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
+use crate::procedures::recovery::assess::LossLimit;
+
 /// Flags of every command that acts.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct ActOptions {
@@ -32,6 +34,9 @@ pub struct ActOptions {
     /// The operator has confirmed an earlier plan of the same command, which announced this one.
     #[arg(skip)]
     pub is_confirmed: bool,
+    /// The data on which an earlier confirmation or an automatic choice is based. The plan must not give up more.
+    #[arg(skip)]
+    pub agreed_loss: Option<LossLimit>,
     /// A preview of this plan has been shown.
     #[arg(skip)]
     pub is_previewed: bool,

@@ -1,19 +1,25 @@
 //! Brings the last known state up to date while a plan is made. Otherwise the plan would take a colleague's recovery
 //! for a loss, and would not know that the members' data differs.
 
-use super::remembered::{self, last_record};
+use super::act_options::ActOptions;
+use super::remembered::{self, last_known, last_record};
 use super::settings::Settings;
-use super::{Context, shared_runs};
+use super::{Context, Failure, misplaced, shared_runs};
 use crate::base::hint::etcdops;
+use crate::cluster::member_lookup::spare_hosts_serving;
+use crate::cluster::runs::placement::Placement;
 use crate::engine::plan::types::{Plan, PlannedCall};
 use crate::observe::compare::{LargeDatabase, finds_new_difference};
 use crate::observe::{Depth, Evidence, observe_with_evidence};
+use crate::procedures::recovery::assess::Footprint;
 use crate::transport::Transport;
 
 /// The result of [`record`].
 pub(super) struct CaughtUp {
     is_changed: bool,
     evidence: Evidence,
+    /// Empty if the cluster serves as it was last seen.
+    pub(super) placement: Placement,
 }
 
 /// Takes in the runs of other accounts, and compares the members if that is cheap.
@@ -28,20 +34,30 @@ pub(super) async fn record(
     let (observed, seen) = (&evidence.observed, evidence.look_result(cluster, context.now()));
     let is_outdated = last_record(&cluster.name)
         .is_some_and(|before| !observed.is_identified() || !seen.findings(&before).is_empty());
-    let mut is_changed = false;
-    if is_outdated && settings.knows_hosts {
+    let (mut is_changed, mut placement) = (false, Placement::default());
+    let is_unclear = !observed.quorum_proved || !spare_hosts_serving(cluster, observed).is_empty();
+    if (is_outdated || is_unclear) && settings.knows_hosts {
         let runs = shared_runs::known(context, (cluster, observed), dead, transport).await;
         is_changed = remembered::catch_up(context, settings, &seen, &runs);
+        placement = runs.placement();
+        let footprint = Footprint { cluster, known: &last_known(&cluster.name) };
+        let has_new_hosts =
+            cluster.hosts.iter().any(|host| placement.joined.contains(&host.name) && !footprint.has_host(host));
+        is_changed |= has_new_hosts || !placement.retired.is_empty();
     }
     if is_changed && let Some(record) = last_record(&cluster.name) {
         evidence.apply_record(&record, cluster, context.now());
     }
     let limits = (cluster.call_timeout, LargeDatabase::AfterRestart);
     is_changed |= finds_new_difference(&mut evidence, cluster, transport, limits).await;
-    CaughtUp { is_changed, evidence }
+    CaughtUp { is_changed, evidence, placement }
 }
 
 impl CaughtUp {
+    pub(super) fn check_cluster(&self, settings: &Settings, options: &ActOptions) -> Result<(), Failure> {
+        misplaced::refuse_other_cluster(settings, options, &self.evidence.observed, &self.placement)
+    }
+
     /// Whether the state has changed since the first plan was begun.
     pub(super) fn is_changed(&self) -> bool {
         self.is_changed

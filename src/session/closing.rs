@@ -44,7 +44,7 @@ pub(crate) async fn conclude(
     let observed = if is_checked && !is_in_a_hurry {
         ui.status(Some("Checking the cluster"));
         Some(match ending.outcome {
-            RunOutcome::Done => observe_after(plan, transport).await,
+            outcome if outcome == RunOutcome::Done || ending.is_withdrawn => observe_after(plan, transport).await,
             _ => observe(&plan.cluster, transport, BRIEF, Depth::Brief).await,
         })
     } else {
@@ -162,7 +162,9 @@ pub fn failure(ending: Ending, cluster: Option<(&str, &Observed)>) -> Failure {
     let state = cluster.filter(|_| !ending.broke_promise).map(|(name, observed)| service(name, observed));
     let hint = (!ending.hints.is_empty()).then(|| ending.hints.join("\n"));
     let causes = ending.causes.into_iter().chain(state);
-    causes.fold(Failure::new(exit, ending.what), Failure::cause).maybe_hint(hint)
+    causes
+        .fold(Failure { needs_new_plan: ending.is_withdrawn, ..Failure::new(exit, ending.what) }, Failure::cause)
+        .maybe_hint(hint)
 }
 
 /// Whether clients are still served.

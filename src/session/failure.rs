@@ -97,11 +97,21 @@ pub struct Failure {
     pub exhibit: Option<String>,
     /// Set if the command failed because it has no cluster to work on.
     pub no_cluster: Option<NoCluster>,
+    /// The data has changed since the confirmation. Nothing was replaced, so a new plan can follow.
+    pub needs_new_plan: bool,
 }
 
 impl Failure {
     pub fn new(exit: Exit, what: impl Into<String>) -> Self {
-        Self { exit, what: what.into(), causes: Vec::new(), hint: None, exhibit: None, no_cluster: None }
+        Self {
+            exit,
+            what: what.into(),
+            causes: Vec::new(),
+            hint: None,
+            exhibit: None,
+            no_cluster: None,
+            needs_new_plan: false,
+        }
     }
 
     /// Wrong usage or configuration (2).

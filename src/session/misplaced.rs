@@ -1,11 +1,16 @@
 //! Hosts that lead to the etcd of another one. A plan refuses them; commands without a new plan find them here.
 
+use super::act_options::ActOptions;
 use super::manual::Units;
+use super::remembered::last_known;
 use super::settings::Settings;
 use super::{Context, Failure};
+use crate::base::counted::and_list;
 use crate::cluster::host::Host;
+use crate::cluster::member_lookup::spare_hosts_serving;
 use crate::cluster::observed::{Observed, Remembered};
-use crate::host::misplaced::{Homes, Misplaced, Wrong};
+use crate::cluster::runs::placement::Placement;
+use crate::host::misplaced::{Homes, IDENTITY, Misplaced, Wrong};
 use crate::host::service::identity::ServiceName;
 use crate::host::service::{Absence, ServiceSeen};
 use crate::procedures::health::next_start::ask as ask_for_units;
@@ -39,6 +44,25 @@ pub(crate) fn failure(cluster: &str, found: &Misplaced) -> Failure {
     Failure::refused(format!("{}: what is meant for {} would be done to another etcd", found.text, found.host))
         .cause("nothing was changed")
         .hint(found.advice(cluster))
+}
+
+/// Refuses to take a cluster that responds only on spare hosts for the one in the inventory.
+pub(crate) fn refuse_other_cluster(
+    settings: &Settings,
+    options: &ActOptions,
+    observed: &Observed,
+    placement: &Placement,
+) -> Result<(), Failure> {
+    let cluster = &settings.cluster;
+    if options.accept.iter().any(|name| name == IDENTITY)
+        || !placement.is_unconfirmed(cluster, observed, last_known(&cluster.name).cluster_id)
+    {
+        return Ok(());
+    }
+    let (name, hosts) = (&cluster.name, and_list(&spare_hosts_serving(cluster, observed)));
+    Err(Failure::refused(format!("cannot confirm that the cluster on {hosts} is {name}"))
+.cause("None of its members is at an endpoint of the inventory.").cause("nothing was changed")
+.hint(format!("if it is another cluster, remove {hosts} from the inventory\nif {name} has moved there, update `endpoints:`\nthen: etcdops config check")))
 }
 
 /// A host on which etcdops does not know what runs etcd.

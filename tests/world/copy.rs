@@ -4,6 +4,7 @@ use super::World;
 use super::data::{Change, Entry};
 use super::state::State;
 use etcdops::cluster::member::Id;
+use etcdops::etcd_files::summary::WriteDigest;
 use etcdops::op::copy::{CopySeen, MemberRole, SetAsideData};
 
 impl World {
@@ -40,6 +41,7 @@ impl State {
                 members: copy.applied.members.values().cloned().collect(),
                 kubernetes: self.kubernetes,
                 leased: self.leased.clone(),
+                recent_writes: digests(&copy.applied.writes),
                 ..SetAsideData::default()
             })
             .collect();
@@ -84,6 +86,9 @@ impl State {
         seen.members = applied.members.values().cloned().collect();
         seen.db_size = 20 << 10;
         seen.sound_database = true;
+        seen.removed = applied.removed.iter().copied().map(Id).collect();
+        seen.recent_writes = digests(&applied.writes);
+        seen.restored = copy.entries.iter().take_while(|entry| entry.term == 1).any(|entry| is_write(&entry));
         if self.damaged.contains(&place) {
             seen.damage.push("member/wal: crc mismatch".to_owned());
         }
@@ -107,4 +112,10 @@ impl State {
         }
         seen
     }
+}
+
+/// The last writes. Unlike in etcd, a raised revision does not shift them.
+pub(super) fn digests(writes: &[u64]) -> Vec<WriteDigest> {
+    let all = (2..).zip(writes).skip(writes.len().saturating_sub(1024));
+    all.map(|(revision, number)| (revision, 0, u32::try_from(*number).unwrap())).collect()
 }

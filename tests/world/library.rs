@@ -39,6 +39,14 @@ impl State {
                 return Ok(LibraryAnswer::Found(found.cloned().map(Box::new)));
             }
             LibraryOp::LeasedKeys(_) => return Ok(LibraryAnswer::Leased(Box::new(self.leased.clone()))),
+            LibraryOp::RecentWrites(kept) => {
+                let digest = &kept.manifest.sha256;
+                let archived = || self.archives.get(digest).map(|copy| &self.copies[*copy].applied.writes);
+                let writes = self.snapshots.get(digest).map(|snapshot| &snapshot.writes).or_else(archived);
+                return Ok(LibraryAnswer::RecentWrites(
+                    writes.map(|writes| super::copy::digests(writes)).unwrap_or_default(),
+                ));
+            }
             LibraryOp::Room => return Ok(LibraryAnswer::Room(self.library_room)),
             LibraryOp::CompareKeys(compare) => return self.compare_keys(compare),
             LibraryOp::RestoreKeys(restore) => return self.restore_keys(restore),

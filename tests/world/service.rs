@@ -9,6 +9,7 @@ use super::state::{FileEntry, Process, SimHost, State, time_at};
 use super::upgrade::PROGRAM_SIZE;
 use etcdops::base::clock::rfc3339;
 use etcdops::cluster::host::ServiceKind;
+use etcdops::cluster::member::{Id, MemberIds};
 use etcdops::cluster::version::Version;
 use etcdops::host::service::{ServiceSeen, Traces};
 use etcdops::host::settings::next_start::{Ground, ResolvedFolder};
@@ -240,6 +241,10 @@ impl State {
             data_dir_is_mount: data_dir.as_ref().is_some_and(|path| target.mounts.contains(path)),
             data_dir,
             raft_snapshot: self.last_raft_snapshot(host),
+            ids: process
+                .map(|process| process.copy)
+                .or(entry.and_then(|entry| entry.copy))
+                .map(|copy| MemberIds { cluster: Id(self.copies[copy].cluster), member: Id(self.copies[copy].member) }),
             holders: process.map(|process| format!("{} etcd", process.pid)).into_iter().collect(),
             ports_open,
             version: Some(target.version),

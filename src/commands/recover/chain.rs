@@ -9,6 +9,7 @@ use crate::commands::backups::shelf_of;
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::StoredBackup;
 use crate::procedures::backup::store::PreviewTransport;
+use crate::procedures::recovery::assess::LossLimit;
 use crate::procedures::recovery::source::Conversion;
 use crate::session::act::{act_on, confirm, make_plan, run_plan, show};
 use crate::session::act_options::{ActOptions, Parameters};
@@ -131,13 +132,19 @@ impl<'a> Restore<'a> {
         }
     }
 
-    /// Restores the backup. `done` describes the earlier runs.
-    pub(super) async fn finish(&self, backup: &str, agreement: Agreement, done: &str) -> Result<Exit, Failure> {
+    /// Restores the backup, unless that gives up more than `limit`. `done` describes the earlier runs.
+    pub(super) async fn finish(
+        &self,
+        backup: &str,
+        (agreement, limit): (Agreement, LossLimit),
+        done: &str,
+    ) -> Result<Exit, Failure> {
         let Restorer { context, options, .. } = *self.restorer;
         let then = self.command(Some(backup));
         let text = format!("\nThe restore follows. If it is interrupted, continue with: {then}\n");
         context.ui.say(&context.ui.with_cluster_flags(&text));
         let options = &ActOptions {
+            agreed_loss: Some(limit),
             is_confirmed: agreement != Agreement::Missing,
             is_previewed: agreement == Agreement::ToPreview,
             ..options.clone()
@@ -151,6 +158,10 @@ impl<'a> Restore<'a> {
 /// The failure of a later run. If that run did not begin, the command has stopped halfway, when `done` was done, and `then` continues. If it
 /// was interrupted, it is resumed first, followed by `after`.
 pub(super) fn stopped_between_runs(failure: Failure, done: &str, (then, after): (&str, Option<&str>)) -> Failure {
+    // The backup lacks the new writes, so its restore is no way to continue.
+    if failure.needs_new_plan {
+        return Failure { exit: Exit::Stopped, ..failure };
+    }
     if !matches!(failure.exit, Exit::Usage | Exit::Refused | Exit::Declined) {
         return match after {
             Some(after) => failure.cause(format!("when that run is done: {after}")),

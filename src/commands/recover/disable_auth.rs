@@ -52,7 +52,8 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     let plan = restore.proceed((runbook, &parameters)).await.map_err(halfway)?;
     restore.parameters.insert("copy_of".to_owned(), json!(chosen.host));
     // A copy that lacks writes was not in the first plan.
-    from_copy::finish(&restore, &plan, Agreement::ToAnnouncement.unless(!chosen.loss.is_nothing())).await
+    let agreement = Agreement::ToAnnouncement.unless(!chosen.loss.is_nothing());
+    from_copy::finish(&restore, &plan, (agreement, found.loss_limit())).await
 }
 
 /// The warning in the first plan.

@@ -8,8 +8,8 @@ use super::{RecoverArgs, Restorer, survey};
 use crate::commands::logs::select_hosts;
 use crate::engine::plan::types::Plan;
 use crate::op::copy::CopySeen;
-use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::MENU_HINT;
+use crate::procedures::recovery::assess::{Loss, LossLimit};
 use crate::procedures::recovery::menu::Findings;
 use crate::session::act::given;
 use crate::session::act_options::Parameters;
@@ -46,7 +46,7 @@ impl ChosenCopy {
     ) -> Result<Self, Failure> {
         let named = host.map(|host| select_hosts(restorer.settings, &[host.to_owned()])).transpose()?;
         let named = named.as_ref().and_then(|hosts| hosts.first());
-        let assessment = survey::assess(restorer, found);
+        let assessment = survey::assess(restorer, found, named.map(|host| host.name.as_str()));
         let copies = assessment.copies();
         let complete = assessment.database_after_shutdown(shut_down);
         let chosen = match named {
@@ -57,6 +57,13 @@ impl ChosenCopy {
             let place = named.map_or("no host has".to_owned(), |host| format!("{} does not have", host.name));
             return Err(Failure::refused(format!("{place} an intact database; nothing was changed")).hint(MENU_HINT));
         };
+        if let Some(choice) =
+            assessment.history_choice((host, copy), &restorer.options.dead).filter(|_| named.is_none())
+        {
+            return Err(Failure::refused(format!("cannot choose a database: {}", choice.saw))
+                .cause("nothing was changed")
+                .hint(choice.hint));
+        }
         let is_complete = complete.is_some_and(|(newest, _)| newest == host);
         let alive = |wanted: fn(&CopySeen) -> bool| -> Vec<String> {
             let hosts =
@@ -89,7 +96,7 @@ impl ChosenCopy {
         match preview {
             None => Ok(restore.name_rest(&restore.command(None))),
             Some(_) if restore.args.act.only_shows() => Ok(Exit::Done),
-            Some(_) => finish(&restore, &plan, Agreement::ToPreview).await,
+            Some(preview) => finish(&restore, &plan, (Agreement::ToPreview, preview.loss)).await,
         }
     }
 
@@ -105,7 +112,11 @@ impl ChosenCopy {
 }
 
 /// Restores the backup that the run of `plan` has taken. If its WAL could not be replayed, the operator is asked again.
-pub(super) async fn finish(restore: &Restore<'_>, plan: &Plan, agreement: Agreement) -> Result<Exit, Failure> {
+pub(super) async fn finish(
+    restore: &Restore<'_>,
+    plan: &Plan,
+    (agreement, limit): (Agreement, LossLimit),
+) -> Result<Exit, Failure> {
     let (args, manifest) = (restore.args, restore.backup_of(plan).await?.manifest);
     let name = &manifest.name;
     let is_complete = manifest.extracted.as_ref().is_none_or(|made| made.missing_entries + made.uncertain_entries == 0);
@@ -119,5 +130,5 @@ pub(super) async fn finish(restore: &Restore<'_>, plan: &Plan, agreement: Agreem
         return Err(if args.disable_auth { failure.cause(STOPPED) } else { failure });
     }
     let done = if args.disable_auth { STOPPED.to_owned() } else { format!("backup {name} was taken") };
-    restore.finish(name, agreement.unless(!is_complete), &done).await
+    restore.finish(name, (agreement.unless(!is_complete), limit), &done).await
 }

@@ -1,15 +1,19 @@
 //! `recover --full`: runs the sequence that leads from the members' states to a cluster at full strength.
 
-use super::chain::Restore;
+use serde_json::json;
+
+use super::chain::{Restore, stopped_between_runs};
 use super::from_copy::ChosenCopy;
 use super::survey::{self, Survey};
 use super::{RecoverArgs, Restorer};
 use crate::base::counted::counted;
 use crate::procedures::health::verdict::ClusterVerdict;
-use crate::procedures::recovery::full::{Gap, RUNBOOK, Sequence};
+use crate::procedures::recovery::assess::text::list;
+use crate::procedures::recovery::full::{Gap, RUNBOOK, Sequence, command};
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::source::Conversion;
 use crate::session::act::given;
+use crate::session::act_options::ActOptions;
 use crate::session::refusal::check_names;
 use crate::session::{Exit, Failure, new_host};
 use crate::ui::recover_view;
@@ -17,20 +21,60 @@ use crate::ui::recover_view;
 pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs) -> Result<Exit, Failure> {
     let Restorer { context, options, settings, .. } = *restorer;
     check_names(options, &settings.cluster)?;
-    let survey = Survey::take(restorer, &options.dead).await?;
+    let mut survey = Survey::take(restorer, &options.dead).await?;
     survey::refuse_wrong_services(restorer, &survey.found)?;
     survey.refuse_unfinished_run(restorer).await?;
+    let fenced = fence_old_history(restorer, &survey).await?;
+    if !fenced.is_empty() {
+        if options.only_shows() {
+            context.ui.say("The rest of the recovery is planned once these hosts are fenced.");
+            return Ok(Exit::Done);
+        }
+        survey = Survey::take(restorer, &options.dead).await?;
+    }
+    let halfway = |failure| {
+        if fenced.is_empty() {
+            return failure;
+        }
+        stopped_between_runs(failure, &format!("etcd is fenced on {}", list(&fenced)), (&command(&options.dead), None))
+    };
     let planned = survey.found.sequence(&settings.cluster, survey.past(), &survey::goal(restorer));
-    let sequence = planned.map_err(|impasse| {
+    let mut sequence = planned.map_err(|impasse| {
         let why = impasse.explain(&options.dead);
         let failure = Failure::refused(format!("cannot recover {}: {}", settings.cluster.name, why.saw));
-        failure.cause("nothing was changed").hint(why.hint)
+        halfway(failure.cause("nothing was changed").hint(why.hint))
     })?;
+    sequence.save.retain(|host| !fenced.contains(host));
+    sequence.save.extend(fenced.iter().cloned());
     if !add_hosts(restorer, &survey, &sequence).await? {
-        return carry_out(restorer, args, &survey, &sequence).await;
+        let options = &ActOptions { agreed_loss: Some(survey.found.loss_limit()), ..options.clone() };
+        return carry_out(&Restorer { options, ..*restorer }, args, &survey, &sequence).await.map_err(halfway);
     }
     let (settings, transport) = &context.connected().await?;
     Box::pin(run(&Restorer { settings, transport, ..*restorer }, args)).await
+}
+
+/// Fences the members that run with data from before a recorded recovery, and returns their hosts. This is a run of its
+/// own, because they may respond in place of the cluster that the next plan is about.
+async fn fence_old_history(restorer: &Restorer<'_>, survey: &Survey) -> Result<Vec<String>, Failure> {
+    let superseded = survey.found.superseded(&restorer.settings.cluster).into_iter();
+    let hosts: Vec<String> = superseded.filter(|(_, copy)| copy.running).map(|(host, _)| host).collect();
+    if hosts.is_empty() {
+        return Ok(hosts);
+    }
+    restorer.context.ui.warn(&format!("etcd on {} runs with data from before the last recovery", list(&hosts)));
+    let mut sides = survey.found.evidence.observed.sides.iter();
+    let (runbook, parameter) = if sides.any(|side| side.places.iter().all(|place| !hosts.contains(place))) {
+        ("stop", ("fence", json!(true)))
+    } else {
+        (
+            "fence-members",
+            ("notice", json!("The next plan saves this data as a backup, and recovers the newer cluster.")),
+        )
+    };
+    let options = &ActOptions { is_followed: true, ..restorer.options.clone() };
+    Restorer { options, ..*restorer }.act(runbook, &given([("hosts", json!(hosts)), parameter])).await?;
+    Ok(hosts)
 }
 
 /// Asks for the hosts that are missing, and adds them to the inventory. Returns whether there are new ones.

@@ -20,7 +20,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
     let (ui, cluster) = (&context.ui, &settings.cluster);
     let mut survey = Survey::take(restorer, &[]).await?;
     let is_down = needs_recovery(&survey.health, &survey.found);
-    let fallen = survey.found.revision_drop(survey.record.as_ref()).filter(|_| !is_down);
+    let fallen = survey.found.revision_drop(cluster, survey.record.as_ref()).filter(|_| !is_down);
     let choices = offer(restorer, &survey, is_down, fallen).await?;
     if ui.is_json() {
         recover_view::json(ui, cluster, (survey.health.verdict, survey.health.quorum), &survey.found, &choices);
@@ -59,7 +59,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let Some(choice) = choose(context, options, &choices).await? else { return Ok(Exit::Refused) };
-    let mut act = options.clone();
+    let mut act = ActOptions { agreed_loss: options.yes.then(|| survey.found.loss_limit()), ..options.clone() };
     act.dead.extend(choice.dead.iter().filter(|host| !options.dead.contains(host)).cloned());
     act.accept.extend(choice.accept.iter().filter(|check| !options.accept.contains(check)).cloned());
     let args = RecoverArgs { act, ..RecoverArgs::default() };

@@ -9,6 +9,7 @@ use super::{RecoverArgs, Restorer, survey};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
 use crate::commands::logs::select_hosts;
+use crate::procedures::recovery::assess::LossLimit;
 use crate::procedures::recovery::assess::text::MENU_HINT;
 use crate::session::act::given;
 use crate::session::{Exit, Failure};
@@ -38,21 +39,23 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, from: &[Str
     context.ui.say(&backups_view::proved(&backup));
     let name = &backup.manifest.name;
     let is_complete = backup.manifest.salvaged.as_ref().is_some_and(|salvaged| salvaged.is_complete());
-    restore
-        .finish(name, Agreement::ToAnnouncement.unless(!is_complete), &format!("backup {name} has the salvaged data"))
-        .await
+    let agreement = Agreement::ToAnnouncement.unless(!is_complete || chosen.has_other_data);
+    restore.finish(name, (agreement, chosen.limit), &format!("backup {name} has the salvaged data")).await
 }
 
 struct ChosenHosts {
     hosts: Vec<String>,
     /// The hosts of the voters.
     members: Vec<String>,
+    /// The restore also replaces data that is not salvaged.
+    has_other_data: bool,
+    limit: LossLimit,
 }
 
 /// Refused if there is an intact copy, unless the operator names the hosts.
 async fn choose(restorer: &Restorer<'_>, from: &[Host]) -> Result<ChosenHosts, Failure> {
     let found = survey::copies(restorer).await?;
-    let assessment = survey::assess(restorer, &found);
+    let assessment = survey::assess(restorer, &found, from.first().map(|host| host.name.as_str()));
     let copies = assessment.copies();
     if let Some(host) = assessment.host_with_intact_data().filter(|_| from.is_empty()) {
         return Err(Failure::refused(format!("the data on {host} is intact, so there is nothing to salvage"))
@@ -70,6 +73,9 @@ async fn choose(restorer: &Restorer<'_>, from: &[Host]) -> Result<ChosenHosts, F
     // Data of another cluster does not help.
     let ours = there.iter().filter(|(_, copy)| copy.cluster.is_none() || copy.cluster == first.cluster);
     Ok(ChosenHosts {
+        has_other_data: copies.hosts(|_, copy| copy.there).len() + assessment.superseded().count()
+            > ours.clone().count(),
+        limit: found.loss_limit(),
         hosts: ours.map(|(host, _)| (*host).to_owned()).collect(),
         members: copies.voter_hosts(first, &restorer.settings.cluster),
     })

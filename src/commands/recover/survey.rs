@@ -3,23 +3,25 @@
 use futures_util::future::join;
 
 use super::{ADDING, Restorer, off_site};
+use crate::base::counted::and_list;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::Origin;
 use crate::cluster::proxy::USE_MEMBERS;
 use crate::commands::backups::shelf_of;
 use crate::etcd_files::Shelf;
-use crate::host::misplaced::{SERVICE_MOVED, Wrong};
+use crate::host::misplaced::{IDENTITY, SERVICE_MOVED, Wrong};
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::record::LastKnown;
+use crate::op::{LibraryAnswer, LibraryOp};
 use crate::procedures::health::leftovers::{self, LeftOnHost};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::full::Goal;
 use crate::procedures::recovery::menu::{self, BackupFound, Findings};
-use crate::session::calls::shelf;
-use crate::session::misplaced::{UnknownService, require_known};
+use crate::session::calls::{library, shelf};
+use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known};
 use crate::session::remembered::{self, last_record};
-use crate::session::shared_runs::OwnRuns;
+use crate::session::shared_runs::{self, OwnRuns};
 use crate::session::{Failure, marked_runs};
 use crate::ui::recover_view;
 
@@ -52,6 +54,7 @@ impl Survey {
         }
         let runs = OwnRuns::read(context).of(cluster).with_answers(cluster, &found.evidence.observed, &left);
         remembered::catch_up(context, settings, &found.evidence.look_result(cluster, context.now()), &runs);
+        identify_hosts(restorer, &mut found, &runs)?;
         let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
         let voters = found.evidence.recall(cluster, &members);
         let around = Circumstances { now: context.now(), inventory: settings.knows_hosts, voters };
@@ -65,7 +68,19 @@ impl Survey {
         });
         let all = off_site::with_copies(restorer, stored).await;
         let record = last_record(&cluster.name);
-        let backups = BackupFound::of(&all, cluster, &found.known(record.as_ref()), context.now());
+        let mut backups = BackupFound::of(&all, cluster, &found.known(record.as_ref()), context.now());
+        let is_serving =
+            found.evidence.observed.quorum_proved && found.revision_drop(cluster, record.as_ref()).is_none();
+        let assessment = found.assess(cluster, History::default());
+        for backup in backups.iter_mut().filter(|backup| !is_serving && assessment.has_data_up_to(backup.data.revision))
+        {
+            if let Some(kept) = all.find(&backup.name)
+                && let Ok(LibraryAnswer::RecentWrites(writes)) =
+                    library(transport, LibraryOp::RecentWrites(Box::new(kept.clone())), ADDING).await
+            {
+                backup.data.recent_writes = writes;
+            }
+        }
         ui.status(None);
         Ok(Self { found, health, backups, record, left, runs })
     }
@@ -94,15 +109,39 @@ pub(super) fn goal(restorer: &Restorer<'_>) -> Goal {
 
 /// Examines only the members and their data.
 pub(super) async fn copies(restorer: &Restorer<'_>) -> Result<Findings, Failure> {
-    let Restorer { settings, transport, .. } = *restorer;
-    let found = menu::find(&settings.cluster, transport, settings.look_timeout()).await;
+    let Restorer { context, options, settings, transport } = *restorer;
+    let cluster = &settings.cluster;
+    let (mut found, left) = join(
+        menu::find(cluster, transport, settings.look_timeout()),
+        shared_runs::ask(cluster, &options.dead, transport),
+    )
+    .await;
+    let runs = OwnRuns::read(context).of(cluster).with_answers(cluster, &found.evidence.observed, &left);
+    identify_hosts(restorer, &mut found, &runs)?;
     refuse_wrong_services(restorer, &found).map(|()| found)
 }
 
+/// Adds what the runs say about the hosts, and keeps the data of other clusters out of the findings.
+fn identify_hosts(restorer: &Restorer<'_>, found: &mut Findings, runs: &KnownRuns) -> Result<(), Failure> {
+    let Restorer { options, settings, .. } = *restorer;
+    let name = &settings.cluster.name;
+    found.placement = runs.placement();
+    refuse_other_cluster(settings, options, &found.evidence.observed, &found.placement)?;
+    let mut hosts = found.exclude_other_clusters(&settings.cluster, last_record(name).as_ref());
+    hosts.retain(|host| found.wrong_services.iter().all(|wrong| wrong.host != *host));
+    if hosts.is_empty() || options.accept.iter().any(|guard| guard == IDENTITY) {
+        return Ok(());
+    }
+    Err(Failure::refused(format!("cannot recover {name}: the etcd on {} belongs to another cluster", and_list(&hosts)))
+.cause("nothing was changed")
+.hint(format!("check `ssh:` and `service:` in the inventory: etcdops config show\nif they are correct, add: --accept {IDENTITY}")))
+}
+
 /// Assesses the findings together with the last record and the backup store. An unreadable store counts as empty.
-pub(super) fn assess<'a>(restorer: &Restorer<'a>, found: &'a Findings) -> Assessment<'a> {
+/// `source`: the host that the operator has named.
+pub(super) fn assess<'a>(restorer: &Restorer<'a>, found: &'a Findings, source: Option<&str>) -> Assessment<'a> {
     let cluster = &restorer.settings.cluster;
-    let known = found.known(last_record(&cluster.name).as_ref());
+    let known = found.known(last_record(&cluster.name).as_ref()).choosing(source);
     let store = shelf_of(cluster).unwrap_or_default();
     found.assess(cluster, History::with_store(cluster, &known, &store, restorer.context.now()))
 }

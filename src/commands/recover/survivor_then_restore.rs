@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::chain::{Agreement, Restore, stopped_between_runs};
 use super::{RecoverArgs, Restorer, survey};
-use crate::procedures::recovery::assess::Assessment;
+use crate::procedures::recovery::assess::{Assessment, UpTo};
 use crate::session::act::given;
 use crate::session::{Exit, Failure};
 
@@ -15,7 +15,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     let Restorer { context, settings, .. } = *restorer;
     context.ensure_key_for_new_backups(settings).await?;
     let found = survey::copies(restorer).await?;
-    let hosts = surviving_hosts(restorer, &survey::assess(restorer, &found), host)?;
+    let hosts = surviving_hosts(restorer, &survey::assess(restorer, &found, host), host)?;
     // Clients may have seen revisions that the survivor lacks.
     let bump_revision = args.bump_revision.or((!args.no_bump_revision).then_some(0));
     let args = &RecoverArgs { bump_revision, ..args.clone() };
@@ -24,7 +24,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     let then = format!("etcdops backup && {last}");
     let mut alone = given([("survivor", json!(host)), ("grow", json!(false)), ("then", json!(then))]);
     alone.extend(args.lease_parameters());
-    restore.begin(("recover-from-survivor", &alone), None).await?;
+    let rebuild = restore.begin(("recover-from-survivor", &alone), None).await?;
     if args.act.only_shows() {
         return Ok(restore.name_rest(&then));
     }
@@ -36,7 +36,12 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     let halfway = |failure| stopped_between_runs(failure, SURVIVES, (&then, Some(&last)));
     let plan = restore.proceed(("backup", &local)).await.map_err(halfway)?;
     let backup = restore.backup_of(&plan).await.map_err(halfway)?;
-    restore.finish(&backup.manifest.name, Agreement::ToAnnouncement, SURVIVES).await
+    // The first plan has announced the loss of the survivor's writes after the backup.
+    let mut limit = rebuild.loss;
+    if let Some(survivor) = backup.manifest.source.host.as_ref().and_then(|host| limit.0.get_mut(host)) {
+        survivor.up_to = UpTo::Stop;
+    }
+    restore.finish(&backup.manifest.name, (Agreement::ToAnnouncement, limit), SURVIVES).await
 }
 
 /// The hosts of the survivor's members. Refused if the restore would lose data of the v2 API.

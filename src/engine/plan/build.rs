@@ -14,6 +14,7 @@ mod services;
 mod skipped;
 mod steps;
 mod summary;
+mod targets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -23,6 +24,7 @@ use serde_json::Value;
 use super::phases::{Marker, phases};
 use super::request::{Refusal, Request};
 use super::summary::Summary;
+use super::targets::Targets;
 use crate::cluster::host::Host;
 use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
@@ -30,6 +32,7 @@ use crate::cluster::observed::Observed;
 use crate::engine::runbook::types::Runbook;
 use crate::etcd_files::Shelf;
 use crate::op::{CallError, Look};
+use crate::procedures::recovery::assess::LossLimit;
 use crate::step::actions::service_inspect::gave_up;
 use crate::step::{Named, Risk, Site};
 
@@ -53,7 +56,9 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
     let (Ok(observed), Some(library)) = (known.cluster(), known.outcome(&Look::Library(LibraryOp::List))) else {
         return Built::Missing(known.take_missing());
     };
-    let (cluster, gone) = hosts::known(request, observed, known);
+    let (mut cluster, gone) = hosts::known(request, observed, known);
+    let taken = hosts::taken(request, observed, known);
+    cluster.hosts.retain(|host| !taken.contains(&host.name));
     let written = request.cluster;
     let request = &Request { cluster: &cluster, ..*request };
     let mut builder = Builder { library, ..Builder::new(request, known, observed) };
@@ -62,9 +67,15 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
             "{host} is unreachable and has no member, so it is skipped. If it is gone for good, remove it from the inventory."
         ));
     }
+    for host in taken {
+        builder.note_once(&format!("{host} has the data of another cluster, so it is skipped."));
+    }
     builder.build();
     builder.look_at_hosts();
-    let misplaced = builder.misplaced(written);
+    let mut misplaced = builder.misplaced(written);
+    if misplaced.is_empty() {
+        misplaced = builder.check_targets(written);
+    }
     builder.report_hosts_once();
     if misplaced.is_empty() {
         builder.check_root_role();
@@ -131,6 +142,8 @@ struct Builder<'a> {
     held: Vec<(Option<String>, Named)>,
     /// The `if_stuck` of the current step, or of the innermost group that has one.
     stuck: Option<String>,
+    targets: Targets,
+    loss: LossLimit,
     summary: Summary,
     markers: Vec<Marker>,
     /// Markers inside a marked step are ignored.
@@ -176,6 +189,8 @@ impl<'a> Builder<'a> {
             held: Vec::new(),
             stuck: None,
             summary: Summary::default(),
+            targets: Targets::default(),
+            loss: LossLimit::default(),
             markers: Vec::new(),
             // A user's runbook without markers shows its steps, not the phases of a runbook that it includes.
             in_marked_step: !crate::engine::runbook::embedded::is_built_in(request.name)
@@ -325,6 +340,8 @@ impl<'a> Builder<'a> {
             accepted: self.accepted.into_iter().collect(),
             dead: self.request.dead.to_vec(),
             summary: self.summary,
+            targets: self.targets,
+            loss: self.loss,
             notes: self.notes,
         }
     }

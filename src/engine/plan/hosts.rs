@@ -11,7 +11,7 @@ use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceSeen;
 use crate::op::{self, CopySeen, Fault, Look, Observation, Observations};
-use crate::procedures::recovery::assess::{Assessment, History};
+use crate::procedures::recovery::assess::{Assessment, Footprint, History};
 
 /// The cluster as a plan needs it, and the hosts that are left out.
 pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Observations) -> (ClusterConfig, Vec<String>) {
@@ -42,6 +42,16 @@ fn gone(request: &Request<'_>, observed: &Observed, members: &[&Member], known: 
     let hosts = config.hosts.iter().map(|host| host.name.as_str());
     let gone = hosts.filter(|host| !carriers.contains(&Some(*host)) && is_away(known, host) && !is_named(host));
     gone.map(str::to_owned).collect()
+}
+
+/// Spare hosts that another cluster uses, unless the request names them.
+pub(super) fn taken(request: &Request<'_>, observed: &Observed, known: &Observations) -> Vec<String> {
+    let footprint = Footprint { cluster: request.cluster, known: &observed.or_remembered(request.remembered) };
+    let is_taken = |host: &&Host| {
+        let copy = known.peek::<CopySeen>(&Look::on_host(&host.name, op::ReadCopy));
+        copy.is_some_and(|copy| footprint.is_taken(host, copy)) && request.words().all(|word| word != host.name)
+    };
+    request.cluster.hosts.iter().filter(is_taken).map(|host| host.name.clone()).collect()
 }
 
 /// Whether a look at the host failed because nothing answered there.

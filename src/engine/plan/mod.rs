@@ -16,4 +16,5 @@ pub mod request;
 pub(crate) mod sample;
 pub mod scope;
 pub mod summary;
+pub mod targets;
 pub mod types;

@@ -125,6 +125,8 @@ pub(crate) fn plan() -> Plan {
         accepted: vec!["clock".to_owned()],
         dead: Vec::new(),
         summary: super::summary::Summary::default(),
+        targets: super::targets::Targets::default(),
+        loss: crate::procedures::recovery::assess::LossLimit::default(),
         notes: vec!["etcd-3 runs with debug logging until 13:30; that is left as it is.".to_owned()],
     }
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::summary::Summary;
+use super::targets::Targets;
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
@@ -14,6 +15,7 @@ use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
 use crate::engine::registry;
 use crate::engine::runbook::types::Allow;
+use crate::procedures::recovery::assess::LossLimit;
 use crate::step::{Named, ReleaseWhen, Risk, Site};
 
 /// Format of plan files and of the plan inside journals. 2: without the commands of the inventory, and with secrets by their source.
@@ -47,6 +49,12 @@ pub struct Plan {
     /// What the operator reads. It is empty in plans of 0.2.0, which therefore keep their hash.
     #[serde(default, skip_serializing_if = "Summary::is_empty")]
     pub summary: Summary,
+    /// Empty in plans before 0.5.0, like `loss`.
+    #[serde(default, skip_serializing_if = "Targets::is_empty")]
+    pub targets: Targets,
+    /// The most that the run may give up.
+    #[serde(default, skip_serializing_if = "LossLimit::is_empty")]
+    pub loss: LossLimit,
 }
 
 /// The facts that must still hold when the run begins; any difference is drift.

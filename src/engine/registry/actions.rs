@@ -90,6 +90,7 @@ pub static ACTIONS: &[ActionKind] = &[
     steps::members_expect::KIND,
     steps::recovery_dead::KIND,
     steps::recovery_start::KIND,
+    steps::recovery_own_writes::KIND,
     steps::recovery_put_back::KIND,
     steps::recovery_from_backup::KIND,
     steps::recovery_from_survivor::KIND,

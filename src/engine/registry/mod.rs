@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::base::size;
 use crate::findings::Override;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE};
-use crate::host::misplaced::{SAME_SERVICE, SERVICE_MOVED};
+use crate::host::misplaced::{IDENTITY, SAME_CLUSTER, SAME_SERVICE, SERVICE_MOVED};
 use crate::step::condition::Condition;
 use crate::step::condition::kind::{ConditionKind, HostParameter};
 use crate::step::kind::ActionKind;
@@ -56,7 +56,8 @@ pub fn acceptable() -> impl Iterator<Item = (&'static str, String)> {
     let conditions = CONDITIONS.iter().filter(|kind| kind.acceptable).map(|kind| (kind.name, kind.doc()));
     let findings = Override::ALL.into_iter().filter(|guard| !is_acceptable(guard.name()));
     let findings = findings.map(|guard| (guard.name(), guard.requirement().to_owned()));
-    conditions.chain(findings).chain([(SERVICE_MOVED, SAME_SERVICE.to_owned()), (ROOT_ROLE, HAS_ROOT_ROLE.to_owned())])
+    let of_planner = [(SERVICE_MOVED, SAME_SERVICE), (ROOT_ROLE, HAS_ROOT_ROLE), (IDENTITY, SAME_CLUSTER)];
+    conditions.chain(findings).chain(of_planner.map(|(name, text)| (name, text.to_owned())))
 }
 
 pub fn condition_kind(name: &str) -> Option<&'static ConditionKind> {

@@ -27,7 +27,7 @@ use self::guards::{EarlyGuards, not_begun};
 use self::patience::SILENCE;
 pub(super) use self::release::{give_back, hold_lost, probe};
 use self::reply::check_exit_status;
-pub(super) use self::revert::ELECTION;
+pub(super) use self::revert::{ELECTION, why_not_start};
 use super::driver::{Driver, Halt};
 use super::state::CallState;
 

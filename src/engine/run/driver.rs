@@ -1,5 +1,6 @@
 //! The driver: asks `next` for a step, carries it out and records it, until nothing is left to do.
 
+mod gate;
 mod halt;
 mod recent;
 mod recheck;
@@ -36,6 +37,7 @@ pub struct Driver<'a, 'r> {
     pub(super) interrupt: &'a Interrupt,
     /// This process, as its markers name it.
     life: Life,
+    operator: Operator,
     pub(super) locked: Locked,
     pub(super) promises: Promises,
     pub(super) outage: Outage,
@@ -58,6 +60,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             recorder,
             interrupt,
             life: operator.life(),
+            operator: operator.clone(),
             locked,
             promises: Promises::of(consent.plan()),
             outage: Outage::default(),
@@ -113,9 +116,14 @@ impl<'a, 'r> Driver<'a, 'r> {
         let ending = match ending.outcome {
             RunOutcome::Done | RunOutcome::Refused => self.unlock(ending, taken).await,
             _ if taken => ending,
+            _ if ending.is_withdrawn => self.unlock(ending, false).await,
             _ => self.unlock_unless_unfinished(ending).await,
         };
         self.recorder.record_end(&ending);
+        if ending.is_withdrawn {
+            let _resume_would_stop_again =
+                self.recorder.record(EventKind::Abandoned { operator: self.operator.clone() });
+        }
         // If another process continues the run, the copies on the hosts are its own.
         if !taken && !matches!(lost, Some(LockLost::Gone(_))) {
             self.copy_journal(false).await;
@@ -180,10 +188,11 @@ impl<'a, 'r> Driver<'a, 'r> {
     }
 
     async fn step(&self, step: &PlannedStep) -> Result<(), Halt> {
+        let refusal = Box::pin(self.check_loss(step)).await?;
         self.recorder.record(EventKind::StepStarted { step: step.path.clone() })?;
         let limit = step.at_once.map_or(step.calls.len(), |limit| limit as usize).max(1);
         let ends: Vec<Result<Outcome, Halt>> =
-            futures_util::stream::iter(step.calls.iter().map(|call| self.call(step, call)))
+            futures_util::stream::iter(step.calls.iter().map(|call| self.call(step, call, refusal.as_ref())))
                 .buffer_unordered(limit)
                 .collect()
                 .await;
@@ -207,15 +216,16 @@ impl<'a, 'r> Driver<'a, 'r> {
     }
 
     /// One call of a step. If an earlier process has finished it, it is not made again.
-    async fn call(&self, step: &PlannedStep, call: &PlannedCall) -> Result<Outcome, Halt> {
+    async fn call(&self, step: &PlannedStep, call: &PlannedCall, refusal: Option<&CallEnd>) -> Result<Outcome, Halt> {
         let host = call.host.clone();
         let known = self.recorder.with_state(|state| state.call(&step.path, host.as_deref())?.end.clone());
         let end = match known {
             Some(end @ CallEnd::Done { .. }) => end,
             _ => {
-                let end = match Attempt::new(self, step, call) {
-                    Ok(attempt) => Box::pin(attempt.carry_out()).await?,
-                    Err(why) => CallEnd::Failed { why, hint: None },
+                let end = match (refusal, Attempt::new(self, step, call)) {
+                    (Some(refusal), _) => refusal.clone(),
+                    (None, Ok(attempt)) => Box::pin(attempt.carry_out()).await?,
+                    (None, Err(why)) => CallEnd::Failed { why, hint: None },
                 };
                 self.recorder.record(EventKind::CallEnded { step: step.path.clone(), host, end: end.clone() })?;
                 end

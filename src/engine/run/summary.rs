@@ -1,10 +1,13 @@
 //! Derives the summary of a run from its plan and its state.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::left;
 use super::state::State;
 use crate::base::hint::etcdops;
+use crate::cluster::member::{Id, Member};
 use crate::cluster::runs::summary::{
     Changes, Effect, Progress, RunBackup, RunOutcome, RunSummary, SCHEMA, UnfencedHost,
 };
@@ -121,8 +124,20 @@ fn declared_dead(plan: &Plan, state: &State) -> Vec<UnfencedHost> {
     if !is_under_way && !left::has_replaced_cluster(plan, state) {
         return Vec::new();
     }
+    // If no member responded, only the checks of the dead hosts know the members, from the data directories.
+    let checks = plan
+        .requires
+        .iter()
+        .map(|check| &check.condition)
+        .filter(|check| ["dead", "newest"].contains(&check.name.as_str()));
+    let known: Vec<Member> = checks
+        .filter_map(|check| serde_json::from_value::<Vec<Member>>(check.with["members"].clone()).ok())
+        .flatten()
+        .collect();
     let unfenced = |host: &String| {
-        let members = plan.baseline.model.on_host(host).and_then(|member| member.id);
+        let is_there = |member: &&Member| plan.cluster.host_of_member(member).is_some_and(|home| home.name == *host);
+        let mut members: BTreeSet<Id> = known.iter().filter(is_there).map(|member| member.id).collect();
+        members.extend(plan.baseline.model.on_host(host).and_then(|member| member.id));
         UnfencedHost { host: host.clone(), members: members.into_iter().collect(), removed: false }
     };
     plan.dead.iter().map(unfenced).collect()

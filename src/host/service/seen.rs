@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::signs::START_TIMED_OUT;
 use crate::cluster::host::ServiceKind;
+use crate::cluster::member::MemberIds;
 use crate::cluster::metrics::OpenFiles;
 use crate::cluster::version::Version;
 use crate::findings::Check;
@@ -115,6 +116,8 @@ pub struct ServiceSeen {
     pub exit_status: Option<i32>,
     /// The etcd servers on the host, and the services that run them.
     pub identity: super::identity::Identity,
+    /// The IDs in the WAL that etcd has open, or else in the one on disk.
+    pub ids: Option<MemberIds>,
     /// What installers have left on the host.
     pub traces: super::Traces,
     /// The last error of kubelet about etcd's static pod, if that pod has no process.

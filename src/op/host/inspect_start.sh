@@ -238,7 +238,7 @@ open_file() {
     */db.tmp* | *.tmp/0*.wal) return ;;
   esac
   each_line is_open_as "$on_disk"
-  case ${v##*/} in db*) [ -z "$found" ] || holds_db=yes ;; *) holds_wal=yes; [ -n "$found" ] || stray_wal=yes ;; esac
+  case ${v##*/} in db*) [ -z "$found" ] || holds_db=yes ;; *) holds_wal=$descriptor; [ -n "$found" ] || stray_wal=yes ;; esac
   [ -n "$found" ] || stray=$stray$v$nl
 }
 # Compares the files that etcd has open with those on the disk, by device and inode. etcd keeps every WAL file open that it still needs.
@@ -252,11 +252,22 @@ compare_files() {
   each_line open_file "$open"
   [ -z "$holds_wal" ] || { [ -n "$holds_db" ] && [ -z "$stray_wal" ]; }
 }
+# Each WAL file begins with the IDs of its member and its cluster.
+report_wal_head() {
+  for f in "$1"/member/wal/*.wal "$1"/*.wal; do
+    [ ! -f "$f" ] || { { printf '%s\n' "${f%/*}"; head -c 128 -- "$f"; } 2>/dev/null | pute wal_head; break; }
+  done
+}
 data_files() {
   find_server
   # etcd replaces or deletes an open file for a moment when it defragments, receives a snapshot, or rotates or purges its WAL.
   tries=0
   until compare_files || [ -z "$start_dirs" ] || [ $tries = 2 ]; do tries=$((tries + 1)); sleep 0.15; done
+  if [ -n "$holds_wal" ]; then
+    head -c 128 -- "$holds_wal" 2>/dev/null | pute open_wal_head
+  else
+    each_line report_wal_head "$start_dirs"
+  fi
   each_line data_needs "$start_dirs"
   each_line file_need "$on_disk"
   [ "$me" = 0 ] || [ -n "$is_own" ] || return 0

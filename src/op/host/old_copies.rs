@@ -63,7 +63,7 @@ pub struct OldCopy {
     pub backup: Option<String>,
     /// It has programs instead of data: sent ones, or a folder of those that an upgrade replaced.
     pub program: bool,
-    /// Its run has put older data back in its place: no member continued from this one.
+    /// Another history has taken its place: no member continued from this one.
     pub dead_end: bool,
     /// Its content, if requested and if it has a database.
     pub holds: Option<CopySeen>,

@@ -15,7 +15,7 @@ name_copy() {
     [ ! -s "$proof" ] || read -r made_of rest <"$proof"
   fi
   dead_end=no
-  ! grep -q -F '"runbook":"recover-put-back"' -- "$root/$2/journal" 2>/dev/null || dead_end=yes
+  ! grep -q -F -e '"runbook":"recover-put-back"' -e '"purpose":"old-history-' -- "$root/$2/journal" 2>/dev/null || dead_end=yes
   size=$(du -sk -- "$1" 2>/dev/null)
   # The time of etcd's last write, not that of the move.
   last=$1; for f in "$1/member/snap/db" "$1/part/member/snap/db"; do [ ! -f "$f" ] || last=$f; done

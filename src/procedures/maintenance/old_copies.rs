@@ -18,7 +18,7 @@ use crate::cluster::observed::{Observed, Standing};
 use crate::etcd_files::{Manifest, Shelf};
 use crate::findings::problem::{Code, Problem, notice};
 use crate::observe::ask_hosts;
-use crate::op::copy::CopySeen;
+use crate::op::copy::{CopySeen, Relation};
 use crate::op::host::{OldCopiesSeen, OldCopy};
 use crate::op::{self, CallError};
 use crate::transport::{Transport, ask_host};
@@ -111,6 +111,30 @@ pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec
     keep_logs_with_their_data(&mut fates);
     fates.sort_by(|one, other| (&one.host, &one.copy.path).cmp(&(&other.host, &other.copy.path)));
     fates
+}
+
+/// Marks the data whose writes differ from those of the serving cluster. After a rollback or a manual restore, the IDs
+/// and the Raft indexes do not show that.
+pub async fn mark_other_histories(
+    found: &mut [CopiesOnHost],
+    observed: &Observed,
+    transport: &dyn Transport,
+    timeout: Span,
+) {
+    let serving =
+        found.iter().find(|(host, seen)| seen.is_ok() && healthy_on(observed, host)).map(|(host, _)| host.clone());
+    let copies = found.iter_mut().filter_map(|(_, seen)| seen.as_mut().ok()).flat_map(|seen| &mut seen.copies);
+    let copies: Vec<&mut OldCopy> =
+        copies.filter(|copy| copy.holds.as_ref().is_some_and(|held| held.cluster == observed.cluster_id)).collect();
+    let Some(host) = serving.filter(|_| !copies.is_empty()) else { return };
+    let kept = ask_host(&host, op::ReadCopy, transport, timeout).await;
+    for copy in copies {
+        copy.dead_end |= copy
+            .holds
+            .as_ref()
+            .zip(kept.as_ref().ok())
+            .is_none_or(|(held, kept)| held.relation_to(kept) == Relation::Diverged);
+    }
 }
 
 /// Marks copies with which etcd could start again, on hosts without a healthy member. Those on hosts that do not answer are not marked.

@@ -116,10 +116,13 @@ impl Action for ServiceStop {
         Ok(json!({ "data_dir": service.data_dir, "fenced": service.fenced, SAYS: killed }))
     }
 
-    /// A stop that is reverted enables the unit again.
+    /// The state to which a reverted stop returns.
     fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
-        let must_disable = seen.service(site.host_name()).is_ok_and(|service| self.must_disable(service));
-        if must_disable { json!({ "enabled": true }) } else { Value::Null }
+        let service = seen.service(site.host_name()).ok().filter(|service| self.fence || self.must_disable(service));
+        service.map_or(
+            Value::Null,
+            |service| json!({ "enabled": self.must_disable(service), "running": service.is_active() }),
+        )
     }
 
     fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {

@@ -113,7 +113,10 @@ impl Case<'_> {
         let words: Vec<&str> = named.split(' ').collect();
         let counts = words.windows(2).filter(|pair| pair[1].starts_with("revision") || pair[1] == "log");
         let counted: usize = counts.filter_map(|pair| pair[0].parse::<usize>().ok()).sum();
-        others.count() <= counted || named.contains("all later writes") || named.contains("all writes")
+        others.count() <= counted
+            || counted > 0 && named.contains("since the backup")
+            || named.contains("all later writes")
+            || named.contains("all writes")
     }
 
     /// The "Data loss" rows of the plans that were shown. Empty if all of them say "none".

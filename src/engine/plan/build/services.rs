@@ -22,16 +22,7 @@ impl Builder<'_> {
         let may_accept = all.iter().all(|found| found.wrong == Wrong::ServiceOfStopped);
         for found in all {
             let accept = may_accept.then(|| SERVICE_MOVED.to_owned());
-            if let Some(name) = accept.clone().filter(|name| self.request.accept.contains(name)) {
-                let condition = Named { name: name.clone(), with: json!({}) };
-                self.requires.push(Checked {
-                    condition,
-                    text: SAME_SERVICE.to_owned(),
-                    saw: found.text,
-                    accepted: true,
-                });
-                self.accepted.insert(name);
-            } else {
+            if !(may_accept && self.accept_guard((SERVICE_MOVED, SAME_SERVICE), &found.text)) {
                 refusals.push(Refusal {
                     hint: Some(found.advice(&written.name)),
                     accept,
@@ -40,6 +31,17 @@ impl Builder<'_> {
             }
         }
         refusals
+    }
+
+    /// Returns whether `--accept` overrides the guard with this name and text, and records that in the plan.
+    pub(super) fn accept_guard(&mut self, (name, text): (&str, &str), found: &str) -> bool {
+        let is_accepted = self.request.accept.iter().any(|accepted| accepted == name);
+        if is_accepted {
+            let condition = Named { name: name.to_owned(), with: json!({}) };
+            self.requires.push(Checked { condition, text: text.to_owned(), saw: found.to_owned(), accepted: true });
+            self.accepted.insert(name.to_owned());
+        }
+        is_accepted
     }
 
     fn find_misplaced(&self, written: &ClusterConfig) -> Vec<Misplaced> {

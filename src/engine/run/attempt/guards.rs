@@ -210,7 +210,8 @@ impl<'d> Attempt<'d, '_, '_> {
         let health = guards.health.as_ref().filter(|(guarded, _)| !self.is_stopped_already(guarded, seen));
         // The examination is the most expensive look, so it is made only once the other guards hold.
         let finding = || health.and_then(|(guarded, look)| self.forbidden(guarded, look, seen));
-        differs.map(Objection::from).or(own.err()).or_else(finding)
+        let wrong = self.driver.wrong_target((self.step, self.call), seen).map(Objection::from);
+        differs.map(Objection::from).or(own.err()).or(wrong).or_else(finding)
     }
 
     /// Why the call would cost the quorum, although the operator has agreed to no outage.

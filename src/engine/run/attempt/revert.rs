@@ -156,7 +156,7 @@ impl Attempt<'_, '_, '_> {
 }
 
 /// Why a start could do more harm than the outage, such as a setting that would force a new cluster.
-fn why_not_start(host: &str, seen: &Observations) -> Option<String> {
+pub(in crate::engine::run) fn why_not_start(host: &str, seen: &Observations) -> Option<String> {
     let (service, observed) = (seen.service(host), seen.cluster());
     let service = match service {
         Ok(service) => service,

@@ -1,6 +1,7 @@
 //! Why a run stops, and how it ended.
 
 use super::Driver;
+use super::gate::Excess;
 use crate::base::id::RunId;
 use crate::engine::event::{CallEnd, EventKind, Outcome, RunOutcome};
 use crate::engine::plan::promises::{Promise, Shortfall};
@@ -22,6 +23,8 @@ pub enum Halt {
     Journal(JournalError),
     /// Another process continues this run, or has abandoned it. This process must not even give back its holds.
     Taken(String),
+    /// The run would lose more than was confirmed, and has replaced no data yet.
+    Exceeded(Excess),
     /// The plan does not fit its own actions: a mistake in etcdops.
     Bug(String),
 }
@@ -30,7 +33,7 @@ impl Halt {
     /// If several calls of a step stop, the reason with the highest weight counts.
     pub(super) fn weight(&self) -> u8 {
         match self {
-            Self::Stop => 0,
+            Self::Stop | Self::Exceeded(_) => 0,
             Self::Now => 1,
             Self::Journal(_) => 2,
             Self::Taken(_) => 3,
@@ -59,11 +62,21 @@ pub struct Ending {
     pub bug: bool,
     /// The causes describe the state of the cluster.
     pub broke_promise: bool,
+    /// The run has abandoned itself, because it would have lost more than was confirmed.
+    pub is_withdrawn: bool,
 }
 
 impl Ending {
     pub fn new(outcome: RunOutcome, what: impl Into<String>) -> Self {
-        Self { outcome, what: what.into(), causes: Vec::new(), hints: Vec::new(), bug: false, broke_promise: false }
+        Self {
+            outcome,
+            what: what.into(),
+            causes: Vec::new(),
+            hints: Vec::new(),
+            bug: false,
+            broke_promise: false,
+            is_withdrawn: false,
+        }
     }
 
     #[must_use]
@@ -124,6 +137,7 @@ impl Driver<'_, '_> {
                 let ending = ending.causes(["The run stopped making changes."]).causes(cleanup);
                 ending.hints(self.resume_hints("make the journal writable, then run"))
             }
+            Halt::Exceeded(excess) => Box::pin(self.withdraw(excess)).await,
             Halt::Taken(why) => self.taken(&why),
             Halt::Stop => self.summary(RunOutcome::Stopped),
             Halt::Bug(why) => Ending { bug: true, ..Ending::new(RunOutcome::Failed, format!("internal error: {why}")) },
@@ -143,7 +157,7 @@ impl Driver<'_, '_> {
         })
     }
 
-    fn taken(&self, why: &str) -> Ending {
+    pub(super) fn taken(&self, why: &str) -> Ending {
         let outcome = self.current_outcome();
         let changes = match outcome {
             RunOutcome::Refused => "This process changed nothing.",

@@ -74,6 +74,8 @@ impl Action for BackupFetch {
         let version = seen.service(site.host_name()).ok().and_then(|service| service.version);
         let member = observed.and_then(|observed| observed.on_host(site.host_name()));
         let own = self.database_of.as_ref().and_then(|id| id.parse().ok());
+        // The host may have the data of another history than the one that serves.
+        let ids = seen.service(site.host_name()).ok().and_then(|service| service.ids);
         let fetch = Fetch {
             name: name(site, self.purpose.as_deref()),
             host: site.host_name().to_owned(),
@@ -82,8 +84,8 @@ impl Action for BackupFetch {
             form: if self.database_of.is_some() { Form::Database } else { Form::DataDir },
             taken: stat.modified.and_then(|at| Timestamp::from_second(at).ok()),
             source: BackupSource {
-                cluster_id: observed.and_then(|observed| observed.cluster_id).or(own),
-                member_id: member.and_then(|seen| seen.member.as_ref()).map(|member| member.id),
+                cluster_id: ids.map(|ids| ids.cluster).or(observed.and_then(|observed| observed.cluster_id)).or(own),
+                member_id: ids.map(|ids| ids.member).or_else(|| Some(member?.member.as_ref()?.id)),
                 host: Some(site.host_name().to_owned()),
                 version,
                 agreement: self.agreement,

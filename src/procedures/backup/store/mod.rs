@@ -7,6 +7,7 @@ mod aws;
 mod boot;
 mod bucket;
 mod check;
+mod contents;
 mod copy_and_remove;
 mod data_dir;
 mod derived;
@@ -17,7 +18,6 @@ mod fetch;
 mod hung;
 mod in_use;
 mod intake;
-mod leases;
 mod off_site;
 mod outside;
 mod pack;
@@ -149,6 +149,7 @@ impl Library {
                 }
                 Ok(LibraryAnswer::Found(found.map(Box::new)))
             }
+            LibraryOp::RecentWrites(kept) => self.recent_writes(kept).await.map(LibraryAnswer::RecentWrites),
             LibraryOp::LeasedKeys(kept) => self.leased_keys(kept).await.map(Box::new).map(LibraryAnswer::Leased),
             LibraryOp::Room => {
                 free_space(&self.folder).map(LibraryAnswer::Room).map_err(|error| on_disk(&op.what(), &error))

@@ -1,5 +1,7 @@
 //! What is known about a cluster apart from the data on its hosts.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 
 use super::backups::{BackupCandidate, BackupRevision, BackupStanding};
@@ -17,12 +19,19 @@ pub struct History {
     /// A revision that the present cluster is known to have reached.
     reached: u64,
     backups: Vec<BackupRevision>,
+    /// The hosts that runs have left behind, with their members at that time.
+    pub(super) retired: BTreeMap<String, Vec<Id>>,
 }
 
 impl History {
     /// The last look alone.
     pub fn of(known: &Remembered) -> Self {
-        Self { last_cluster: known.cluster_id, last_revision: known.revision, ..Self::default() }
+        Self {
+            last_cluster: known.cluster_id,
+            last_revision: known.revision,
+            retired: known.placement.retired.clone(),
+            ..Self::default()
+        }
     }
 
     /// The last look and the backup store.

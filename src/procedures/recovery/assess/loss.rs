@@ -2,9 +2,6 @@
 
 use crate::cluster::member::Id;
 
-/// The least amount by which a recovery raises the revision if it is given no number.
-pub const LEAST_BUMP: u64 = 1_000_000_000;
-
 /// Everything that a recovery loses or may lose. The default is no loss.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Loss {
@@ -35,6 +32,12 @@ pub enum OtherLoss {
     SinceBootstrap { revisions: u64 },
     /// Writes that these hosts have accepted since they began to serve older data.
     SinceRollback(Vec<String>),
+    /// Writes of another history on these hosts. No record shows which history counts.
+    OtherHistory(Vec<String>),
+    /// Somebody has taken these hosts back to an earlier state, and the recovery reverts that.
+    StepBack(Vec<String>),
+    /// Writes on these hosts that a recorded recovery has already given up.
+    Superseded(Vec<String>),
     /// The cluster was seen past this revision of the database. The unapplied requests in the WAL may not all be writes.
     UnlessInWal { stored: u64 },
     /// Writes that only this other cluster has, which may be newer.
@@ -49,6 +52,12 @@ pub enum OtherLoss {
     V2Data,
     /// The backup itself is incomplete, as its manifest describes.
     IncompleteBackup(String),
+}
+
+impl OtherLoss {
+    pub fn is_history(&self) -> bool {
+        matches!(self, Self::OtherHistory(_) | Self::StepBack(_) | Self::Superseded(_))
+    }
 }
 
 /// What is known about the writes since a backup.
@@ -71,6 +80,28 @@ impl Loss {
     /// Nothing is lost, and nothing may be. Only such a recovery is chosen without the operator.
     pub fn is_nothing(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Whether it ends a history that may be the one that the operator wants.
+    pub fn needs_choice(&self) -> bool {
+        self.other.iter().any(|other| matches!(other, OtherLoss::OtherHistory(_) | OtherLoss::StepBack(_)))
+    }
+
+    /// Whether the replaced data directories are known to have some of the lost writes.
+    pub fn is_in_old_data(&self) -> bool {
+        use OtherLoss::{InDamagedCopy, OtherHistory, SinceBootstrap, SinceRollback, Superseded, V2Data};
+        let is_on_disk = |other: &OtherLoss| {
+            matches!(
+                other,
+                InDamagedCopy { .. }
+                    | OtherHistory(_)
+                    | SinceBootstrap { .. }
+                    | SinceRollback(_)
+                    | Superseded(_)
+                    | V2Data
+            )
+        };
+        self.revisions + self.entries > 0 || self.other.iter().any(is_on_disk)
     }
 
     /// The key that orders losses from the smallest. What is known to be lost counts before what may be lost.

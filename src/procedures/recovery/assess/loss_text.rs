@@ -2,9 +2,10 @@
 
 use std::fmt;
 
-use super::loss::{BackupGap, LEAST_BUMP, Loss, OtherLoss};
+use super::loss::{BackupGap, Loss, OtherLoss};
 use super::text::list;
 use crate::base::counted::counted;
+use crate::op::copy::LEAST_BUMP;
 
 impl Loss {
     /// The "Data loss" row of a plan. It is empty only if nothing is lost.
@@ -43,6 +44,7 @@ impl Loss {
         }
         let text = match self.other.first() {
             _ if self.other.contains(&OtherLoss::V2Data) => "loses all data of the v2 API",
+            _ if self.needs_choice() => "ends another history",
             None if self.entries == 0 => "loses nothing",
             Some(OtherLoss::SinceBackup { .. } | OtherLoss::AfterRevision(_)) => "loses any later writes",
             Some(OtherLoss::SinceBootstrap { .. } | OtherLoss::SinceRollback(_)) => "loses the current data",
@@ -81,6 +83,9 @@ impl Loss {
                 format!("{} written since the cluster restarted empty", counted(*revisions, "revision", "revisions"))
             }
             OtherLoss::SinceRollback(hosts) => format!("any writes to {} since they lost data", list(hosts)),
+            OtherLoss::OtherHistory(hosts) => format!("the writes of another history on {}", list(hosts)),
+            OtherLoss::StepBack(hosts) => format!("the earlier state that was restored on {}", list(hosts)),
+            OtherLoss::Superseded(hosts) => format!("writes from before the last recovery on {}", list(hosts)),
             OtherLoss::UnlessInWal { stored } => format!("any writes after revision {stored} that the old WAL lacks"),
             OtherLoss::OnlyInCluster(id) => format!("writes that only cluster {id} has, which may be newer"),
             OtherLoss::NotLastCluster { found, last } => {
@@ -91,6 +96,9 @@ impl Loss {
             OtherLoss::SinceBackup { age, gap } => match gap {
                 BackupGap::AllData => format!("all writes since the cluster restarted empty (the backup is {age} old)"),
                 BackupGap::Unknown => format!("writes since the backup, {age} ago"),
+                BackupGap::Counted if self.revisions == 0 && self.needs_choice() => {
+                    format!("writes since the backup, {age} ago")
+                }
                 BackupGap::Counted if self.revisions == 0 => format!("writes since the backup, {age} ago (none known)"),
                 BackupGap::Counted if self.revisions >= LEAST_BUMP => format!("all writes since the backup, {age} ago"),
                 BackupGap::Counted => format!("{} since the backup, {age} ago", self.lost_revisions()),

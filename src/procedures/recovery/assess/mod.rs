@@ -6,24 +6,31 @@
 mod backups;
 mod copies;
 mod history;
+mod limit;
 mod loss;
 mod loss_text;
 mod restore;
+mod rivals;
 mod set_aside;
 mod start;
 mod survivor;
 #[cfg(test)]
 mod tests;
 pub mod text;
+mod unrelated;
 
 pub use self::backups::{BackupCandidate, BackupRevision, BackupStanding};
 pub use self::copies::{Absent, ClusterCopies, Copies, Unfit, Unread};
 pub use self::history::History;
-pub use self::loss::{BackupGap, LEAST_BUMP, Loss, OtherLoss};
+pub use self::limit::{DataMark, LossLimit, UpTo, is_in_serving_cluster, serves_behind_login};
+pub use self::loss::{BackupGap, Loss, OtherLoss};
 pub use self::restore::{RestoreReason, RestoredBackup, RevisionsLost};
+pub use self::rivals::{Rival, choose_history};
 pub use self::set_aside::OldData;
 pub use self::start::{Shortfall, Start, StartObstacle, StartedQuorum};
 pub use self::survivor::{SurvivorObstacle, SurvivorRequest};
+pub use self::unrelated::Footprint;
+pub use crate::op::copy::LEAST_BUMP;
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
@@ -36,6 +43,7 @@ pub struct Assessment<'a> {
     cluster: &'a ClusterConfig,
     /// In the order of the inventory. Blank copies are already discounted.
     hosts: Vec<(&'a str, Result<CopySeen, &'a CallError>)>,
+    superseded: Vec<(&'a str, CopySeen)>,
     history: History,
     /// The cluster that was seen last, unless etcd bootstrapped it without any key.
     last_with_keys: Option<Id>,
@@ -53,11 +61,13 @@ impl<'a> Assessment<'a> {
         let mut hosts: Vec<_> = copies.into_iter().map(|(host, copy)| (host, copy.cloned())).collect();
         // Ties go to the first host, so the order in which a caller lists them must not matter.
         hosts.sort_by_key(|(name, _)| cluster.hosts.iter().position(|host| host.name == *name));
-        let mut assessment = Self { cluster, hosts, history, last_with_keys: None, newest_cluster: None };
+        let mut assessment =
+            Self { cluster, hosts, history, superseded: Vec::new(), last_with_keys: None, newest_cluster: None };
         let (found, last) = (assessment.copies(), assessment.history.last_cluster);
         (assessment.last_with_keys, assessment.newest_cluster) =
             (found.last_with_keys(last), found.newest_cluster(last));
         assessment.discount_blank();
+        assessment.discount_superseded();
         assessment
     }
 

@@ -29,6 +29,8 @@ pub struct RevisionsLost {
 #[derive(Clone, Debug)]
 pub struct RestoredBackup {
     pub revision: BackupRevision,
+    /// Its data, if that must be compared with the disks.
+    pub data: Option<CopySeen>,
     /// Its age, in words.
     pub age: String,
     /// Set if it is a copy as of an earlier revision, whose age is unknown.
@@ -52,10 +54,19 @@ impl Assessment<'_> {
             None => (lost.count, OtherLoss::SinceBackup { age: backup.age, gap: lost.gap }),
         };
         let mut other = vec![writes];
+        if let Some(data) = &backup.data {
+            let is_counted = |copy: &CopySeen| copy.revision > data.revision && copy.revision <= lost.highest;
+            other.extend(self.lost_histories(data, |_, copy| !is_counted(copy)));
+        }
         other.extend((!backup.empty_hosts.is_empty()).then_some(OtherLoss::OnEmptyHosts(backup.empty_hosts)));
         other.extend(backup.drops_v2_data.then_some(OtherLoss::V2Data));
         other.extend(backup.gaps.into_iter().map(OtherLoss::IncompleteBackup));
         Loss { revisions, entries: 0, other }
+    }
+
+    /// Whether a host has keys that the revision of a backup seems to include. Only the writes can confirm that.
+    pub fn has_data_up_to(&self, revision: u64) -> bool {
+        self.copies().read.iter().any(|(_, copy)| (2..=revision).contains(&copy.revision))
     }
 
     /// The revisions that are lost if this backup is restored.
@@ -121,8 +132,9 @@ impl Assessment<'_> {
         let (applied, dropped) = if copy.is_restored_with_log() { (copy.unapplied, 0) } else { (0, copy.unapplied) };
         let kept = copy.store_revision().unwrap_or_default() + applied;
         let revisions = self.highest_revision_for(copy.cluster).saturating_sub(kept);
+        let other = [self.lost_with_other_voters(copy), self.lost_histories(copy, |_, _| true)].concat();
         // Entries that are known to have become revisions are counted only once.
-        Loss { revisions, entries: dropped.saturating_sub(revisions), other: self.lost_with_other_voters(copy) }
+        Loss { revisions, entries: dropped.saturating_sub(revisions), other }
     }
 
     /// The host of any data that is intact, so that nothing has to be salvaged.

@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 
 use super::loss::{Loss, OtherLoss};
-use super::{Assessment, Copies};
+use super::{Assessment, Copies, owned};
 use crate::cluster::member::Id;
 use crate::cluster::model;
-use crate::op::copy::{CopySeen, SetAsideData};
+use crate::op::copy::{CopySeen, Relation, SetAsideData};
 
 /// Data directories of one cluster that restore its quorum if they are put back.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,6 +58,16 @@ impl Assessment<'_> {
         let stored = directories.iter().map(|(_, old)| old.stored_revision()).fold(1, u64::max);
         let seen = self.remembered_revision().max(self.history.backup_revision(cluster));
         loss.other.extend((loss.revisions == 0 && seen > stored).then_some(OtherLoss::UnlessInWal { stored }));
+        let is_replaced = |host: &str| directories.iter().any(|(name, _)| *name == host);
+        let restored = copies.hosts(|host, copy| is_replaced(host) && copy.is_restored_by_hand());
+        loss.other.extend((!restored.is_empty()).then(|| OtherLoss::StepBack(owned(&restored))));
+        if let Some((_, newest)) = directories.iter().max_by_key(|(_, old)| old.rank()) {
+            let data = CopySeen::of_database(newest.cluster, newest.revision, newest.recent_writes.clone());
+            let is_unnamed = |host: &str, copy: &CopySeen| {
+                is_replaced(host) && !copy.intact() && copy.relation_to(&data) == Relation::Diverged
+            };
+            loss.other.extend(self.lost_histories(&data, is_unnamed));
+        }
         loss
     }
 }

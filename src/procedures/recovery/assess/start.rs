@@ -2,7 +2,7 @@
 
 use super::copies::{ClusterCopies, Copies, Unfit, Unread};
 use super::loss::{Loss, OtherLoss};
-use super::{Assessment, owned};
+use super::{Assessment, Rival, owned};
 use crate::op::copy::CopySeen;
 
 /// What a start of the stopped members does.
@@ -30,6 +30,8 @@ pub struct StartedQuorum {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StartObstacle {
     SeveralClusters(Vec<ClusterCopies>),
+    /// The members have one cluster ID, but different histories.
+    SeveralHistories(Vec<Rival>),
     /// The members dial these peer URLs, which no host has any more.
     PeerUrlsGone(Vec<String>),
     /// These voters lack committed entries, and are enough to elect a leader.
@@ -84,12 +86,15 @@ impl Assessment<'_> {
         let found = copies.newest().and_then(|(_, newest)| newest.cluster);
         let another = found.zip(self.history.last_cluster).filter(|(found, last)| found != last);
         let other = another.map(|(found, last)| OtherLoss::NotLastCluster { found, last });
+        let (outcome, revisions) = self
+            .start_outcome(&copies, &held)
+            .map_or_else(|obstacle| (Err(obstacle), 0), |(quorum, revisions)| (Ok(quorum), revisions));
         Start {
             running: owned(&[unfenced.as_slice(), &freed].concat()),
             stopped: owned(&copies.hosts(|host, copy| runs(host, copy) && !copy.running)),
             unfenced: owned(&freed),
-            loss: Loss { other: other.into_iter().collect(), ..Loss::default() },
-            outcome: self.start_outcome(&copies, &held),
+            loss: Loss { revisions, entries: 0, other: other.into_iter().collect() },
+            outcome,
         }
     }
 
@@ -106,13 +111,13 @@ impl Assessment<'_> {
         copies.newest().is_some_and(|(_, newest)| copies.unreachable_peer_urls(newest).is_some())
     }
 
-    /// `held`: the hosts that stay fenced.
-    fn start_outcome(&self, copies: &Copies<'_>, held: &[&str]) -> Result<StartedQuorum, StartObstacle> {
+    /// The quorum, and the number of known revisions that it lacks. `held`: the hosts that stay fenced.
+    fn start_outcome(&self, copies: &Copies<'_>, held: &[&str]) -> Result<(StartedQuorum, u64), StartObstacle> {
         let clusters = copies.clusters();
         if clusters.len() > 1 {
             return Err(StartObstacle::SeveralClusters(clusters));
         }
-        let Some((_, newest)) = copies.newest() else {
+        let Some((newest_host, newest)) = copies.newest() else {
             return Err(self.too_few(copies));
         };
         if let Some(urls) = copies.unreachable_peer_urls(newest) {
@@ -124,7 +129,20 @@ impl Assessment<'_> {
         let is_held = |host: &&str| held.contains(host);
         if let Some(hosts) = copies.quorum_without(newest, is_held) {
             let quorum = StartedQuorum { hosts: owned(&hosts), voters: newest.voters.len() };
-            return self.missing_revisions(copies, newest).map_or(Ok(quorum), Err);
+            let rivals = self.rivals_among(newest, |host, copy| {
+                copy.intact() && copy.cluster == newest.cluster && !held.contains(&host)
+            });
+            if !rivals.is_empty() {
+                return Err(StartObstacle::SeveralHistories([vec![Rival::on(newest_host, newest)], rivals].concat()));
+            }
+            return match self.missing_revisions(copies, newest) {
+                None => Ok((quorum, 0)),
+                // Whoever restored the data has gone back on purpose.
+                Some(StartObstacle::RolledBack { seen, reached, .. }) if newest.restored => {
+                    Ok((quorum, seen - reached))
+                }
+                Some(obstacle) => Err(obstacle),
+            };
         }
         if copies.quorum_stays_fenced() {
             return Err(StartObstacle::Fenced { fenced: owned(held), unread: copies.unread() });

@@ -65,6 +65,7 @@ impl Assessment<'_> {
             loss.other.push(OtherLoss::InDamagedCopy { host: host.to_owned(), entries });
         }
         loss.other.extend(self.lost_with_other_voters(chosen));
+        loss.other.extend(self.lost_histories(chosen, |_, _| true));
         loss.other.extend(chosen.unread.is_some().then_some(OtherLoss::UnverifiedPages));
         loss
     }
@@ -79,7 +80,8 @@ impl Assessment<'_> {
         if let Some(unfit) = Unfit::of(chosen) {
             return Some(SurvivorObstacle::Unfit(unfit));
         }
-        let clusters = copies.clusters();
+        let mut clusters = copies.clusters();
+        clusters.retain(|cluster| cluster.hosts.iter().any(|host| !request.discarded.contains(host)));
         if !request.named && clusters.len() > 1 {
             return Some(SurvivorObstacle::SeveralClusters(clusters));
         }

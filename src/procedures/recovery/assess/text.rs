@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::copies::{ClusterCopies, Unfit, Unread};
+use super::rivals::choose_history;
 use super::start::{Shortfall, StartObstacle};
 use crate::base::quote::{join, quote};
 use crate::cluster::model;
@@ -15,6 +16,10 @@ pub const GONE_HINT: &str = "if etcd was uninstalled there, set its `data_dir:` 
 
 /// The advice if the menu knows more.
 pub const MENU_HINT: &str = "list the recovery options: etcdops recover";
+
+/// The error and the advice if the data has changed since the confirmation.
+pub const EXCEEDED: &str = "the recovery would lose more than was confirmed";
+pub const PLAN_AGAIN: &str = "plan again from the present state: etcdops recover";
 
 /// An obstacle in words.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +61,7 @@ impl StartObstacle {
                 several_clusters(clusters),
                 "start the hosts of one cluster: etcdops run recover-start --set hosts=HOST,…",
             ),
+            Self::SeveralHistories(all) => choose_history(all.iter().map(|rival| rival.option(&[]))),
             Self::PeerUrlsGone(urls) => peer_urls_gone(urls),
             Self::StaleMajority(hosts) => Explanation::new(
                 format!(

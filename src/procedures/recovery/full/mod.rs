@@ -3,6 +3,7 @@
 //! `situation` reduces the findings to the values in `states`. `sequence` maps those to the work of the runbook
 //! `recover-full`, and is a pure function. The included runbooks apply their own guards to the result.
 
+mod histories;
 mod sequence;
 mod situation;
 mod states;
@@ -34,6 +35,7 @@ impl Sequence {
             ("quorum", json!(quorum)),
             ("source", json!(source)),
             ("voters", json!(self.voters)),
+            ("save", json!(self.save)),
             ("overrule", json!(self.overrule)),
             ("restart", json!(self.restart)),
             ("start", json!(self.start)),

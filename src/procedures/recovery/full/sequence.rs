@@ -2,6 +2,7 @@
 
 use super::states::{Data, MemberState, Process, Reach, Role, Service, Situation};
 use crate::cluster::model::needed;
+use crate::procedures::recovery::assess::text::Explanation;
 
 /// How the cluster gets its quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,11 +52,15 @@ pub enum Impasse {
     SeveralClusters,
     /// Data that was moved aside is newer than all other sources.
     SetAside,
+    /// Only the operator can choose between the histories.
+    Histories(Explanation),
 }
 
 /// The work of one full recovery. Its fields are in the order in which the work is done.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sequence {
+    /// The hosts with writes of a history that has ended. They are fenced and backed up.
+    pub save: Vec<String>,
     pub quorum: Quorum,
     /// The hosts whose data must not count toward a quorum. They are fenced before quorum is regained.
     pub overrule: Vec<String>,
@@ -93,7 +98,7 @@ impl Sequence {
 
     /// Whether there is nothing to do but the backup.
     pub fn is_empty(&self) -> bool {
-        let work = [&self.start, &self.remove, &self.promote, &self.join, &self.replace];
+        let work = [&self.save, &self.start, &self.remove, &self.promote, &self.join, &self.replace];
         self.quorum == Quorum::Kept && work.iter().all(|hosts| hosts.is_empty())
     }
 }

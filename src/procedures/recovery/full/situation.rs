@@ -11,7 +11,7 @@ use crate::host::service::{Absence, ServiceSeen};
 use crate::observe::losses::Lost;
 use crate::observe::record::LastKnown;
 use crate::op::copy::{CopySeen, MemberRole};
-use crate::procedures::recovery::assess::{Assessment, BackupStanding, Copies};
+use crate::procedures::recovery::assess::{Assessment, BackupStanding, Copies, choose_history};
 use crate::procedures::recovery::menu::{BackupFound, Findings};
 use crate::step::explain::{Reason, explain, hangs};
 use crate::step::peer_links::configured_url;
@@ -36,7 +36,7 @@ impl Situation {
         goal: &Goal,
     ) -> Result<Self, Impasse> {
         let backup = best_backup(backups);
-        let service = service(found, assessment, backup, record)?;
+        let service = service(cluster, found, assessment, backup, record)?;
         let observed = &found.evidence.observed;
         let on_disk = || assessment.survivor().or_else(|| assessment.copy_to_restore())?.1.cluster;
         let id = if service == Service::Down { on_disk() } else { observed.cluster_id };
@@ -80,6 +80,7 @@ fn best_backup(backups: &[BackupFound]) -> Option<&BackupFound> {
 }
 
 fn service(
+    cluster: &ClusterConfig,
     found: &Findings,
     assessment: &Assessment<'_>,
     backup: Option<&BackupFound>,
@@ -99,7 +100,7 @@ fn service(
     let had_keys =
         |backup: &BackupFound| backup.revision.cluster == observed.cluster_id && backup.revision.revision > 1;
     let is_emptied = observed.read_revision.is_some_and(|revision| revision <= 1) && backup.is_some_and(had_keys);
-    Ok(if is_emptied || found.revision_drop(record).is_some() { Service::RolledBack } else { Service::Up })
+    Ok(if is_emptied || found.revision_drop(cluster, record).is_some() { Service::RolledBack } else { Service::Up })
 }
 
 struct Reading<'a> {
@@ -267,7 +268,16 @@ impl Reading<'_> {
         let id = self.id.or_else(|| record?.cluster_id);
         let old = self.assessment.old_data(id, |_| true);
         let mut directories = old.iter().flat_map(|found| &found.directories);
-        if directories.any(|(_, old)| Some(old.stored_revision()) > kept) { Err(Impasse::SetAside) } else { Ok(()) }
+        if !directories.any(|(_, old)| Some(old.stored_revision()) > kept) {
+            return Ok(());
+        }
+        if !self.copies.read.iter().any(|(_, copy)| copy.is_restored_by_hand()) {
+            return Err(Impasse::SetAside);
+        }
+        let options = [("the restore", "--start"), ("the old directories", "--put-back")];
+        Err(Impasse::Histories(choose_history(
+            options.map(|(label, flag)| (label.to_owned(), format!("etcdops recover {flag}"))),
+        )))
     }
 
     /// The hosts without a member that can take one: those of former members, and spare hosts.
@@ -287,7 +297,8 @@ impl Reading<'_> {
             if !service.exists || !has_version || peer_url.is_none() && configured_url(service).is_none() {
                 continue;
             }
-            if copy.there && copy.cluster.is_some() && copy.cluster == self.id {
+            if copy.there && copy.cluster.is_some() && copy.cluster == self.id || self.assessment.is_superseded_on(name)
+            {
                 let process = if service.is_active() { Process::Crashes } else { Process::Stopped };
                 let (name, reach) = (name.clone(), Reach::Reachable);
                 former.push(MemberState { name, reach, process, data: Data::Foreign, role: Role::Removed });

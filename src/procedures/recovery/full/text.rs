@@ -34,6 +34,7 @@ impl Sequence {
         let without = |hosts: &[String], left_out: &[String]| -> Vec<String> {
             hosts.iter().filter(|host| !left_out.contains(host)).cloned().collect()
         };
+        add("save the old data of", &self.save);
         match &self.quorum {
             Quorum::Kept | Quorum::Start { .. } => {
                 let removed = without(&self.remove, &self.join);
@@ -149,6 +150,7 @@ impl Impasse {
                 "it may have a leader, but no read succeeds from here",
                 "wait a few seconds, then run: etcdops health",
             ),
+            Self::Histories(choice) => choice.clone(),
             Self::SeveralClusters => Explanation::new("the hosts have data of several clusters", MENU_HINT),
             Self::SetAside => Explanation::new(
                 "the newest data is in directories that were moved aside",

@@ -10,7 +10,7 @@ use crate::cluster::member::Member;
 use crate::cluster::member_lookup::restored_hosts;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::Shelf;
-use crate::op::Fault;
+use crate::op::{CopySeen, Fault};
 use crate::procedures::recovery::assess::text::{dead_flags, list};
 use crate::procedures::recovery::assess::{Assessment, BackupCandidate, BackupRevision, Copies, RestoredBackup};
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
@@ -33,6 +33,8 @@ pub struct BackupFound {
     pub lacks: Option<String>,
     /// The members that it contains.
     pub members: Vec<Member>,
+    /// For the comparison with data directories.
+    pub data: CopySeen,
 }
 
 impl BackupFound {
@@ -50,6 +52,7 @@ impl BackupFound {
                 fell: shelf.key_loss_warning(kept),
                 lacks: kept.manifest.lacks(),
                 members: kept.manifest.content.members.clone(),
+                data: CopySeen::of_database(revision.cluster, revision.revision, Vec::new()),
             }
         });
         found.collect()
@@ -105,6 +108,7 @@ impl Findings {
             let drops_v2_data = has_v2_data && !backup.v2;
             choice.loss = assessment.backup_loss(RestoredBackup {
                 rewound: None,
+                data: Some(backup.data.clone()),
                 revision: backup.revision,
                 age: backup.age.clone(),
                 empty_hosts: unmanaged.bare.clone(),

@@ -28,6 +28,18 @@ pub(super) fn restore_instead_of_forcing(assessment: &Assessment<'_>, choices: &
     }
 }
 
+/// Makes sure that each history can be chosen, if there are several.
+pub(super) fn add_other_histories(assessment: &Assessment<'_>, choices: &mut Vec<Choice>) {
+    let Some((newest, kept)) = assessment.copy_to_restore() else { return };
+    let rivals = assessment.rivals(kept);
+    let hosts = rivals.iter().filter_map(|rival| rival.hosts.first()).map(String::as_str);
+    for host in hosts.chain((!rivals.is_empty()).then_some(newest)) {
+        let is_offered = choices.iter().any(|choice| choice.refused.is_none() && choice.from.as_deref() == Some(host));
+        let copy = assessment.copies().on(host).filter(|copy| copy.sound_database && !is_offered);
+        choices.extend(copy.map(|copy| restored(assessment, host, copy)));
+    }
+}
+
 /// All members, restored from the database on this host.
 pub(super) fn restored(assessment: &Assessment<'_>, host: &str, copy: &CopySeen) -> Choice {
     let dead: Vec<String> = assessment.absent_voters(copy).into_iter().filter_map(|voter| voter.host).collect();

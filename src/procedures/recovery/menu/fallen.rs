@@ -19,7 +19,7 @@ pub struct RevisionDrop {
 
 impl Findings {
     /// The cluster serves, and an earlier look or a stopped copy knows a later revision of it.
-    pub fn revision_drop(&self, record: Option<&LastKnown>) -> Option<RevisionDrop> {
+    pub fn revision_drop(&self, cluster: &ClusterConfig, record: Option<&LastKnown>) -> Option<RevisionDrop> {
         let observed = &self.evidence.observed;
         let leader = observed.by_id(observed.leader?)?;
         let (now, index) = (leader.revision?, leader.raft_index?);
@@ -30,7 +30,9 @@ impl Findings {
         let recorded = record.and_then(|record| record.revision).unwrap_or_default();
         // After a rollback the cluster writes a log of its own, which may be longer than that of a stopped member.
         let is_ahead = |copy: &CopySeen| copy.committed() > index || !copy.running && copy.revision > now;
-        let further = self.not_serving().filter(|(_, copy)| copy.cluster == observed.cluster_id && is_ahead(copy));
+        let superseded = self.superseded(cluster);
+        let current = self.not_serving().filter(|(host, _)| superseded.iter().all(|(old, _)| old != host));
+        let further = current.filter(|(_, copy)| copy.cluster == observed.cluster_id && is_ahead(copy));
         let in_copies = further.map(|(_, copy)| copy.reaches()).max().unwrap_or_default();
         let highest = recorded.max(in_copies);
         (highest > now).then_some(RevisionDrop { now, highest })

@@ -18,7 +18,8 @@ impl Findings {
         let alive = self.copies.iter().filter(|(host, _)| !goal.dead.contains(host));
         let alive = alive.map(|(host, copy)| (host.as_str(), copy.as_ref()));
         let assessment = Assessment::of(cluster, alive, self.history(past.0, past.1));
-        Sequence::of(&Situation::of(cluster, (self, &assessment), past, goal)?)
+        let sequence = Sequence::of(&Situation::of(cluster, (self, &assessment), past, goal)?)?;
+        sequence.within_one_history(&assessment, (&self.evidence.observed, past.0), &goal.dead)
     }
 
     /// Adds the full recovery to the menu, if it is possible and changes something. Like the other options, it declares
@@ -67,6 +68,9 @@ impl Findings {
             let model = self.evidence.observed.model();
             let serving = model.voters().filter(|voter| voter.up).filter_map(|voter| voter.host.clone());
             loss.other.push(OtherLoss::SinceRollback(serving.collect()));
+        }
+        if matches!(way, None | Some(Way::Start)) && !sequence.save.is_empty() {
+            loss.other.push(OtherLoss::Superseded(sequence.save.clone()));
         }
         // With a failed link, the repair of the network is better than any recovery.
         let is_undisputed = goal.dead.is_empty() && self.cuts.is_empty() && silent(&assessment.copies()).is_empty();

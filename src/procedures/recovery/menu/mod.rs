@@ -25,13 +25,14 @@ pub use self::obstacle::Obstacle;
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::observed::Remembered;
+use crate::cluster::runs::placement::Placement;
 use crate::host::misplaced::{Homes, Misplaced, Wrong};
 use crate::host::service::ServiceSeen;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, HASHING_BOUND, READING_BOUND, observe_with_evidence};
 use crate::op::copy::CopySeen;
 use crate::op::{self, CallError};
-use crate::procedures::recovery::assess::{Assessment, History};
+use crate::procedures::recovery::assess::{Assessment, Footprint, History, LossLimit, UpTo};
 use crate::step::explain::hangs;
 use crate::transport::{Transport, ask_host};
 
@@ -55,6 +56,8 @@ pub struct Findings {
     pub lost_addresses: Vec<LostAddress>,
     /// Hosts whose member belongs to another service. Their `copies` are not the member's.
     pub wrong_services: Vec<Misplaced>,
+    /// From the recorded runs.
+    pub placement: Placement,
 }
 
 /// Looks at all copies and members in parallel.
@@ -91,6 +94,7 @@ pub async fn find_without(
     let misplaced = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units));
     let wrong_services = misplaced.filter(|found| found.wrong != Wrong::Ssh && found.stop_outside.is_none()).collect();
     let mut found = Findings {
+        placement: Placement::default(),
         wrong_services,
         services: services().cloned().collect(),
         cuts: links::cuts(cluster, &evidence.observed, transport, bound).await,
@@ -132,7 +136,37 @@ impl Findings {
 
     /// What is known about the cluster: from the members that answer, or else from the record of earlier looks.
     pub fn known(&self, record: Option<&LastKnown>) -> Remembered {
-        self.evidence.observed.or_remembered(&record.map(LastKnown::remembered).unwrap_or_default())
+        let before =
+            Remembered { placement: self.placement.clone(), ..record.map(LastKnown::remembered).unwrap_or_default() };
+        self.evidence.observed.or_remembered(&before)
+    }
+
+    /// Leaves out the spare hosts that another cluster uses. Returns the members' hosts that lead to another cluster.
+    pub fn exclude_other_clusters(&mut self, cluster: &ClusterConfig, record: Option<&LastKnown>) -> Vec<String> {
+        let footprint = Footprint { cluster, known: &self.known(record) };
+        let mut misdirected = Vec::new();
+        self.copies.retain(|(name, copy)| {
+            let Some(host) =
+                cluster.host(name).filter(|host| copy.as_ref().is_ok_and(|copy| footprint.excludes(host, copy)))
+            else {
+                return true;
+            };
+            misdirected.extend(footprint.has_host(host).then(|| name.clone()));
+            footprint.has_host(host)
+        });
+        misdirected
+    }
+
+    /// The data as it was found. A plan that is chosen from these findings must not give up more.
+    pub fn loss_limit(&self) -> LossLimit {
+        let copies: Vec<_> = self.copies.iter().map(|(host, copy)| (host.as_str(), copy.as_ref().ok())).collect();
+        LossLimit::of(&copies, &self.evidence.observed, UpTo::Revision)
+    }
+
+    /// The hosts whose data a recorded recovery has superseded, with that data.
+    pub fn superseded(&self, cluster: &ClusterConfig) -> Vec<(String, CopySeen)> {
+        let assessment = self.assess(cluster, self.history(&[], None));
+        assessment.superseded().map(|(host, copy)| (host.to_owned(), copy.clone())).collect()
     }
 
     /// Assesses the copies that were found.
@@ -157,6 +191,7 @@ impl Findings {
         if self.has_fixed_settings {
             copies::restore_instead_of_forcing(&assessment, &mut others);
         }
+        copies::add_other_histories(&assessment, &mut others);
         others.extend(copies::put_back(&assessment));
         others.extend(self.backup_choices(&assessment, cluster, backups, &known));
         others.sort_by_key(Choice::order);
@@ -169,7 +204,7 @@ impl Findings {
         // A way that declares hosts dead is never recommended: they may only be booting. Nor is old data that may not be the newest.
         for choice in &mut all {
             let needed = choice.way == Way::Start || !runs || apart;
-            let decided = choice.dead.is_empty() && choice.of_cluster.is_none();
+            let decided = choice.dead.is_empty() && choice.of_cluster.is_none() && !choice.loss.needs_choice();
             choice.sound = choice.refused.is_none() && decided && !fenced && needed;
         }
         let left = all.iter().any(|choice| choice.way != Way::Start) || fenced || runs;

@@ -72,6 +72,7 @@ impl Obstacle {
             }
             Self::Start(StartObstacle::TooFew { shortfall, .. }) => return too_few(shortfall),
             Self::Start(StartObstacle::SeveralClusters(_)) => "they belong to different clusters",
+            Self::Start(StartObstacle::SeveralHistories(_)) => "they have different histories",
             Self::Start(StartObstacle::PeerUrlsGone(_)) => "their peer URLs have changed",
             Self::Start(StartObstacle::StaleMajority(_)) => "a majority has stale data",
             Self::Start(StartObstacle::RolledBack { .. }) => "their data was wiped or rolled back",
@@ -108,9 +109,10 @@ impl Serialize for Obstacle {
 /// The menu leaves out advice that one of its other options gives, and details that its table shows.
 fn start(obstacle: &StartObstacle) -> String {
     match obstacle {
-        StartObstacle::SeveralClusters(_) | StartObstacle::PeerUrlsGone(_) | StartObstacle::StaleMajority(_) => {
-            obstacle.explain().saw
-        }
+        StartObstacle::SeveralClusters(_)
+        | StartObstacle::PeerUrlsGone(_)
+        | StartObstacle::SeveralHistories(_)
+        | StartObstacle::StaleMajority(_) => obstacle.explain().saw,
         StartObstacle::RolledBack { .. }
         | StartObstacle::RevisionsUnread { .. }
         | StartObstacle::Fenced { .. }

@@ -70,6 +70,7 @@ fn found(copies: &[Option<CopySeen>]) -> Findings {
 
 fn backup(revision: u64) -> BackupFound {
     BackupFound {
+        data: CopySeen::of_database(None, revision, Vec::new()),
         name: "b1".to_owned(),
         taken: "2026-11-20T03:00:00Z".parse().unwrap(),
         age: "41 minutes".to_owned(),

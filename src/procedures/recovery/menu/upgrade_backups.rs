@@ -41,6 +41,7 @@ impl Findings {
         let (copy, lineage) = (&backup.copy, Lineage::of(store, cluster, known));
         let foreign = copy.cluster.filter(|id| !lineage.includes(*id));
         let found = BackupFound {
+            data: backup.copy.clone(),
             name: format!("{host}:{}", backup.path),
             taken: backup.taken,
             age: length(now.duration_since(backup.taken).as_secs().max(0)),

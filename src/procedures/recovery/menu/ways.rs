@@ -17,6 +17,9 @@ pub(super) fn start(assessment: &Assessment<'_>, hangs: impl Fn(&str) -> bool) -
         (Err(_), _) | (_, []) => "Start the stopped members".to_owned(),
         (Ok(_), hosts) => format!("Start {}", list(hosts)),
     };
+    let restored = assessment.copies().hosts(|_, copy| copy.is_restored_by_hand());
+    let restored =
+        (!restored.is_empty()).then(|| format!("The data on {} was restored from a snapshot.", list(&restored)));
     let fenced = (!start.unfenced.is_empty())
         .then(|| format!("An unfinished recovery fenced {}. A start lifts the fence.", list(&start.unfenced)));
     let refused = match start.outcome {
@@ -27,7 +30,7 @@ pub(super) fn start(assessment: &Assessment<'_>, hangs: impl Fn(&str) -> bool) -
         loss: start.loss,
         refused,
         from: Some(start.stopped.join(",")),
-        ..Choice::new(Way::Start, label, "etcdops recover --start".to_owned()).with_detail(fenced)
+        ..Choice::new(Way::Start, label, "etcdops recover --start".to_owned()).with_detail(fenced.or(restored))
     }
 }
 

@@ -179,7 +179,12 @@ impl<'a> Briefing<'a> {
     /// Names the old data directories if any of these hosts has one.
     pub(super) fn old_data(&mut self, hosts: &[&str]) {
         if self.remains.hosts.iter().any(|host| hosts.contains(&host.name) && host.has_data()) {
-            self.next(format!("Later, delete the old data (*.etcdops-{}.old)", self.site.run), "etcdops clean");
+            let data = format!("the old data (*.etcdops-{}.old)", self.site.run);
+            if self.loss.is_in_old_data() || self.remains.model.has_quorum() {
+                self.next(format!("Keep {data}. It may have the only copy of the lost writes."), "");
+            } else {
+                self.next(format!("Later, delete {data}"), "etcdops clean");
+            }
         }
     }
 }

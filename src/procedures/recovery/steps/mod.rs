@@ -23,6 +23,7 @@ pub mod recovery_dead;
 pub mod recovery_from_backup;
 pub mod recovery_from_survivor;
 pub mod recovery_from_v2_backup;
+pub mod recovery_own_writes;
 pub mod recovery_put_back;
 pub mod recovery_refresh_patroni;
 pub mod recovery_start;

@@ -17,7 +17,7 @@ use crate::host::service::ServiceSeen;
 use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::text::list;
-use crate::procedures::recovery::assess::{Loss, OtherLoss};
+use crate::procedures::recovery::assess::{Loss, OtherLoss, serves_behind_login};
 use crate::step::actions::service_inspect::member::{as_member, is_configured};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, Undone, conflict};
 
@@ -100,8 +100,9 @@ impl Action for RecoveryFromBackup {
         let remains = Remains::ask(site, seen)?;
         let backup = remains.backup(&self.backup)?;
         let clients = client_data(backup, seen);
-        let revisions = Revisions::of(self, site, &remains, backup, clients.kubernetes);
-        Restoration { wanted: self, site, remains, backup, clients, revisions }.output(seen)
+        let wanted = &Self { known: self.known.clone().choosing(self.copy_of.as_deref()), ..self.clone() };
+        let revisions = Revisions::of(wanted, site, &remains, backup, clients.kubernetes);
+        Restoration { wanted, site, remains, backup, clients, revisions }.output(seen)
     }
 }
 
@@ -226,9 +227,16 @@ impl Restoration<'_> {
         let known = &self.wanted.known;
         let of_backup = self.remains.backup_loss(self.site, known, self.backup);
         let assessment = self.remains.assess(self.site, known);
-        let host = self.wanted.copy_of.as_deref().filter(|_| !self.may_take_writes());
+        let host = self.wanted.copy_of.as_deref();
         let Some(copy) = host.and_then(|host| assessment.copies().on(host)) else { return of_backup };
         let mut loss = assessment.restore_loss(copy);
+        if self.may_take_writes() {
+            let rest = of_backup.other.into_iter().filter(|other| !other.is_history());
+            return Loss {
+                other: rest.chain(loss.other.into_iter().filter(OtherLoss::is_history)).collect(),
+                ..of_backup
+            };
+        }
         loss.revisions = loss.revisions.max(of_backup.revisions);
         // A database without history, or with fewer keys than an earlier backup, still has every write of its host.
         let extracted = self.backup.manifest.extracted.as_ref();
@@ -240,11 +248,8 @@ impl Restoration<'_> {
         loss
     }
 
-    /// Without a valid login the quorum cannot be seen, but members that run with authentication may serve other clients.
     fn may_take_writes(&self) -> bool {
-        let serving = self.remains.copies().filter(|copy| copy.running && copy.auth);
-        let voters = serving.clone().map(|copy| copy.voters.len()).max();
-        self.remains.model.has_quorum() || voters.is_some_and(|voters| serving.count() > voters / 2)
+        self.remains.model.has_quorum() || serves_behind_login(self.remains.copies())
     }
 
     fn warnings(&self, briefing: &mut Briefing<'_>) {

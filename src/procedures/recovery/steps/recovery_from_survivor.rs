@@ -90,7 +90,7 @@ impl Action for RecoveryFromSurvivor {
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let remains = Remains::ask(site, seen)?;
-        let assessment = remains.assess(site, &self.known);
+        let assessment = remains.assess(site, &self.known.clone().choosing(self.survivor.as_deref()));
         let newest = self.default_survivor(&assessment);
         // Without a usable copy any host will do: the condition `newest` gives the reason.
         let any = || remains.hosts.last().map(|host| host.name);
@@ -105,6 +105,10 @@ impl Action for RecoveryFromSurvivor {
         }
         if let Some(dead) = self.onto.iter().find(|host| site.dead.contains(host)) {
             return conflict(recovery_dead::cannot_take_part(dead));
+        }
+        let chosen = newest.zip(survivor.copy.ok()).filter(|_| self.survivor.is_none());
+        if let Some(choice) = chosen.and_then(|chosen| assessment.history_choice(chosen, site.dead)) {
+            return conflict(format!("{}\n{}", choice.saw, choice.hint));
         }
         // If this read fails, the plan announces the unverified pages as a possible loss.
         if survivor.copy.is_ok_and(|copy| copy.eligible() && copy.unread.is_some()) {
@@ -176,7 +180,9 @@ impl<'a> Rebuild<'a> {
         let stopped = remains.names(|host| is_listed(host.name) || !host.lacks_unit() && !is_idle(host));
         let is_member = |name: &str| if wanted.onto.is_empty() { homes.contains(&name) } else { is_listed(name) };
         let members = stopped.iter().copied().filter(|host| is_member(host) && *host != survivor.name).collect();
-        let discarded = remains.names(|host| host.name != survivor.name && wanted.discards(host, copy));
+        let discarded = remains.names(|host| {
+            host.name != survivor.name && (assessment.is_superseded_on(host.name) || wanted.discards(host, copy))
+        });
         let (highest, mut loss) = (assessment.highest_revision_for(copy.cluster), assessment.survivor_loss(copy));
         let serves =
             |host: &&&str| remains.model.has_quorum() && remains.model.on_host(host).is_some_and(|member| member.up);

@@ -11,6 +11,7 @@ use super::revisions;
 use crate::cluster::member::Member;
 use crate::cluster::model::needed;
 use crate::cluster::observed::Remembered;
+use crate::cluster::runs::placement::Placement;
 use crate::etcd_files::leased::Leased;
 use crate::op::Observations;
 use crate::op::copy::{CopySeen, SetAsideData};
@@ -79,7 +80,9 @@ impl Action for RecoveryPutBack {
 
     /// If no old data can be put back, the condition `old_copies` refuses the plan and gives the reason.
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let history = history(site, &self.known, seen.library().ok());
+        // The data that a recovery has left in place may complete the old quorum.
+        let known = Remembered { placement: Placement::default(), ..self.known.clone() };
+        let history = history(site, &known, seen.library().ok());
         let assessment = Assessment::ask(site.cluster, seen, &self.among, history);
         let named = self.of_cluster.as_ref().and_then(|id| id.parse().ok());
         let found = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));

@@ -29,6 +29,7 @@ pub const KIND: ActionKind = ActionKind::of::<RecoveryStart>("recovery.start").g
 const OUTPUT: &[Output] = &[
     Output::list("started", "The hosts with intact data."),
     Output::list("hung", "Those of them on which etcd runs, but does not respond."),
+    Output::list("current", "All hosts but those with data from before a recorded recovery."),
     Output::list("unfenced", "The hosts whose fence will be lifted."),
     Output::number("seen", "The highest revision from the last check or the newest backup."),
     DATA_LOSS,
@@ -55,6 +56,7 @@ impl Action for RecoveryStart {
         Ok(json!({
             "hung": start.running.iter().filter(is_hung).collect::<Vec<_>>(),
             "started": start.running,
+            "current": self.among.iter().filter(|host| !assessment.is_superseded_on(host)).collect::<Vec<_>>(),
             "unfenced": start.unfenced,
             "seen": assessment.remembered_revision(),
             "data_loss": start.loss.summary(),

@@ -3,9 +3,10 @@
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::model::Model;
 use crate::cluster::observed::Remembered;
+use crate::etcd_files::summary::WriteDigest;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::host::service::ServiceSeen;
-use crate::op::{Answered, CopySeen, Observations};
+use crate::op::{Answered, CopySeen, LibraryOp, Look, Observations};
 use crate::procedures::recovery::assess::{
     Assessment, BackupCandidate, BackupRevision, History, Loss, RestoredBackup, read_copy,
 };
@@ -55,6 +56,7 @@ pub(super) struct Remains<'a> {
     pub(super) library: Option<&'a Shelf>,
     /// One of the hosts has an API server that the recovery stops and starts.
     pub(super) has_control_plane: bool,
+    seen: &'a Observations,
 }
 
 impl<'a> Remains<'a> {
@@ -67,7 +69,7 @@ impl<'a> Remains<'a> {
         });
         let hosts: Vec<_> = hosts.collect();
         let has_control_plane = hosts.iter().any(|host| ApiServer::on(site.cluster, host.name, seen).is_some());
-        Ok(Self { hosts, has_control_plane, library: seen.library().ok(), model: seen.cluster()?.model() })
+        Ok(Self { hosts, has_control_plane, seen, library: seen.library().ok(), model: seen.cluster()?.model() })
     }
 
     pub(super) fn assess(&self, site: &Site<'a>, known: &Remembered) -> Assessment<'a> {
@@ -95,7 +97,10 @@ impl<'a> Remains<'a> {
             UnmanagedVoters::of(site.cluster, site.dead, &assessment.copies(), known, &manifest.content.members);
         let has_v2_data = self.copies().any(|copy| copy.v2_data) || self.v2_backup(site, known).is_some();
         let fewer_keys = self.library.filter(|_| !kept.is_forecast).and_then(|library| library.key_loss_warning(kept));
+        let is_comparable = !kept.is_forecast && !manifest.is_altered() && manifest.salvaged.is_none();
+        let data = is_comparable.then(|| self.data_of(&assessment, kept));
         assessment.backup_loss(RestoredBackup {
+            data,
             revision: self.revision_of(site, known, kept),
             age: manifest.age(site.run.reference_time()),
             rewound: manifest.rewound(),
@@ -103,6 +108,20 @@ impl<'a> Remains<'a> {
             drops_v2_data: has_v2_data && !manifest.is_v2_backup(),
             gaps: fewer_keys.into_iter().chain(manifest.lacks()).collect(),
         })
+    }
+
+    /// The backup's file is read only if its revision says too little. The plan warns of a serving cluster anyway.
+    fn data_of(&self, assessment: &Assessment<'_>, kept: &StoredBackup) -> CopySeen {
+        let revision = kept.manifest.content.store_revision();
+        let is_idle = self.model.has_quorum()
+            && self.copies().all(|copy| {
+                !copy.there
+                    || copy.running && copy.revision == revision && copy.cluster == kept.manifest.source.cluster_id
+            });
+        let query = Look::Library(LibraryOp::RecentWrites(Box::new(kept.clone())));
+        let writes =
+            (!is_idle && assessment.has_data_up_to(revision)).then(|| self.seen.read::<Vec<WriteDigest>>(&query).ok());
+        CopySeen::of_database(kept.manifest.source.cluster_id, revision, writes.flatten().cloned().unwrap_or_default())
     }
 
     /// The names of the wanted hosts.

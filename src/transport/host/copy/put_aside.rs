@@ -156,6 +156,7 @@ fn found(old: &Old, copy: CopySeen, logs: Option<(&String, String)>) -> SetAside
         members: copy.members,
         voters: copy.voters,
         leased: copy.leased,
+        recent_writes: copy.recent_writes,
         with_log,
         log,
     }

@@ -8,6 +8,7 @@ use crate::cluster::member::{Id, Member};
 use crate::etcd_files::judge::Judged;
 use crate::etcd_files::summary::Summary;
 use crate::etcd_files::voters::{AppliedMembers, Voters};
+use crate::etcd_files::wal::FIRST_TERM;
 use crate::etcd_files::wal::ReplayedLog;
 use crate::op::copy::{CopySeen, MemberRole, WalEnd};
 
@@ -21,6 +22,8 @@ pub(super) fn fill(copy: &mut CopySeen, folder: &MemberFolder<'_>, judged: &Judg
     } else if copy.damage.is_empty() {
         copy.damage.push("the log does not say whose it is".to_owned());
     }
+    // A leader is first elected in a later term, so only a restore writes such a snapshot.
+    copy.restored = folder.listing.snaps.keys().any(|name| name.term == FIRST_TERM);
     copy.term = log.state.term;
     copy.commit = log.state.commit;
     copy.wal_end = WalEnd {
@@ -75,6 +78,8 @@ fn database(copy: &mut CopySeen, folder: &MemberFolder<'_>, log: &ReplayedLog, s
     // From 3.5.26 on etcd lists existing members as removed, too, if their log begins with entries of 3.4.
     let present = |id: &u64| members.iter().any(|member| member.id.0 == *id);
     let (wrong, removed): (Vec<u64>, Vec<u64>) = summary.removed.iter().partition(|id| present(id));
+    copy.removed = removed.iter().copied().map(Id).collect();
+    copy.recent_writes.clone_from(&summary.recent_writes);
     copy.wrongly_removed = wrong.into_iter().map(Id).collect();
     let applied = AppliedMembers { index: summary.applied_index, members: &members, removed: &removed };
     parts(copy, folder, log, applied, &members);

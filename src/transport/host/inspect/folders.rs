@@ -6,6 +6,8 @@ use std::net::IpAddr;
 use super::super::frame::Frame;
 use super::{directories, v2_log};
 use crate::cluster::host::Host;
+use crate::cluster::member::{Id, MemberIds};
+use crate::etcd_files::wal::{SegmentName, SegmentReader};
 use crate::host::service::{DiskSeen, ServiceSeen, titled};
 use crate::host::settings::next_start::needs::Needs;
 use crate::host::settings::next_start::{Ground, ResolvedFolder};
@@ -82,7 +84,20 @@ pub(super) fn read(host: &Host, service: &mut ServiceSeen, frame: &Frame) {
         let index = u64::from_str_radix(index, 16).ok()?;
         (service.data_dir.as_ref() == Some(&folder)).then_some(index)
     });
+    service.ids = member_ids(service, frame);
     service.ground = ground(host, service, frame, working);
+}
+
+fn member_ids(service: &ServiceSeen, frame: &Frame) -> Option<MemberIds> {
+    let on_disk = || {
+        let directory =
+            service.wal_dir.clone().or_else(|| Some(format!("{}/member/wal", service.data_dir.as_ref()?)))?;
+        frame.every("wal_head").iter().find_map(|record| record.strip_prefix(format!("{directory}\n").as_bytes()))
+    };
+    let mut reader = SegmentReader::new(0, 0);
+    reader.open(SegmentName { seq: 0, index: 0 }, u64::MAX, true);
+    let _later_records_do_not_matter = reader.feed(frame.bytes("open_wal_head").or_else(on_disk)?);
+    reader.finish().identity.map(|(member, cluster)| MemberIds { cluster: Id(cluster), member: Id(member) })
 }
 
 /// What the next start will find: its folders for data and log, and those that are in use now.

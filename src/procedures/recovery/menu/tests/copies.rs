@@ -211,7 +211,7 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
     };
     let old = CopySeen { sound_database: true, revision: 101, ..copy(1, 106, 106) };
     let all = begun_again(Some(old));
-    let fallen = all.revision_drop(None).unwrap();
+    let fallen = all.revision_drop(&cluster(), None).unwrap();
     assert_eq!((fallen.now, fallen.highest), (1, 101));
     let choices = all.ways_to_old_data(fallen, &cluster(), &[backup(50)]);
     let reported: Vec<(Way, String)> = choices.all.iter().map(|choice| (choice.way, choice.loses())).collect();
@@ -223,7 +223,7 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
 
     // Only the record knows it.
     let all = begun_again(None);
-    assert_eq!(all.revision_drop(None), None);
+    assert_eq!(all.revision_drop(&cluster(), None), None);
     let choices = all.ways_to_old_data(RevisionDrop { now: 1, highest: 101 }, &cluster(), &[]);
     let better = choices.better.unwrap();
     assert_contains(&better, "etcdops stop etcd-2 etcd-3 --accept quorum");

@@ -1,0 +1,50 @@
+title: Save the writes that only ${{ host.name }} has
+description: |
+  A host that has missed a recovery may have writes that the cluster lacks. It is fenced, and its data is saved as a
+  suspect backup before its data directory is renamed.
+parameters:
+  host: {type: host, help: The host whose data directory is replaced later.}
+  assume: {type: bool, default: false, help: The host is already known to have such writes.}
+  take_backup: {type: bool, default: true, help: Take the backup. Otherwise the plan only declares the loss.}
+facts:
+  own: {do: {recovery.own_writes: {on: "${{ host }}", assume: "${{ assume }}", known: "${{ cluster.known }}"}}}
+steps:
+  - id: impact
+    when: facts.own.found
+    do:
+      plan.impact:
+        data_loss: "writes that only ${{ host.name }} has${{ ' (saved as a backup)' if take_backup else '' }}"
+  - id: save
+    when: facts.own.found and take_backup
+    phase:
+      title: Fence ${{ host.name }} and save its data as a backup
+      running: Saving the data of ${{ host.name }}
+      done: Saved the data of ${{ host.name }}
+    hosts: ${{ host }}
+    if_stuck: >-
+      to continue without this backup, abandon the run and rename the data directory on ${{ host.name }}
+    steps:
+      - {id: stop, do: {service.stop: {fence: true}}, within: 2m}
+      - id: database
+        when: not facts.own.with_wal
+        do:
+          backup.fetch:
+            path: ${{ facts.own.database }}
+            database_of: ${{ facts.own.cluster_id }}
+            agreement: minority
+            purpose: old-history-${{ host.name }}
+        timeout: 4h
+      - id: archive
+        when: facts.own.with_wal
+        steps:
+          - {id: copy, do: {backup.copy: {}}, timeout: 1h}
+          - id: fetch
+            do: {backup.fetch: {path: "${{ steps.copy.path }}", agreement: minority, purpose: "old-history-${{ host.name }}"}}
+            timeout: 4h
+          - {id: verify, do: {backup.verify: {backup: "${{ steps.fetch.name }}"}}, timeout: 1h}
+          - {id: clear, do: {file.discard: {path: "${{ steps.copy.path }}"}}}
+      - id: next
+        do:
+          plan.next_step:
+            text: Check the old-history backups for keys that you still need
+            command: etcdops backups list

@@ -1,0 +1,101 @@
+//! Records the etcd on each host that a plan changes, refuses one of another cluster, and limits the loss.
+
+use std::collections::BTreeMap;
+
+use super::Builder;
+use crate::cluster::host::{ClusterConfig, Host};
+use crate::engine::plan::request::Refusal;
+use crate::engine::plan::targets::{Target, Touch};
+use crate::engine::runbook::embedded::is_built_in;
+use crate::host::misplaced::{IDENTITY, SAME_CLUSTER};
+use crate::host::service::ServiceSeen;
+use crate::op::{self, CopySeen, Look};
+use crate::procedures::recovery::assess::text::list;
+use crate::procedures::recovery::assess::{Footprint, LossLimit, UpTo, is_in_serving_cluster, read_copy};
+use crate::step::Risk;
+
+impl Builder<'_> {
+    /// Returns the refusals for hosts of other clusters. `written`: the inventory as it is.
+    pub(super) fn check_targets(&mut self, written: &ClusterConfig) -> Vec<Refusal> {
+        let touched = self.touched_hosts();
+        let known = self.observed.or_remembered(self.request.remembered);
+        let footprint = Footprint { cluster: written, known: &known };
+        let (mut refusals, mut unreadable) = (Vec::new(), Vec::new());
+        for host in &written.hosts {
+            let Some(service) = self.known.peek::<ServiceSeen>(&Look::service(&host.name)) else { continue };
+            let touch = touched.get(&host.name);
+            // The data of another cluster would also falsify the facts of a recovery.
+            let is_read = self.known.has(&Look::on_host(&host.name, op::ReadCopy)) && footprint.has_host(host);
+            if touch.is_some() {
+                self.targets.0.insert(host.name.clone(), Target::of(service));
+            }
+            match service.ids {
+                Some(ids) if !footprint.has_id(ids.cluster) && (touch.is_some() || is_read) => {
+                    refusals.extend(self.check_cluster(footprint, host));
+                }
+                None if touch >= Some(&Touch::Data) && service.data_size.is_some_and(|size| size > 0) => {
+                    unreadable.push(&host.name);
+                }
+                _ => {}
+            }
+        }
+        if !unreadable.is_empty() {
+            let hosts = list(&unreadable);
+            self.summary.warnings.push(format!("The WAL on {hosts} is unreadable, so its cluster ID is not verified."));
+        }
+        if self.refusals.is_empty() {
+            self.loss = self.limit_loss(&touched);
+        }
+        refusals
+    }
+
+    fn touched_hosts(&self) -> BTreeMap<String, Touch> {
+        let mut touched = BTreeMap::new();
+        for call in self.steps.iter().filter(|step| step.risk > Risk::Look).flat_map(|step| &step.calls) {
+            if let Some(host) = &call.host
+                && let Some(Ok(service)) = self.service(host)
+            {
+                let most = touched.entry(host.clone()).or_insert(Touch::Nothing);
+                *most = Target::of(service).touch(call).max(*most);
+            }
+        }
+        touched.retain(|_, touch| *touch > Touch::Nothing);
+        touched
+    }
+
+    fn check_cluster(&mut self, footprint: Footprint<'_>, host: &Host) -> Option<Refusal> {
+        let copy = read_copy(self.known, &host.name).ok().filter(|copy| footprint.excludes(host, copy))?;
+        let (name, cluster) = (&host.name, &footprint.cluster.name);
+        let found = format!(
+            "the etcd on {name} belongs to cluster {} ({}), not to {cluster}",
+            copy.cluster?,
+            copy.peer_url().unwrap_or("unknown peer URL")
+        );
+        // Operators reuse the hosts of retired clusters.
+        if !copy.running && !footprint.has_host(host) && self.request.words().any(|word| word == name) {
+            self.summary.warnings.push(format!("Check the host: {found}."));
+            return None;
+        }
+        if self.accept_guard((IDENTITY, SAME_CLUSTER), &found) {
+            return None;
+        }
+        let hint = format!("check `ssh:` and `service:` of {name} in the inventory: etcdops config show");
+        Some(Refusal { hint: Some(hint), accept: Some(IDENTITY.to_owned()), ..Refusal::at("", found) })
+    }
+
+    /// A new history ends the data on all hosts. Otherwise only moved data counts, unless the cluster keeps its writes.
+    fn limit_loss(&self, touched: &BTreeMap<String, Touch>) -> LossLimit {
+        let ends_history = touched.values().any(|touch| *touch == Touch::History);
+        let is_given_up = |host: &str, touch: Touch| {
+            let has_data = self.targets.0.get(host).is_some_and(|target| target.ids.is_some());
+            ends_history || touch == Touch::Data && has_data && !is_in_serving_cluster(host, self.observed)
+        };
+        let hosts = touched.iter().filter(|(host, touch)| is_given_up(host, **touch));
+        let copies: Vec<(&str, Option<&CopySeen>)> =
+            hosts.map(|(host, _)| (host.as_str(), read_copy(self.known, host).ok())).collect();
+        // In a full recovery, etcdops has chosen the data, and not the operator.
+        let name = self.request.name;
+        let is_deliberate = !is_built_in(name) || self.summary.data_loss.is_some() && name != "recover-full";
+        LossLimit::of(&copies, self.observed, if is_deliberate { UpTo::Stop } else { UpTo::Revision })
+    }
+}

@@ -1,0 +1,79 @@
+//! The etcd that a plan means on each host, and the calls that can change it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::types::PlannedCall;
+use crate::cluster::member::MemberIds;
+use crate::host::service::{ServiceSeen, inside};
+
+/// What was found on each host whose etcd the plan changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Targets(pub BTreeMap<String, Target>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Target {
+    /// `None`: the host has no readable data.
+    pub ids: Option<MemberIds>,
+    /// The data directory, and a separate WAL directory.
+    pub directories: Vec<String>,
+}
+
+/// The most that a change does to the etcd on its host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Touch {
+    Nothing,
+    /// It starts, stops, fences or reconfigures etcd.
+    Service,
+    /// It moves, edits or deletes the data of one member.
+    Data,
+    /// It gives the cluster another history.
+    History,
+}
+
+impl Target {
+    pub(super) fn of(service: &ServiceSeen) -> Self {
+        Self { ids: service.ids, directories: service.data_dir.iter().chain(&service.wal_dir).cloned().collect() }
+    }
+
+    /// An action that is not listed here counts as a change of the service.
+    pub fn touch(&self, call: &PlannedCall) -> Touch {
+        let is_data = |parameter: &str| {
+            let path = call.action.with[parameter].as_str().map(|path| path.trim_end_matches('/'));
+            path.is_some_and(|path| {
+                self.directories.iter().any(|own| own == path || inside(path, own).or(inside(own, path)).is_some())
+            })
+        };
+        match call.action.name.split_once('.').unwrap_or_default() {
+            ("etcd", "swap" | "force_new_cluster") => Touch::History,
+            ("file", "swap") if is_data("path") => Touch::History,
+            ("etcd", "delete_data" | "raise_revision" | "revoke_leases") => Touch::Data,
+            ("file", "move" | "move_aside") if is_data("from") || is_data("path") => Touch::Data,
+            _ if call.takes_member_down => Touch::Service,
+            (
+                "" | "file" | "host" | "http" | "backup" | "config" | "clients" | "control_plane" | "member" | "leader",
+                _,
+            )
+            | (
+                "etcd",
+                "restore" | "restore_for" | "send_programs" | "prove" | "alarm_disarm" | "compact" | "defragment",
+            ) => Touch::Nothing,
+            _ => Touch::Service,
+        }
+    }
+}
+
+impl Targets {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn of_call(&self, call: &PlannedCall) -> Option<&Target> {
+        self.0.get(call.host.as_ref()?)
+    }
+
+    pub fn touch(&self, call: &PlannedCall) -> Touch {
+        self.of_call(call).map_or(Touch::Nothing, |target| target.touch(call))
+    }
+}

@@ -1,0 +1,195 @@
+//! The gate before each change of a host: it has the etcd that the plan meant, and no write beyond the confirmed loss.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use serde_json::json;
+
+use super::{Driver, Ending, Halt};
+use crate::base::counted::and_list;
+use crate::base::duration::Span;
+use crate::engine::event::{CallEnd, RunOutcome};
+use crate::engine::plan::targets::Touch;
+use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
+use crate::engine::run::attempt::{give_back, why_not_start};
+use crate::engine::run::left;
+use crate::engine::run::lock::LockLost;
+use crate::op::{self, CopySeen, Observations};
+use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
+use crate::procedures::recovery::assess::{DataMark, UpTo};
+use crate::step::{Named, Risk};
+
+/// The time for which an unreadable host is retried.
+const READ_TIMEOUT: Span = Span::seconds(60);
+
+/// Writes that the confirmed plan does not give up.
+#[derive(Debug, Default)]
+pub struct Excess {
+    reasons: Vec<String>,
+    /// The hosts whose member has served since the plan was made.
+    served: Vec<String>,
+}
+
+impl Driver<'_, '_> {
+    /// Why the etcd on the call's host is not the one that the plan has found there.
+    pub(in crate::engine::run) fn wrong_target(
+        &self,
+        (step, call): StepCall<'_>,
+        seen: &Observations,
+    ) -> Option<String> {
+        let (host, target) = (call.host.as_deref()?, self.plan.targets.of_call(call)?);
+        let is_own_data = self.has_begun(|other| {
+            let creates_data = target.ids.is_none() && (other.starts_member() || other.action.name == "etcd.configure");
+            other.host == call.host && (creates_data || target.touch(other) >= Touch::Data)
+        });
+        if step.risk == Risk::Look || step.gives_back() || target.touch(call) == Touch::Nothing || is_own_data {
+            return None;
+        }
+        let found = match seen.service(host) {
+            Ok(service) => service.ids?,
+            Err(error) => return Some(format!("not checked: the identity of the etcd on {host} ({error})")),
+        };
+        let is_expected = match target.ids {
+            Some(planned) => planned == found,
+            None => Some(found.cluster) == self.plan.baseline.cluster_id,
+        };
+        // A host that boots without data may bootstrap an empty cluster.
+        if is_expected || seen.ask(host, op::ReadCopy).is_ok_and(CopySeen::is_blank) {
+            return None;
+        }
+        let planned = target.ids.map_or_else(|| "no data".to_owned(), |ids| ids.to_string());
+        Some(format!("{host} now has {found}, but the plan found {planned} there"))
+    }
+
+    /// Compares the disks with the plan's loss before a step stops etcd or changes its data. All hosts are read first,
+    /// so that no step replaces only some of them. `Some`: the end of the step's calls, which are not made.
+    pub(super) async fn check_loss(&self, step: &PlannedStep) -> Result<Option<CallEnd>, Halt> {
+        let plan = self.plan;
+        let changes_data = |call: &PlannedCall| plan.targets.touch(call) >= Touch::Data;
+        let is_final = step.calls.iter().any(changes_data);
+        if step.gives_back() || !is_final && !step.calls.iter().any(|call| call.takes_member_down) {
+            return Ok(None);
+        }
+        let ends_history =
+            left::replaces_cluster(plan) || plan.calls().any(|(_, call)| plan.targets.touch(call) == Touch::History);
+        let is_reversible = ends_history && !self.has_begun(|call| changes_data(call) || call.starts_member());
+        let is_due = |host: &String| {
+            let is_here = |call: &PlannedCall| call.host.as_ref() == Some(host);
+            is_reversible
+                || step.calls.iter().any(|call| is_here(call) && changes_data(call))
+                    && !self.has_begun(|call| is_here(call) && (changes_data(call) || call.starts_member()))
+        };
+        let marks: Vec<_> =
+            plan.loss.0.iter().filter(|(host, mark)| mark.up_to != UpTo::Stop && is_due(host)).collect();
+        let until = self.deadline(READ_TIMEOUT);
+        loop {
+            let ((excess, unread), _) =
+                self.observe(|seen| self.compare_disks(&marks, is_reversible && !is_final, seen)).await;
+            if !excess.reasons.is_empty() {
+                if is_reversible {
+                    return Err(Halt::Exceeded(excess));
+                }
+                let hint = format!("keep these writes: etcdops runs abandon {}, then: etcdops recover", plan.run);
+                return Ok(Some(CallEnd::Failed { why: excess.reasons.join(" "), hint: Some(hint) }));
+            }
+            // A stop can be reverted, and the disks are read again after it.
+            let Some(why) = unread.filter(|_| is_final) else { return Ok(None) };
+            if self.transport.now() >= until {
+                return Ok(Some(CallEnd::Failed { why, hint: Some("etcdops config check".to_owned()) }));
+            }
+            self.transport.pause(Duration::from_secs(1)).await;
+        }
+    }
+
+    /// Also returns the error of a host whose data can no longer be read.
+    fn compare_disks(
+        &self,
+        marks: &[(&String, &DataMark)],
+        is_before_stop: bool,
+        seen: &Observations,
+    ) -> (Excess, Option<String>) {
+        let (mut excess, mut unread) = (Excess::default(), None);
+        let model = &self.plan.baseline.model;
+        let was_down =
+            !model.has_quorum() && !model.proved && self.plan.loss.0.values().all(|mark| mark.up_to == UpTo::LastEntry);
+        if is_before_stop
+            && was_down
+            && seen.cluster().is_ok_and(|now| now.quorum_proved && now.read_revision > Some(1))
+        {
+            excess.reasons.push(format!("{} has quorum again.", self.plan.cluster.name));
+        }
+        for &(host, mark) in marks {
+            match seen.ask(host, op::ReadCopy).map(DataMark::of) {
+                Ok(now) => {
+                    excess.reasons.extend(mark.excess(host, &now));
+                    excess.served.extend((mark.intact && now.last_entry > mark.last_entry).then(|| host.clone()));
+                }
+                Err(error) if mark.cluster.is_some() || !error.is_removable_obstacle() => {
+                    unread = Some(format!("cannot check {host} for writes since the plan was made: {error}"));
+                }
+                Err(_) => {}
+            }
+        }
+        (excess, unread)
+    }
+
+    fn has_begun(&self, is_wanted: impl Fn(&PlannedCall) -> bool) -> bool {
+        self.recorder.with_state(|state| {
+            let mut calls = self.plan.calls().filter(|(_, call)| is_wanted(call));
+            calls.any(|(step, call)| {
+                state.call(&step.path, call.host.as_deref()).is_some_and(|made| made.last_attempt() > 0)
+            })
+        })
+    }
+
+    /// Ends a run that would lose more than was confirmed. No data has changed, so the members serve as before.
+    pub(super) async fn withdraw(&self, excess: Excess) -> Ending {
+        if let Some(LockLost::Adopted(why) | LockLost::Gone(why)) = self.lost().await {
+            return self.taken(&why);
+        }
+        let state = self.recorder.state();
+        let owed = left::owed(self.plan, &state).into_iter().flat_map(PlannedStep::with_calls);
+        let (overrides, holds): (Vec<_>, Vec<_>) = owed.partition(|(_, call)| call.action.name == "service.override");
+        let mut failures = self.release(overrides).await;
+        let fenced = left::all(self.plan, &state).into_iter().filter(|left| !left.proof_is_end);
+        let starts = fenced.map(async |left| {
+            let host = left.call.host.clone().unwrap_or_default();
+            let before = state.call(&left.step.path, Some(&host)).and_then(|stop| stop.before.as_ref());
+            let has_run = excess.served.contains(&host) || before.is_some_and(|before| before["running"] == true);
+            (has_run && self.start_again((left.step, left.call), &host).await, host)
+        });
+        let starts = join_all(starts).await;
+        failures.extend(self.release(holds).await);
+
+        let hosts = |started: bool| {
+            let hosts: Vec<&String> =
+                starts.iter().filter(|(done, _)| *done == started).map(|(_, host)| host).collect();
+            (!hosts.is_empty()).then(|| and_list(&hosts))
+        };
+        let outcome = if state.changes_began { RunOutcome::Stopped } else { RunOutcome::Refused };
+        Ending { is_withdrawn: true, ..Ending::new(outcome, EXCEEDED) }
+            .causes(excess.reasons)
+            .causes(["No data was replaced, and the run is abandoned."])
+            .causes(hosts(true).map(|hosts| format!("Started etcd again on {hosts}.")))
+            .causes(hosts(false).map(|hosts| format!("etcd stays stopped and fenced on {hosts}.")))
+            .causes(failures)
+            .hints([PLAN_AGAIN])
+    }
+
+    /// Returns a line for each hold that stays.
+    async fn release(&self, holds: Vec<StepCall<'_>>) -> Vec<String> {
+        let mut failures = Vec::new();
+        for (step, call) in holds {
+            if !give_back(self, step, call).await {
+                failures.push(format!("Cleanup failed: {}", left::on_host(call)));
+            }
+        }
+        failures
+    }
+
+    async fn start_again(&self, (step, stop): StepCall<'_>, host: &str) -> bool {
+        let action = Named { name: "service.start".to_owned(), with: json!({ "unfence": true }) };
+        self.observe(|seen| why_not_start(host, seen)).await.0.is_none()
+            && give_back(self, step, &PlannedCall { action, ..stop.clone() }).await
+    }
+}

@@ -1,0 +1,162 @@
+//! The data that a plan gives up, as a value that a run can compare with the disks.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::member::Id;
+use crate::cluster::model::needed;
+use crate::cluster::observed::Observed;
+use crate::etcd_files::wal::Position;
+use crate::op::CopySeen;
+
+/// For each host, the history that is given up and the point at which it ends.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LossLimit(pub BTreeMap<String, DataMark>);
+
+/// The end of the data on one host. The default stands for no readable data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataMark {
+    pub cluster: Option<Id>,
+    pub up_to: UpTo,
+    pub revision: u64,
+    /// The requests in the WAL that the database lacks. Each may be a write.
+    pub unapplied: u64,
+    pub last_entry: Position,
+    pub intact: bool,
+    /// Writes of the v2 API do not raise the revision.
+    pub v2_data: bool,
+}
+
+/// The part of a [`DataMark`] that limits the loss.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum UpTo {
+    /// The cluster has no quorum, so its WAL does not grow.
+    #[default]
+    LastEntry,
+    /// The cluster serves, and its WAL grows even without writes.
+    Revision,
+    /// The operator replaces a serving cluster on purpose, with all writes until it is stopped.
+    Stop,
+}
+
+impl DataMark {
+    pub fn of(copy: &CopySeen) -> Self {
+        Self {
+            cluster: copy.cluster,
+            up_to: UpTo::LastEntry,
+            revision: copy.revision,
+            unapplied: copy.unapplied,
+            last_entry: Position { term: copy.last_term, index: copy.last_index },
+            intact: copy.intact(),
+            v2_data: copy.v2_data,
+        }
+    }
+
+    /// Whether the data that ends at `now` has no write beyond this mark.
+    fn covers(&self, now: &Self) -> bool {
+        if now.up_to == UpTo::Stop && self.up_to != UpTo::Stop {
+            return false;
+        }
+        if now.revision <= 1 && now.unapplied == 0 && !now.v2_data {
+            return true;
+        }
+        if self.cluster.zip(now.cluster).is_some_and(|(then, now)| then != now) {
+            return false;
+        }
+        let has_same_revision = now.revision.max(1) == self.revision.max(1);
+        let is_damaged = !now.intact && now.last_entry.index <= self.last_entry.index;
+        match self.up_to {
+            UpTo::Stop => true,
+            _ if now.last_entry == self.last_entry || is_damaged => {
+                now.revision <= self.revision.max(1) + self.unapplied
+            }
+            UpTo::Revision => has_same_revision && !now.v2_data,
+            // An election adds entries, but no write.
+            UpTo::LastEntry => {
+                has_same_revision && now.last_entry > self.last_entry && now.unapplied <= self.unapplied && !now.v2_data
+            }
+        }
+    }
+
+    /// Describes the writes beyond this mark, if the data that ends at `now` has any.
+    pub fn excess(&self, host: &str, now: &Self) -> Option<String> {
+        (!self.covers(now)).then(|| match (self.cluster, self.revision, now.revision) {
+            (None, 0, revision) => format!("{host} has data at revision {revision}, which the plan did not find."),
+            (_, then, now) if then != now => {
+                format!("{host} is at revision {now}, but the plan was made at revision {then}.")
+            }
+            _ => format!("{host} may have accepted writes since the plan was made."),
+        })
+    }
+}
+
+impl LossLimit {
+    /// Marks these hosts, each with its data if that is readable. `if_serving` applies to members of a serving cluster.
+    pub fn of(copies: &[(&str, Option<&CopySeen>)], observed: &Observed, if_serving: UpTo) -> Self {
+        let is_hidden = serves_behind_login(copies.iter().filter_map(|(_, copy)| *copy));
+        let mark = |&(host, copy): &(&str, Option<&CopySeen>)| {
+            let up_to = if is_hidden || is_in_serving_cluster(host, observed) { if_serving } else { UpTo::LastEntry };
+            (host.to_owned(), DataMark { up_to, ..copy.map(DataMark::of).unwrap_or_default() })
+        };
+        Self(copies.iter().map(mark).collect())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// What a later plan gives up beyond this limit.
+    pub fn excess(&self, later: &Self) -> Vec<String> {
+        later
+            .0
+            .iter()
+            .filter_map(|(host, now)| self.0.get(host).copied().unwrap_or_default().excess(host, now))
+            .collect()
+    }
+}
+
+/// Whether the member on this host receives new writes, now or as soon as it runs.
+pub fn is_in_serving_cluster(host: &str, observed: &Observed) -> bool {
+    let has_quorum = observed.quorum_proved || observed.model().has_quorum();
+    has_quorum && observed.on_host(host).is_some_and(|row| row.member.is_some())
+        || observed.sides.iter().any(|side| side.places.iter().any(|place| place == host))
+}
+
+/// Without a valid login the quorum cannot be seen, but members that run with authentication may serve other clients.
+pub fn serves_behind_login<'c>(copies: impl Iterator<Item = &'c CopySeen>) -> bool {
+    let sizes: Vec<usize> = copies.filter(|copy| copy.running && copy.auth).map(|copy| copy.voters.len()).collect();
+    sizes.iter().max().is_some_and(|voters| sizes.len() >= needed(*voters))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn mark(revision: u64, unapplied: u64, (term, index): (u64, u64)) -> DataMark {
+        let last_entry = Position { term, index };
+        DataMark { cluster: Some(Id(7)), revision, unapplied, last_entry, intact: true, ..DataMark::default() }
+    }
+
+    #[test]
+    fn a_mark_covers_everything_but_new_writes() {
+        let planned = mark(10, 2, (2, 20));
+        for (case, now, expected) in [
+            ("WAL applied", mark(12, 0, (2, 20)), true),
+            ("election", mark(10, 0, (3, 22)), true),
+            ("wiped", DataMark::default(), true),
+            ("database damaged", DataMark { intact: false, ..mark(0, 15, (2, 20)) }, true),
+            ("one write", mark(11, 0, (3, 22)), false),
+            ("a write only in the WAL", mark(10, 3, (3, 22)), false),
+            ("restored by hand", mark(5, 0, (1, 3)), false),
+            ("v2 write", DataMark { v2_data: true, ..mark(10, 0, (3, 22)) }, false),
+            ("another cluster", DataMark { cluster: Some(Id(8)), ..planned }, false),
+            ("serves again", DataMark { up_to: UpTo::Stop, ..planned }, false),
+        ] {
+            assert_eq!(planned.covers(&now), expected, "{case}");
+        }
+        assert!(!DataMark::default().covers(&planned));
+        assert!(DataMark { up_to: UpTo::Stop, ..planned }.covers(&mark(99, 0, (2, 120))));
+    }
+}

@@ -1,0 +1,140 @@
+//! Data of other histories: what a recorded recovery has superseded, and what only the operator can give up.
+
+use std::cmp::Reverse;
+
+use super::text::{Explanation, dead_flags, list};
+use super::{Assessment, OtherLoss};
+use crate::base::quote::quote;
+use crate::cluster::model::needed;
+use crate::op::copy::{CopySeen, Relation};
+
+/// The data directories of one history.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rival {
+    /// The host with the newest data comes first.
+    pub hosts: Vec<String>,
+    pub revision: u64,
+    /// Otherwise it is an earlier state to which somebody has gone back on purpose.
+    pub has_own_writes: bool,
+}
+
+impl Rival {
+    pub fn on(host: &str, copy: &CopySeen) -> Self {
+        Self { hosts: vec![host.to_owned()], revision: copy.revision, has_own_writes: true }
+    }
+
+    /// `etcd-1 and etcd-2 (revision 32)`
+    pub fn label(&self) -> String {
+        format!("{} (revision {})", list(&self.hosts), self.revision)
+    }
+
+    /// The label, and the command that keeps this history.
+    pub fn option(&self, dead: &[String]) -> (String, String) {
+        let host = self.hosts.first().map(|host| quote(host)).unwrap_or_default();
+        (self.label(), format!("etcdops recover --from-copy {host}{}", dead_flags(dead)))
+    }
+
+    pub(super) fn loss(self) -> OtherLoss {
+        if self.has_own_writes { OtherLoss::OtherHistory(self.hosts) } else { OtherLoss::StepBack(self.hosts) }
+    }
+}
+
+/// Asks the operator to choose. Each option is the label of a history and the command that keeps it.
+pub fn choose_history(options: impl IntoIterator<Item = (String, String)>) -> Explanation {
+    let lines = options.into_iter().map(|(label, command)| format!("to keep the data of {label}: {command}"));
+    Explanation::new(
+        "the data has several histories, and no recorded recovery shows which one counts",
+        lines.collect::<Vec<_>>().join("\n"),
+    )
+}
+
+impl<'a> Assessment<'a> {
+    /// Takes out the data that a recorded run has left behind, as long as some host has the data that followed it.
+    pub(super) fn discount_superseded(&mut self) {
+        let copies = self.copies();
+        let is_retired = |(host, copy): &(&str, &CopySeen)| {
+            let is_recorded = self
+                .history
+                .retired
+                .get(*host)
+                .is_some_and(|members| copy.fenced || copy.member.is_some_and(|id| members.contains(&id)));
+            is_recorded && (copy.has_served() || !copy.restored)
+        };
+        let readable = copies.read.iter().copied().filter(|(_, copy)| copy.cluster.is_some() && copy.revision > 0);
+        let (retired, current): (Vec<_>, Vec<_>) = readable.partition(is_retired);
+        let is_superseded =
+            |old: &CopySeen| !current.is_empty() && current.iter().all(|(_, copy)| old.is_separate_from(copy));
+        let hosts: Vec<String> =
+            retired.into_iter().filter(|(_, old)| is_superseded(old)).map(|(host, _)| host.to_owned()).collect();
+        for (host, copy) in self.hosts.iter_mut().filter(|(host, _)| hosts.iter().any(|old| old == host)) {
+            if let Ok(copy) = copy {
+                let empty = CopySeen { began_again: false, beside: Vec::new(), ..copy.clone().discounted() };
+                self.superseded.push((*host, std::mem::replace(copy, empty)));
+            }
+        }
+    }
+
+    /// The data from before a recorded recovery. In [`Self::copies`], these hosts have no data.
+    pub fn superseded(&self) -> impl Iterator<Item = (&'a str, &CopySeen)> {
+        self.superseded.iter().map(|(host, copy)| (*host, copy))
+    }
+
+    pub fn is_superseded_on(&self, host: &str) -> bool {
+        self.superseded().any(|(name, _)| name == host)
+    }
+
+    /// The histories that a recovery from `kept` would end.
+    pub fn rivals(&self, kept: &CopySeen) -> Vec<Rival> {
+        self.rivals_among(kept, |_, _| true)
+    }
+
+    pub fn rivals_among(&self, kept: &CopySeen, counts: impl Fn(&str, &CopySeen) -> bool) -> Vec<Rival> {
+        let mut copies = self.copies().read;
+        copies.retain(|(host, copy)| copy.revision > 1 && counts(host, copy));
+        copies.sort_by_key(|(_, copy)| Reverse(copy.revision));
+        let mut rivals: Vec<(Rival, &CopySeen)> = Vec::new();
+        for (host, copy) in copies {
+            let is_deliberate = copy.restored || copy.has_removed(kept);
+            let has_own_writes = match copy.relation_to(kept) {
+                Relation::Diverged => true,
+                Relation::Unknown if self.is_in_quorum_behind(copy, kept) => true,
+                Relation::Contained if is_deliberate && self.is_in_quorum_behind(copy, kept) => false,
+                _ => continue,
+            };
+            match rivals.iter_mut().find(|(_, newest)| copy.relation_to(newest) != Relation::Diverged) {
+                Some((rival, _)) => rival.hosts.push(host.to_owned()),
+                None => rivals.push((Rival { has_own_writes, ..Rival::on(host, copy) }, copy)),
+            }
+        }
+        rivals.into_iter().map(|(rival, _)| rival).collect()
+    }
+
+    /// The refusal to choose the data on this host for the operator, if it has rivals.
+    pub fn history_choice(&self, (host, kept): (&str, &CopySeen), dead: &[String]) -> Option<Explanation> {
+        let rivals = Some(self.rivals(kept)).filter(|rivals| !rivals.is_empty())?;
+        Some(choose_history(std::iter::once(Rival::on(host, kept)).chain(rivals).map(|rival| rival.option(dead))))
+    }
+
+    /// The other histories as part of a loss. `counts` selects among the rivals.
+    pub(super) fn lost_histories(&self, kept: &CopySeen, counts: impl Fn(&str, &CopySeen) -> bool) -> Vec<OtherLoss> {
+        let old = self.superseded().filter(|(_, copy)| copy.may_have_own_writes(kept));
+        let old: Vec<String> = old.map(|(host, _)| host.to_owned()).collect();
+        let rivals = self.rivals_among(kept, counts).into_iter().map(Rival::loss);
+        rivals.chain((!old.is_empty()).then_some(OtherLoss::Superseded(old))).collect()
+    }
+
+    /// Within one history, every quorum has each committed write. A quorum that lacks some has gone back in time.
+    fn is_in_quorum_behind(&self, copy: &CopySeen, kept: &CopySeen) -> bool {
+        let is_behind = |other: &CopySeen| {
+            // The members of a serving cluster are read at different moments.
+            let is_live =
+                other.running && kept.running && other.last_term == kept.last_term && !other.is_separate_from(kept);
+            !is_live && other.revision > 0 && other.revision + other.unapplied < kept.revision
+        };
+        let votes = |other: &CopySeen| {
+            other.cluster == copy.cluster && other.member.is_some_and(|id| copy.voters.contains(&id))
+        };
+        let behind = self.copies().hosts(|_, other| votes(other) && is_behind(other));
+        is_behind(copy) && behind.len() >= needed(copy.voters.len())
+    }
+}

@@ -1,0 +1,86 @@
+//! The action `recovery.own_writes`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::cluster::observed::{Observed, Remembered, Standing};
+use crate::host::service::cold_copy;
+use crate::op::{self, CopySeen, Observations};
+use crate::procedures::recovery::assess::{Footprint, read_copy};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
+
+/// Determines whether a host outside the serving cluster has writes that the cluster lacks. Read-only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecoveryOwnWrites {
+    /// The host.
+    #[schemars(extend("x-host" = true))]
+    pub on: String,
+    /// Skip the comparison, because the caller has made it.
+    #[serde(default)]
+    pub assume: bool,
+    /// The last known state of the cluster: `cluster.known`.
+    #[schemars(with = "Value")]
+    pub known: Remembered,
+}
+
+pub const KIND: ActionKind = ActionKind::of::<RecoveryOwnWrites>("recovery.own_writes").gives(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::bool("found", "The host may have such writes."),
+    Output::bool("with_wal", "Some of them may be only in the WAL, and the host has the disk space for an archive."),
+    Output::text("database", "The path of the database."),
+    Output::text("cluster_id", "The cluster ID of the data in hex."),
+];
+
+impl Action for RecoveryOwnWrites {
+    fn risk(&self) -> Risk {
+        Risk::Look
+    }
+
+    fn describe(&self, _site: &Site<'_>) -> String {
+        format!("compare the data on {} with that of the cluster", self.on)
+    }
+
+    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let found = self.data_to_save(site, seen.cluster()?, seen);
+        let has_space = || {
+            let disk = seen.ask(&self.on, op::Disk { path: site.cluster.host(&self.on)?.state_root() }).ok()?;
+            Some(disk.free > cold_copy::needed_space(seen.service(&self.on).ok()?))
+        };
+        Ok(json!({
+            "found": found.is_some(),
+            "with_wal": found.is_some_and(CopySeen::is_restored_with_log) && has_space() == Some(true),
+            "database": found.and_then(|copy| copy.data_dir.as_ref()).map(|path| format!("{path}/member/snap/db")),
+            "cluster_id": found.and_then(|copy| copy.cluster.or(self.known.cluster_id)),
+        }))
+    }
+}
+
+impl RecoveryOwnWrites {
+    fn data_to_save<'s>(&self, site: &Site<'_>, observed: &Observed, seen: &'s Observations) -> Option<&'s CopySeen> {
+        let host = site.cluster.host(&self.on).filter(|host| !site.dead.contains(&host.name))?;
+        let healthy =
+            || observed.members.iter().filter(|row| row.standing == Standing::Healthy && row.member.is_some());
+        if !self.assume && healthy().any(|row| row.host.as_ref() == Some(&self.on)) {
+            return None;
+        }
+        seen.service(&self.on)
+            .ok()
+            .filter(|service| service.exists && service.data_dir_exists && !service.data_dir_empty)?;
+        let copy = read_copy(seen, &self.on).ok().filter(|copy| copy.store_revision().is_some());
+        if self.assume {
+            return copy;
+        }
+        let kept = healthy().find_map(|row| {
+            // One member is enough, so the next one is read only if this one is unreadable.
+            let host = row.host.as_deref()?;
+            seen.decide(|seen| read_copy(seen, host).is_ok_and(|kept| kept.store_revision().is_some()))
+                .unwrap_or(true)
+                .then(|| read_copy(seen, host))
+        });
+        let (copy, kept) = (copy?, kept?.ok()?);
+        let is_unrelated = Footprint { cluster: site.cluster, known: &self.known }.excludes(host, copy);
+        (copy.may_have_own_writes(kept) && !is_unrelated).then_some(copy)
+    }
+}
