@@ -3,7 +3,7 @@
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 ETCDOPS = $${CARGO_TARGET_DIR:-target}/debug/etcdops
 
-.PHONY: try quick test test-slow test-pods check lint-scripts soak gameday bench lab dist
+.PHONY: try quick test test-slow test-pods check lint-scripts soak sequences gameday bench lab dist
 
 # A local cluster of three members, and its health. The build leaves out what only a developer needs.
 try:
@@ -52,8 +52,13 @@ lint-scripts:
 soak:
 	PROPTEST_RNG_SEED=$$(date +%s) ETCDOPS_SOAK=1 NEXTEST_PROFILE=soak tests/run test ci slow soak
 
-# Draws a fault for each member on real hosts, and judges `recover --full` with etcdctl.
-SEEDS ?= 1-30
+# Seeded sequences of writes, faults and commands in the simulation.
+sequences: SEEDS ?= 1-2000
+sequences:
+	SEEDS="$(SEEDS)" FILTER=^sim::sequences::no_command NEXTEST_PROFILE=soak NEXTEST_SUCCESS_OUTPUT=immediate tests/run test
+
+# The same sequences on real hosts, and `recover --full` after a fault on each member.
+gameday: SEEDS ?= 1-20
 gameday:
 	SEEDS="$(SEEDS)" FILTER=^lab::gameday:: NEXTEST_PROFILE=soak NEXTEST_RETRIES=0 NEXTEST_SUCCESS_OUTPUT=immediate tests/run slow
 

@@ -1,6 +1,7 @@
 //! Tests on the lab's real hosts. They need root. The Python files here are the lab itself.
 
 mod accidents;
+mod agreed_loss;
 mod backup;
 mod care;
 mod causes;

@@ -1,5 +1,6 @@
 //! Seeded sequences in the simulated world. `SEEDS` selects them, as in `make sequences`.
 
+mod cases;
 mod testbed;
 
 use std::path::Path;

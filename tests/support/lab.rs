@@ -9,6 +9,7 @@ mod account;
 mod bastion;
 mod hints;
 mod kubeadm;
+mod testbed;
 mod voters;
 
 use std::path::{Path, PathBuf};
@@ -19,6 +20,7 @@ use std::{env, fs};
 pub use account::Account;
 pub use bastion::Bastion;
 use bastion::{door, run_as_root};
+pub use testbed::RealHosts;
 
 const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/lab");
 const ETCDOPS: &str = env!("CARGO_BIN_EXE_etcdops");

@@ -1,5 +1,6 @@
 //! Seeded sequences of writes, faults, repairs and commands. The simulation and the lab run the same ones.
 
+mod cases;
 mod generate;
 mod judge;
 mod runner;

@@ -27,7 +27,7 @@ pub struct Runner<T> {
     /// The outcome of the last command.
     pub last: Outcome,
     pub transcript: String,
-    setup: Setup,
+    pub setup: Setup,
     off: BTreeSet<usize>,
     declared_dead: BTreeSet<usize>,
     restored: BTreeSet<usize>,

@@ -1,0 +1,278 @@
+//! Runs the events and commands of a sequence on real hosts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::process::Child;
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+use tempfile::NamedTempFile;
+
+use crate::support::lab::{Bastion, Finished, Lab};
+use crate::support::runs::{journal, signal};
+use crate::support::sequence::{Change, Outcome, Setup, Testbed, Truth, Writes, host};
+use crate::support::wait_until;
+
+const DATA: &str = "/var/lib/etcd/default";
+const LAYOUT: &str = "ls /var/lib/etcd /etc/systemd/system/etcd.service.d 2>&1; cksum /etc/default/etcd";
+const START: &str = "systemctl reset-failed etcd; systemctl start --no-block etcd";
+const STOP: &str = "systemctl stop --no-block etcd; sleep 0.3; systemctl kill -s KILL etcd; systemctl stop etcd";
+/// A running member that does not serve within this time is taken to have no quorum.
+const ELECTION: Duration = Duration::from_secs(10);
+
+pub struct RealHosts {
+    pub lab: Lab,
+    accounts: [Bastion; 2],
+    setup: Setup,
+    /// The inventory without its hosts.
+    inventory: String,
+    /// The hosts that are off, with the writes on their disks.
+    off: BTreeMap<usize, Writes>,
+    attempted: u64,
+    acknowledged: Writes,
+    /// `None`: something has happened since the members were asked.
+    serving: Option<BTreeSet<usize>>,
+}
+
+pub struct Process {
+    child: Child,
+    output: NamedTempFile,
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _already_ended = self.child.kill().and_then(|()| self.child.wait());
+    }
+}
+
+impl RealHosts {
+    pub fn new(setup: Setup) -> Self {
+        let lab = Lab::up(&[
+            "--members",
+            &setup.members.to_string(),
+            "--spare",
+            "2",
+            "--etcd",
+            &format!("3.{}", setup.minor),
+        ]);
+        let written = fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap();
+        let store = lab.bastion().home().join("store");
+        let inventory =
+            format!("{}    backups: {{store: {}}}\n", written.split_once("    hosts:").unwrap().0, store.display());
+        let accounts = ["first", "second"].map(|name| lab.other_bastion(name));
+        let mut hosts = Self {
+            lab,
+            accounts,
+            setup,
+            inventory,
+            off: BTreeMap::new(),
+            attempted: 0,
+            acknowledged: Writes::new(),
+            serving: None,
+        };
+        hosts.mistype(None);
+        assert_eq!(hosts.write(3).len(), 3);
+        hosts.accounts[0].etcdops(&["backup", "--yes"]).good();
+        for number in 1..=setup.members {
+            hosts.lab.exec(&host(number), &format!("etcdctl snapshot save /root/first.db && cp -a {DATA} /root/image"));
+        }
+        let neighbor = host(setup.neighbor());
+        let configure = format!("echo ETCD_INITIAL_CLUSTER={neighbor}=http://{neighbor}:2380 >>/etc/default/etcd");
+        hosts.lab.exec(
+            &neighbor,
+            &format!("{configure}; systemctl start etcd && for n in $(seq 7); do etcdctl put other-$n x; done"),
+        );
+        hosts
+    }
+
+    fn etcdctl(&self, number: usize, arguments: &str) -> Finished {
+        self.lab.try_exec(&host(number), &format!("etcdctl --dial-timeout 2s --command-timeout 2s {arguments}"))
+    }
+
+    fn powered(&self) -> impl Iterator<Item = usize> {
+        self.setup.own_hosts().into_iter().filter(|number| !self.off.contains_key(number))
+    }
+
+    fn writes_in(&self, keys: &str) -> Writes {
+        let numbers = keys.lines().filter_map(|key| key.strip_prefix("write-")?.strip_suffix("-key")?.parse().ok());
+        numbers.filter(|write| self.acknowledged.contains(write)).collect()
+    }
+
+    fn read_disk(&self, number: usize) -> Writes {
+        // Most of a WAL file is preallocated and empty.
+        let search = format!("cd {DATA}/member && head -c 1M snap/db wal/*.wal | grep -a -o 'write-[0-9]*-key'");
+        self.writes_in(&self.lab.try_exec(&host(number), &search).stdout)
+    }
+
+    fn serving(&mut self) -> BTreeSet<usize> {
+        self.settle();
+        self.serving.clone().unwrap()
+    }
+
+    fn restore_script(&self, name: &str, token: &str) -> String {
+        let members: Vec<String> = (1..=self.setup.members).map(|n| format!("etcd-{n}=http://etcd-{n}:2380")).collect();
+        let tool = if self.setup.minor < 5 { "etcdctl" } else { "etcdutl" };
+        format!(
+            "mv {DATA} {DATA}.bak-$(date +%s); {tool} snapshot restore /root/first.db --data-dir {DATA} --name {name} \
+             --initial-cluster {} --initial-cluster-token {token} --initial-advertise-peer-urls http://{name}:2380 \
+             && chown -R etcd: {DATA}",
+            members.join(",")
+        )
+    }
+
+    fn remove_member(&mut self, name: &str) {
+        let Some(asked) = self.serving().pop_first() else { return };
+        let members = self.etcdctl(asked, "member list").stdout;
+        if let Some((id, _)) = members.lines().find(|line| line.contains(name)).and_then(|line| line.split_once(',')) {
+            self.etcdctl(asked, &format!("member remove {id}"));
+        }
+    }
+
+    fn spawn(&self, account: usize, argv: &[&str]) -> Process {
+        let output = NamedTempFile::new().unwrap();
+        let file = || File::options().append(true).open(output.path()).unwrap();
+        Process {
+            child: self.accounts[account].etcdops_command(argv).stdout(file()).stderr(file()).spawn().unwrap(),
+            output,
+        }
+    }
+}
+
+impl Testbed for RealHosts {
+    type Paused = Process;
+
+    fn apply(&mut self, number: usize, change: Change) {
+        let (lab, name) = (&self.lab, &host(number));
+        let run = |script: &str| drop(lab.try_exec(name, script));
+        let restore = |token: &str| drop(lab.exec(name, &self.restore_script(name, token)));
+        match change {
+            Change::Stop => run(STOP),
+            Change::Start => run(START),
+            Change::Disable => run("systemctl disable etcd"),
+            Change::PowerOff => {
+                self.off.insert(number, self.read_disk(number));
+                lab.kill(name);
+            }
+            Change::PowerOn => {
+                self.off.remove(&number);
+                lab.start(name);
+            }
+            Change::Isolate => lab.cut(name, &["--port", "2380"]),
+            Change::Heal => lab.heal(name),
+            Change::Wipe => run(&format!("rm -r {DATA}/member")),
+            Change::DamageWal => run(&format!(
+                "for wal in {DATA}/member/wal/*.wal; do printf %016d 0 | dd of=$wal bs=1 seek=200 conv=notrunc; done"
+            )),
+            Change::RollBack => run(&format!("rm -r {DATA}/member && cp -a /root/image/member {DATA}")),
+            Change::Restore => restore(&format!("lab-{}", lab.folder().file_name().unwrap().display())),
+            Change::RestoreWithNewToken => restore("by-hand"),
+            Change::ForceNewCluster => run(&format!(
+                "[ -d {DATA}/member ] || exit; echo ETCD_FORCE_NEW_CLUSTER=true >>/etc/default/etcd
+                 systemctl reset-failed etcd; timeout 20 systemctl start etcd; sed -i '$d' /etc/default/etcd"
+            )),
+            Change::RemoveMember => self.remove_member(name),
+        }
+        self.serving = None;
+    }
+
+    fn settle(&mut self) {
+        let began = Instant::now();
+        while self.serving.is_none() {
+            let answer = |number| {
+                let runs = self.lab.try_exec(&host(number), "systemctl is-active etcd").stdout.starts_with("activ");
+                runs.then(|| (number, self.etcdctl(number, "get health").code == Some(0)))
+            };
+            let answers: Vec<(usize, bool)> = std::thread::scope(|scope| {
+                let asked: Vec<_> = self.powered().map(|number| scope.spawn(move || answer(number))).collect();
+                asked.into_iter().filter_map(|asked| asked.join().unwrap()).collect()
+            });
+            if answers.iter().all(|(_, serves)| *serves) || began.elapsed() > ELECTION {
+                self.serving =
+                    Some(answers.into_iter().filter_map(|(number, serves)| serves.then_some(number)).collect());
+            }
+        }
+    }
+
+    fn write(&mut self, count: usize) -> Writes {
+        let mut leaders = Vec::from_iter(self.serving());
+        leaders.retain(|number| {
+            let status = self.etcdctl(*number, "endpoint status -w json").stdout;
+            let status = &serde_json::from_str::<serde_json::Value>(&status).unwrap_or_default()[0]["Status"];
+            status["leader"] == status["header"]["member_id"]
+        });
+        let mut written = Writes::new();
+        for number in leaders.repeat(count) {
+            self.attempted += 1;
+            let put = self.lab.try_exec(&host(number), &format!("etcdctl put write-{}-key value", self.attempted));
+            written.extend((put.code == Some(0)).then_some(self.attempted));
+        }
+        self.acknowledged.extend(&written);
+        written
+    }
+
+    fn mistype(&mut self, mistyped: Option<usize>) {
+        let text = format!("{}{}", self.inventory, self.setup.inventory_hosts(mistyped));
+        fs::write(self.lab.folder().join("etcdops.yaml"), text).unwrap();
+    }
+
+    fn truth(&mut self) -> Truth {
+        let serving = self.serving();
+        let read = |number| {
+            let keys = serving.contains(&number).then(|| self.etcdctl(number, "get --prefix write- --keys-only"));
+            (
+                number,
+                keys.filter(|keys| keys.code == Some(0))
+                    .map_or_else(|| self.read_disk(number), |keys| self.writes_in(&keys.stdout)),
+            )
+        };
+        let neighbor =
+            format!("{LAYOUT}; systemctl show -p MainPID etcd; etcdctl get --prefix ''; etcdctl member list");
+        Truth {
+            disks: self.powered().map(read).chain(self.off.clone()).collect(),
+            layout: self.powered().map(|number| self.lab.try_exec(&host(number), LAYOUT).stdout).collect(),
+            neighbor: self.lab.try_exec(&host(self.setup.neighbor()), &neighbor).stdout,
+            serving,
+        }
+    }
+
+    fn run(&mut self, account: usize, argv: &[&str]) -> Outcome {
+        self.finish(self.spawn(account, argv))
+    }
+
+    fn run_until(&mut self, account: usize, argv: &[&str], change: usize) -> Result<Process, Outcome> {
+        let earlier = journal(&self.accounts[account]);
+        let (mut process, mut has_ended) = (self.spawn(account, argv), false);
+        wait_until("the command reaches the change", || {
+            has_ended = process.child.try_wait().unwrap().is_some();
+            let own = journal(&self.accounts[account]).filter(|path| Some(path) != earlier.as_ref());
+            has_ended
+                || own
+                    .and_then(|path| fs::read_to_string(path).ok())
+                    .is_some_and(|text| text.matches("\"call-started\"").count() >= change)
+        });
+        if has_ended {
+            return Err(self.finish(process));
+        }
+        signal(&process.child, Signal::STOP);
+        self.serving = None;
+        Ok(process)
+    }
+
+    fn finish(&mut self, mut process: Process) -> Outcome {
+        if process.child.try_wait().unwrap().is_none() {
+            signal(&process.child, Signal::CONT);
+        }
+        // A step that cannot succeed waits for its own deadline, which may be hours away. An operator gives up earlier.
+        let began = Instant::now();
+        wait_until("the command ends", || {
+            process.child.try_wait().unwrap().is_some() || began.elapsed() > Duration::from_mins(4)
+        });
+        self.serving = None;
+        let code = process.child.try_wait().unwrap().and_then(|status| status.code());
+        Outcome { code, output: fs::read_to_string(process.output.path()).unwrap() }
+    }
+
+    fn kill(&mut self, process: Process) {
+        drop(process);
+    }
+}
