@@ -1,15 +1,18 @@
 //! A folder that gets its name only when everything in it is on the disk.
 
-use std::fs::File;
+use std::ffi::OsStr;
+use std::fs::{File, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use jiff::{SignedDuration, Timestamp};
-use rustix::fs::{Mode, OFlags};
+use jiff::SignedDuration;
+use rustix::fs::FileType;
 
 use super::clock;
-use super::files::{FileError, create_private_dir, failed, sync_dir};
+use super::directory::{self, Directory};
+use super::file_draft::FileDraft;
+use super::files::{FileError, create_private_dir, failed, read_start};
 use super::group::Group;
 use super::ownership::{self, Kind, MARKER_FILE, Owned};
 
@@ -27,7 +30,7 @@ const QUIET: SignedDuration = SignedDuration::from_hours(3);
 #[derive(Debug)]
 pub struct FolderDraft {
     folder: Owned,
-    goal: PathBuf,
+    name: String,
     /// Held while a process works in it.
     _lock: File,
     finished: bool,
@@ -50,13 +53,13 @@ impl FolderDraft {
         }
         create_private_dir(&folder)?;
         let begin = || -> io::Result<(File, Owned)> {
-            let lock = File::open(&folder)?;
+            let lock = directory::open(&folder)?;
             lock.try_lock()?;
             // Only now: a folder with the mark and without a lock is removed.
             Ok((lock, ownership::mark_new_directory(&folder, machine().as_bytes())?))
         };
         let (lock, folder) = begin().map_err(failed("lock the folder", &folder))?;
-        Ok(Self { goal: parent.join(name), folder, _lock: lock, finished: false, group: None })
+        Ok(Self { name: name.to_owned(), folder, _lock: lock, finished: false, group: None })
     }
 
     #[must_use]
@@ -72,19 +75,19 @@ impl FolderDraft {
 
     /// Gives the folder its name. The files in it must be on the disk already.
     pub fn finish(mut self) -> Result<PathBuf, FileError> {
-        let parent = self.goal.parent().unwrap_or(Path::new("."));
+        let (draft, goal) = (self.folder.entry(), self.folder.entry().sibling(&self.name));
         if let Some(group) = self.group {
-            group.share(self.folder.path(), 1)?;
+            group.share_entry(draft, 1).map_err(failed("change the group of", draft.path()))?;
         }
         let finish = || -> io::Result<()> {
             self.folder.delete_marker()?;
-            sync_dir(self.folder.path())?;
-            std::fs::rename(self.folder.path(), &self.goal)?;
-            sync_dir(parent)
+            self.folder.open_directory()?.file().sync_all()?;
+            draft.rename_to(&goal)?;
+            goal.sync_parent()
         };
-        finish().map_err(failed("name the folder", &self.goal))?;
+        finish().map_err(failed("name the folder", goal.path()))?;
         self.finished = true;
-        Ok(self.goal.clone())
+        Ok(goal.path().to_owned())
     }
 }
 
@@ -99,11 +102,8 @@ impl Drop for FolderDraft {
 
 /// Removes what killed processes left in `parent`: at once if they ran on this machine, hours later if on another.
 pub fn sweep(parent: &Path) {
-    let Ok(entries) = std::fs::read_dir(parent) else { return };
-    for entry in entries.flatten() {
-        let name = entry.file_name();
-        let name = name.to_string_lossy();
-        let path = entry.path();
+    for name in directory::names_in(parent) {
+        let path = parent.join(&name);
         if name.starts_with('.')
             && name.ends_with(PART)
             && let Ok(remains) = claim_remains(&path, &name)
@@ -124,7 +124,7 @@ fn claim_remains(path: &Path, name: &str) -> io::Result<Owned> {
 
 /// Whether a process works on this draft.
 pub fn is_in_use(folder: &Path) -> bool {
-    let lock = File::open(folder).map(|folder| folder.try_lock());
+    let lock = directory::open(folder).map(|folder| folder.try_lock());
     matches!(lock, Ok(Err(std::fs::TryLockError::WouldBlock)))
 }
 
@@ -138,27 +138,26 @@ pub fn discard(folder: &Path) -> io::Result<()> {
 
 fn is_quiet(folder: &Path) -> bool {
     let latest = clock::now() - QUIET;
-    let is_old = |path: &Path| {
-        let changed = path.symlink_metadata().and_then(|metadata| metadata.modified());
-        changed.is_ok_and(|at| Timestamp::try_from(at).is_ok_and(|at| at < latest))
-    };
-    let files = std::fs::read_dir(folder);
-    is_old(folder) && files.is_ok_and(|mut files| files.all(|file| file.is_ok_and(|file| is_old(&file.path()))))
+    let Ok(directory) = Directory::open(folder) else { return false };
+    let is_old = |name: &OsStr| directory.entry(name).stat().is_ok_and(|found| found.st_mtime < latest.as_second());
+    is_old(OsStr::new(".")) && directory.names().is_ok_and(|names| names.iter().all(|name| is_old(name)))
 }
 
 /// The lock of a folder on which no process works. It is held while the folder is removed, so that a new one of this name is not removed with it.
 fn abandoned(folder: &Path) -> Option<File> {
-    let lock = File::open(folder).ok()?;
+    let lock = directory::open(folder).ok()?;
     lock.try_lock().ok()?;
     let now = folder.symlink_metadata().ok()?;
     (lock.metadata().ok()?.ino() == now.ino()).then_some(lock)
 }
 
-fn mark(folder: &Path) -> io::Result<()> {
-    // Other accounts can write to a shared backup, so a link is not followed.
-    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    File::from(rustix::fs::open(folder.join(MARKER_FILE), flags, Mode::from_raw_mode(0o644))?)
-        .write_all(machine().as_bytes())
+fn mark(directory: &Directory) -> io::Result<()> {
+    let marker = directory.entry(MARKER_FILE);
+    let mut draft = FileDraft::beside(&marker)?;
+    // Another account of the group may complete the deletion.
+    draft.file().set_permissions(Permissions::from_mode(0o644))?;
+    draft.write_all(machine().as_bytes())?;
+    draft.rename(&marker)
 }
 
 /// Changes with each boot, and so also distinguishes clones of a machine.
@@ -168,19 +167,19 @@ fn machine() -> String {
 
 /// It was made here since the last boot: its lock shows whether it is in use.
 fn is_of_this_machine(folder: &Path) -> bool {
-    std::fs::read_to_string(folder.join(MARKER_FILE)).is_ok_and(|made| !made.is_empty() && made == machine())
+    read_start(&folder.join(MARKER_FILE), 1024).is_ok_and(|made| !made.is_empty() && made == machine().as_bytes())
 }
 
 /// Deletes a hidden directory. It is marked as a draft first, so that [`sweep`] completes an interrupted deletion.
 pub fn throw_away(directory: &Owned) -> io::Result<()> {
-    if directory.path().is_symlink() {
+    if directory.entry().has_type(FileType::Symlink) {
         return directory.delete();
     }
     // With the mark and without a lock another process would remove it at the same time.
-    let lock = File::open(directory.path())?;
-    let _held_already = lock.try_lock();
+    let opened = directory.open_directory()?;
+    let _held_already = opened.file().try_lock();
     // A full disk may have no space for the marker, which must not prevent the deletion.
-    let _ = mark(directory.path());
+    let _ = mark(&opened);
     directory.delete()
 }
 
@@ -240,7 +239,7 @@ mod tests {
         // One of this machine is removed at once: it may have decrypted data.
         let own = root.path().join(".own.part");
         std::fs::create_dir(&own).unwrap();
-        mark(&own).unwrap();
+        mark(&Directory::open(&own).unwrap()).unwrap();
         sweep(root.path());
         assert!(!own.exists());
         // By its name alone nothing is ours.

@@ -5,8 +5,10 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use tempfile::NamedTempFile;
+use rustix::fs::OFlags;
 
+use crate::base::directory::{self, Entry};
+use crate::base::file_draft::FileDraft;
 use crate::base::quote::quote;
 use crate::base::secret::Secret;
 use crate::base::size::bytes;
@@ -85,9 +87,15 @@ pub fn safe_name(text: &str) -> String {
 /// Makes the folder, and the parents that it lacks, with mode 0700; their names are on the disk when the call returns. An existing one stays as it is.
 pub fn create_private_dir(path: &Path) -> Result<(), FileError> {
     let make = || -> io::Result<()> {
-        let named_in = folders_of_new(path);
-        DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-        named_in.iter().try_for_each(|folder| sync_dir(folder))
+        let root = directory::store_root(path);
+        let outside_store = root.as_deref().unwrap_or(path);
+        let named_in = folders_of_new(outside_store);
+        DirBuilder::new().recursive(true).mode(0o700).create(outside_store)?;
+        named_in.iter().try_for_each(|folder| sync_dir(folder))?;
+        if root.is_some() {
+            Entry::walk(path, Entry::create_directory)?.open_directory()?;
+        }
+        Ok(())
     };
     make().map_err(failed("make the folder", path))
 }
@@ -98,57 +106,48 @@ fn folders_of_new(path: &Path) -> Vec<PathBuf> {
     missing.map(|folder| folder_of(folder).to_owned()).collect()
 }
 
-/// Puts other content into a file of the operator's, whole or not at all; owner and mode stay, and a link to it stays a link.
+/// Replaces the content of a file atomically, and keeps its owner and mode. A link is followed, except in a shared backup store.
 pub fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
     let write = || -> io::Result<()> {
-        let real = path.canonicalize()?;
-        let was = real.metadata()?;
-        let draft = drafted(&real, content, was.permissions())?;
-        let give = |owner| std::os::unix::fs::fchown(draft.as_file(), owner, Some(was.gid()));
+        let entry = Entry::at(path)?;
+        let real = if entry.is_shared() { entry } else { Entry::at(&path.canonicalize()?)? };
+        let was = real.open(OFlags::RDONLY)?.metadata()?;
+        let draft = drafted(&real, content, was.mode() & 0o777)?;
+        let give = |owner| std::os::unix::fs::fchown(draft.file(), owner, Some(was.gid()));
         // Only root can keep another owner. A file that its group may write can change hands within the group.
         give(Some(was.uid())).or_else(|error| if was.mode() & 0o060 == 0o060 { give(None) } else { Err(error) })?;
-        keep(draft, &real)
+        draft.commit(&real)
     };
     write().map_err(failed("write", path))
 }
 
 /// Puts the content into the file with mode 0600, whole or not at all, also through a power cut.
 pub fn write_private(path: &Path, content: &[u8]) -> Result<(), FileError> {
-    let draft = drafted(path, content, Permissions::from_mode(0o600));
-    draft.and_then(|draft| keep(draft, path)).map_err(failed("write", path))
+    write_with_mode(path, content, 0o600)
 }
 
-/// The same for what can be made again at any time: it is whole, and not waited for until it is on the disk.
+/// Writes a file with this mode atomically and durably.
+pub fn write_with_mode(path: &Path, content: &[u8], mode: u32) -> Result<(), FileError> {
+    Entry::at(path).and_then(|entry| drafted(&entry, content, mode)?.commit(&entry)).map_err(failed("write", path))
+}
+
+/// Writes a private file atomically, without waiting for the disk.
 pub fn write_cache(path: &Path, content: &[u8]) -> Result<(), FileError> {
-    let draft = drafted(path, content, Permissions::from_mode(0o600));
-    let named = draft.and_then(|draft| draft.persist(path).map_err(|error| error.error));
-    named.map(drop).map_err(failed("write", path))
+    Entry::at(path).and_then(|entry| drafted(&entry, content, 0o600)?.rename(&entry)).map_err(failed("write", path))
 }
 
 /// Puts the content into a file that everybody may read, whole or not at all; makes the folders that it lacks.
 pub fn write_public(path: &Path, content: &[u8]) -> Result<(), FileError> {
-    let write = || -> io::Result<()> {
-        std::fs::create_dir_all(folder_of(path))?;
-        keep(drafted(path, content, Permissions::from_mode(0o644))?, path)
-    };
-    write().map_err(failed("write", path))
+    std::fs::create_dir_all(folder_of(path)).map_err(failed("write", path))?;
+    write_with_mode(path, content, 0o644)
 }
 
-/// A temporary file next to `path`, with this content.
-fn drafted(path: &Path, content: &[u8], mode: Permissions) -> io::Result<NamedTempFile> {
-    let mut builder = tempfile::Builder::new();
-    let mut draft = builder.prefix(".etcdops-").permissions(mode.clone()).tempfile_in(folder_of(path))?;
-    // The umask may have taken some of them away.
-    draft.as_file().set_permissions(mode)?;
+/// A temporary file next to `target`, with this content.
+fn drafted(target: &Entry, content: &[u8], mode: u32) -> io::Result<FileDraft> {
+    let mut draft = FileDraft::beside(target)?;
+    draft.file().set_permissions(Permissions::from_mode(mode))?;
     draft.write_all(content)?;
     Ok(draft)
-}
-
-/// Gives the file its name once it is on the disk, and waits until the name is.
-fn keep(draft: NamedTempFile, path: &Path) -> io::Result<()> {
-    draft.as_file().sync_all()?;
-    draft.persist(path).map_err(|error| error.error)?;
-    sync_dir(folder_of(path))
 }
 
 /// A file that only grows by whole lines, each on the disk when `append_line` returns.
@@ -262,7 +261,7 @@ pub fn scratch_dir() -> PathBuf {
 /// The first bytes of a file, at most `limit`.
 pub fn read_start(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    File::open(path)?.take(limit).read_to_end(&mut bytes)?;
+    directory::open(path)?.take(limit).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
@@ -283,8 +282,8 @@ pub fn free_space(folder: &Path) -> Result<u64, FileError> {
 }
 
 /// Brings the names in a folder to the disk.
-pub fn sync_dir(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
+fn sync_dir(folder: &Path) -> io::Result<()> {
+    directory::open(folder)?.sync_all()
 }
 
 #[cfg(test)]

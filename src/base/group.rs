@@ -6,9 +6,10 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use rustix::fs::{CWD, Dir, FileType, Gid, Mode, OFlags, fchmod, fchown, fstat, openat};
+use rustix::fs::{Dir, FileType, Gid, Mode, OFlags, fchmod, fchown, fstat, openat};
 use rustix::process::{getegid, geteuid, getgroups};
 
+use super::directory::Entry;
 use super::files::{FileError, create_private_dir, failed};
 
 /// New entries of such a directory belong to its group.
@@ -42,7 +43,13 @@ impl Group {
     /// Opens a file, or a directory with `levels` levels of its contents, to the group. Links are not followed, and
     /// the files of other users are left alone, because every member of the group can write to the directory.
     pub fn share(self, path: &Path, levels: usize) -> Result<(), FileError> {
-        self.share_at(CWD, path.as_os_str(), levels).map_err(failed("change the group of", path))
+        let shared = Entry::at(path).and_then(|entry| self.share_entry(&entry, levels));
+        shared.map_err(failed("change the group of", path))
+    }
+
+    /// Like [`Self::share`], for an entry of an open directory.
+    pub fn share_entry(self, entry: &Entry, levels: usize) -> io::Result<()> {
+        self.share_at(entry.parent(), entry.name().as_os_str(), levels)
     }
 
     fn share_at(self, parent: BorrowedFd<'_>, name: &OsStr, levels: usize) -> io::Result<()> {

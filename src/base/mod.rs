@@ -3,10 +3,12 @@
 pub mod clock;
 pub mod counted;
 pub mod diff;
+pub mod directory;
 pub mod draft;
 pub mod duration;
 pub mod encryption;
 pub mod expr;
+pub mod file_draft;
 pub mod files;
 pub mod format;
 pub mod frame;

@@ -3,10 +3,14 @@
 //! A name or a location proves nothing. Only a marker that etcdops wrote does, and [`Kind::is_marker`] is the only function that recognizes
 //! one. Deleting requires an [`Owned`], which only this module creates. `clippy.toml` forbids the deleting functions of libraries elsewhere.
 
-use std::fs::{self, File, Metadata};
+use std::ffi::OsString;
+use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use rustix::fs::{AtFlags, FileType, OFlags, Stat, fstat};
+
+use super::directory::{Directory, Entry};
 
 /// The marker file of a draft, of a key list, and of an upload to a bucket.
 pub const MARKER_FILE: &str = ".made-by-etcdops";
@@ -14,6 +18,8 @@ pub const MARKER_FILE: &str = ".made-by-etcdops";
 pub const CONTROL_MARKER_FILE: &str = "made-by-etcdops";
 /// The number of bytes at the start of a marker that must contain its signature.
 const HEAD: usize = 4096;
+/// Limits the recursion of a deletion.
+const MAX_DEPTH: usize = 128;
 
 /// The kinds of data that etcdops deletes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,10 +95,11 @@ impl Kind {
 /// Proof that etcdops created the file or directory at a path.
 #[derive(Debug)]
 pub struct Owned {
-    path: PathBuf,
-    /// Device and inode. The proof does not apply to another file that takes over the path.
-    identity: (u64, u64),
-    marker: PathBuf,
+    entry: Entry,
+    /// The proof applies to this device and inode, and not to another file that takes over the name.
+    identity: Stat,
+    /// The name of the marker in a directory.
+    marker: OsString,
 }
 
 /// Returns the proof of ownership of `path`.
@@ -100,23 +107,36 @@ pub struct Owned {
 /// # Errors
 /// `NotFound` if the path does not exist, and another error if it has no marker of this kind.
 pub fn claim(path: &Path, kind: Kind) -> io::Result<Owned> {
-    let metadata = path.symlink_metadata()?;
+    let entry = Entry::at(path)?;
+    let identity = entry.stat()?;
+    let is_link = file_type(&identity) == FileType::Symlink;
+    let open = || if is_link { entry.open_directory() } else { open_same_directory(&entry, &identity) };
     let candidates = match kind.location() {
-        Location::Itself => vec![path.to_owned()],
-        Location::Inside(name) => vec![path.join(name)],
-        Location::AnyInside => fs::read_dir(path)?.flatten().map(|entry| entry.path()).collect(),
-        Location::Beside(name) if metadata.is_file() => vec![path.with_file_name(name)],
+        Location::Itself => vec![entry.clone()],
+        Location::Inside(name) => open().iter().map(|directory| directory.entry(name)).collect(),
+        Location::AnyInside => {
+            let directory = open()?;
+            directory.names()?.iter().map(|name| directory.entry(name)).collect()
+        }
+        Location::Beside(name) if file_type(&identity) == FileType::RegularFile => vec![entry.sibling(name)],
         Location::Beside(_) => Vec::new(),
     };
     let user = rustix::process::geteuid().as_raw();
-    let is_trusted = |found: &Metadata| !kind.must_belong_to_user() || found.uid() == user && !found.is_symlink();
+    let is_trusted = |found: &Stat| !kind.must_belong_to_user() || found.st_uid == user && !is_link;
     for marker in candidates {
-        let is_file = marker.symlink_metadata().is_ok_and(|found| found.is_file() && is_trusted(&found));
-        if is_file && is_trusted(&metadata) && kind.is_marker(&read_head(&marker)?) {
-            return Ok(Owned { path: path.to_owned(), identity: (metadata.dev(), metadata.ino()), marker });
+        let is_file = marker.stat().is_ok_and(|found| file_type(&found) == FileType::RegularFile && is_trusted(&found));
+        if is_file && is_trusted(&identity) && kind.is_marker(&read_head(&marker)?) {
+            return Ok(Owned { entry, identity, marker: marker.name().into() });
         }
     }
     Err(not_owned(path))
+}
+
+/// Creates a file that must not exist yet, and returns it with the proof of ownership.
+pub(super) fn create_file(entry: Entry) -> io::Result<(File, Owned)> {
+    let file = entry.create_new_file()?;
+    let identity = fstat(&file)?;
+    Ok((file, Owned { entry, identity, marker: OsString::new() }))
 }
 
 /// Writes the marker into a directory that the caller has just created, and returns the proof of ownership.
@@ -126,13 +146,13 @@ pub fn claim(path: &Path, kind: Kind) -> io::Result<Owned> {
 /// # Errors
 /// The directory is not empty, or the marker cannot be written.
 pub fn mark_new_directory(path: &Path, content: &[u8]) -> io::Result<Owned> {
-    if fs::read_dir(path)?.next().is_some() {
+    let entry = Entry::at(path)?;
+    let directory = entry.open_directory_with(OFlags::NOFOLLOW)?;
+    if !directory.names()?.is_empty() {
         return Err(not_owned(path));
     }
-    let marker = path.join(MARKER_FILE);
-    File::create_new(&marker)?.write_all(content)?;
-    let metadata = path.symlink_metadata()?;
-    Ok(Owned { path: path.to_owned(), identity: (metadata.dev(), metadata.ino()), marker })
+    directory.entry(MARKER_FILE).create_new_file()?.write_all(content)?;
+    Ok(Owned { entry, identity: fstat(directory.file())?, marker: MARKER_FILE.into() })
 }
 
 /// Claims and deletes `path`. A missing path is not an error.
@@ -144,75 +164,103 @@ pub fn delete(path: &Path, kind: Kind) -> io::Result<()> {
 }
 
 /// Deletes a directory if it is empty. This needs no proof, because no data can be lost.
-#[expect(clippy::disallowed_methods, reason = "this module is the only one that deletes files")]
 pub fn delete_empty_directory(path: &Path) -> io::Result<()> {
-    fs::remove_dir(path)
+    unlink(&Entry::at(path)?, AtFlags::REMOVEDIR)
 }
 
 fn not_owned(path: &Path) -> io::Error {
     io::Error::other(format!("{} was not created by etcdops", path.display()))
 }
 
-fn read_head(path: &Path) -> io::Result<Vec<u8>> {
+fn read_head(marker: &Entry) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
-    File::open(path)?.take(HEAD as u64).read_to_end(&mut head)?;
+    marker.open(OFlags::RDONLY | OFlags::NOFOLLOW)?.take(HEAD as u64).read_to_end(&mut head)?;
     Ok(head)
 }
 
-#[expect(clippy::disallowed_methods, reason = "this module is the only one that deletes files")]
+fn file_type(stat: &Stat) -> FileType {
+    FileType::from_raw_mode(stat.st_mode)
+}
+
+fn check_identity(entry: &Entry, found: &Stat, expected: &Stat) -> io::Result<()> {
+    if (found.st_dev, found.st_ino) != (expected.st_dev, expected.st_ino) {
+        return Err(io::Error::other(format!("{} was replaced by another process", entry.path().display())));
+    }
+    Ok(())
+}
+
+fn open_same_directory(entry: &Entry, identity: &Stat) -> io::Result<Directory> {
+    let directory = entry.open_directory_with(OFlags::NOFOLLOW)?;
+    check_identity(entry, &fstat(directory.file())?, identity)?;
+    Ok(directory)
+}
+
+#[expect(clippy::disallowed_methods, reason = "this is the only function that deletes files")]
+fn unlink(entry: &Entry, flags: AtFlags) -> io::Result<()> {
+    Ok(rustix::fs::unlinkat(entry.parent(), entry.name(), flags)?)
+}
+
+/// Deletes an entry with its contents, without following links. A missing entry is not an error.
+fn delete_tree(entry: &Entry, depth: usize) -> io::Result<()> {
+    let delete = || {
+        if !entry.has_type(FileType::Directory) {
+            return unlink(entry, AtFlags::empty());
+        }
+        if depth < MAX_DEPTH {
+            let directory = entry.open_directory_with(OFlags::NOFOLLOW)?;
+            directory.names()?.iter().try_for_each(|name| delete_tree(&directory.entry(name), depth + 1))?;
+        }
+        unlink(entry, AtFlags::REMOVEDIR)
+    };
+    delete().or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
 impl Owned {
     pub fn path(&self) -> &Path {
-        &self.path
+        self.entry.path()
     }
 
-    /// Renames the file or directory. The proof then applies to the new path.
-    pub fn rename(&mut self, to: &Path) -> io::Result<()> {
-        self.check_identity()?;
-        fs::rename(&self.path, to)?;
-        if let Ok(inside) = self.marker.strip_prefix(&self.path) {
-            self.marker = to.join(inside);
-        }
-        to.clone_into(&mut self.path);
+    pub(super) fn entry(&self) -> &Entry {
+        &self.entry
+    }
+
+    /// Opens the directory to which the proof applies.
+    pub(super) fn open_directory(&self) -> io::Result<Directory> {
+        open_same_directory(&self.entry, &self.identity)
+    }
+
+    /// Renames the file or directory within its parent. The proof then applies to the new name.
+    pub fn rename(&mut self, name: &str) -> io::Result<()> {
+        check_identity(&self.entry, &self.entry.stat()?, &self.identity)?;
+        let renamed = self.entry.sibling(name);
+        self.entry.rename_to(&renamed)?;
+        self.entry = renamed;
         Ok(())
     }
 
     /// Deletes only the marker, so that the directory cannot be claimed as this kind again.
     pub fn delete_marker(&self) -> io::Result<()> {
-        self.check_identity()?;
-        fs::remove_file(&self.marker)
+        unlink(&self.open_directory()?.entry(&self.marker), AtFlags::empty())
     }
 
     /// Deletes the file, or the directory with its contents. For a symbolic link, only the link is deleted.
     pub fn delete(&self) -> io::Result<()> {
-        if !self.check_identity()?.is_dir() {
-            return fs::remove_file(&self.path);
+        if file_type(&self.identity) != FileType::Directory {
+            check_identity(&self.entry, &self.entry.stat()?, &self.identity)?;
+            return unlink(&self.entry, AtFlags::empty());
         }
+        let directory = self.open_directory()?;
+        let mut names = directory.names()?;
         // Markers are deleted last, so that the remains of an interrupted deletion can be claimed again.
-        for entry in fs::read_dir(&self.path)? {
-            let entry = entry?;
-            if entry.path() == self.marker || entry.file_name() == MARKER_FILE {
-                continue;
-            }
-            if entry.file_type()?.is_dir() {
-                fs::remove_dir_all(entry.path())?;
-            } else {
-                fs::remove_file(entry.path())?;
-            }
-        }
-        fs::remove_dir_all(&self.path)
-    }
-
-    fn check_identity(&self) -> io::Result<Metadata> {
-        let metadata = self.path.symlink_metadata()?;
-        if (metadata.dev(), metadata.ino()) != self.identity {
-            return Err(io::Error::other(format!("{} was replaced by another process", self.path.display())));
-        }
-        Ok(metadata)
+        names.sort_by_key(|name| *name == self.marker || name == MARKER_FILE);
+        names.iter().try_for_each(|name| delete_tree(&directory.entry(name), 0))?;
+        unlink(&self.entry, AtFlags::REMOVEDIR)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::symlink;
 
     use super::*;

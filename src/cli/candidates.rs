@@ -207,7 +207,7 @@ impl CompletionSource {
         let of = |entry: &ClusterEntry| {
             let mut config = entry.config.clone();
             config.backups.store.get_or_insert_with(folders::backups);
-            let found = config.library().and_then(|folder| store::list(&folder).ok());
+            let found = store::register(&config).and_then(|folder| store::list(&folder).ok());
             let backups = found.map(|found| found.backups).unwrap_or_default();
             let line = |kept: StoredBackup| {
                 let content = &kept.manifest.content;

@@ -29,7 +29,7 @@ pub struct RehearseArgs {
     /// Use this etcd binary or directory (default: tools in the inventory, then PATH)
     #[arg(long, value_name = "PATH")]
     pub etcd: Option<PathBuf>,
-    /// Create the temporary cluster in DIR (default: on the disk of the backup store)
+    /// Create the temporary cluster in DIR (default: in a private backup store, otherwise in /var/tmp)
     #[arg(long, value_name = "DIR")]
     pub folder: Option<PathBuf>,
     /// Install a systemd timer on this machine that rehearses every INTERVAL (1d, 7d)

@@ -11,6 +11,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::{ClusterEntry, Discovery, Inventory, Origin, Origins};
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::url_policy::UrlPolicy;
+use crate::procedures::backup::store;
 use crate::ui::cluster_flags::ClusterFlags;
 use crate::ui::screen::ColorWhen;
 use crate::ui::{Format, OutputOptions};
@@ -229,6 +230,7 @@ pub(crate) async fn resolve_in(
     discover_endpoints(&mut entry, surroundings, timeout, &mut notes).await?;
     let password = credentials::source(inputs, &mut entry)?;
     entry.config.backups.store.get_or_insert_with(|| surroundings.backups.clone());
+    store::register(&entry.config);
     Ok(Settings {
         knows_hosts: !entry.file.is_empty() || !entry.listed.is_empty(),
         file: (!entry.file.is_empty()).then_some(entry.file),
@@ -338,6 +340,7 @@ fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterCon
     cluster.auth = own.auth.clone();
     cluster.route = own.route;
     cluster.backups.store.clone_from(&own.backups.store);
+    cluster.backups.group.clone_from(&own.backups.group);
     for host in &mut cluster.hosts {
         let Some(same) = own.host(&host.name) else { continue };
         host.tls.clone_from(&same.tls);

@@ -9,7 +9,7 @@ use crate::base::size::bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::Fault;
-use crate::procedures::backup::store::{Library, list};
+use crate::procedures::backup::store::{Library, list, workspace};
 use crate::session::remembered::lineage;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
@@ -51,9 +51,10 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
         voters => voters,
     };
     let members = members.clamp(1, 9);
+    let copied = if workspace(&library) == library { 0 } else { manifest.stored_size() };
     // Each member has the file that was sent and what is restored from it, all on one disk.
-    let needed = (2 * manifest.size + LOGS) * members as u64;
-    let parent = args.folder.clone().unwrap_or(library);
+    let needed = (2 * manifest.size + LOGS) * members as u64 + copied;
+    let parent = args.folder.clone().unwrap_or_else(|| workspace(&library));
     check_free_space(&parent, needed, manifest.size)?;
     let programs = programs::find(settings, args, manifest).await?;
     Ok(Rehearsed { kept: kept.clone(), members, parent, needed, programs })

@@ -1,6 +1,5 @@
 //! The rehearsal itself: a cluster loses its power, and `etcdops recover` brings it back from the backup, as it would the real one.
 
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -11,6 +10,7 @@ use crate::base::files::create_private_dir;
 use crate::engine::event::{Event, EventKind, Outcome};
 use crate::engine::run::store::{Store, Stored};
 use crate::playground::{self, Options, PlaygroundError, drill, layout};
+use crate::procedures::backup::store::link_or_copy;
 use crate::session::Context;
 use crate::session::settings::{Environment, Settings};
 use crate::transport::process;
@@ -74,9 +74,7 @@ async fn lost_cluster(context: &Context, chosen: &Rehearsed, root: &Path) -> Res
 fn link_backup(chosen: &Rehearsed, place: &Workspace) -> std::io::Result<()> {
     let shelf = place.folder_for("state").join("etcdops/backups").join(layout::CLUSTER);
     create_private_dir(&shelf).map_err(std::io::Error::other)?;
-    let kept = std::path::absolute(&chosen.kept.path)?;
-    let folder = kept.parent().ok_or(std::io::ErrorKind::NotFound)?;
-    symlink(folder, shelf.join(&chosen.kept.manifest.name))
+    link_or_copy(&chosen.kept, &shelf.join(&chosen.kept.manifest.name)).map(drop)
 }
 
 async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, place: &Workspace) -> Result<(), String> {

@@ -1,11 +1,11 @@
 //! Opens the database of a backup of any form, at its last revision or an earlier one.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io;
 use std::path::Path;
 
 use super::revisions;
+use crate::base::directory;
 use crate::etcd_files::archive::{entries, is_archive};
 use crate::etcd_files::bolt::{Database, Edit, Patch};
 use crate::etcd_files::damage::Damage;
@@ -61,7 +61,7 @@ impl DatabasePart {
 
     /// Like `open`, for the data directory in a folder of an archive. `None`: it has no database.
     pub fn within(path: &Path, folder: &str) -> Result<Option<Self>, Damage> {
-        let file = FileSource::new(File::open(path)?)?;
+        let file = FileSource::new(directory::open(path)?)?;
         if !is_archive(&file) {
             let size = file.size();
             return Ok(Some(Self::of(file, 0, size)));

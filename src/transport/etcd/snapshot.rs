@@ -1,13 +1,12 @@
 //! Streams a snapshot to a file of the caller, who gives it its name when it is complete and on the disk.
 
-use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use super::convert::header;
 use super::errors;
 use super::link::Link;
+use crate::base::directory;
 use crate::base::hash::{Sha256, hex};
 use crate::op::{CallError, EtcdAnswer, Fault, THIS_MACHINE, Watch};
 
@@ -55,7 +54,7 @@ pub(super) async fn take(link: &Link, path: &Path, watch: &dyn Watch) -> Result<
         let fault = Fault::of_disk(&error);
         CallError::new(fault, WHAT, THIS_MACHINE, format!("{}: {error}", path.display()))
     };
-    let mut file = open(path).map_err(on_disk)?;
+    let mut file = directory::create(path).map_err(on_disk)?;
     let mut client = link.client.clone();
     let (_, _, revision) = header(client.status().await.map_err(failed)?.header());
     let mut blobs = client.snapshot().await.map_err(failed)?;
@@ -68,12 +67,6 @@ pub(super) async fn take(link: &Link, path: &Path, watch: &dyn Watch) -> Result<
     let bytes = digests.bytes;
     let (sha256, blake3) = digests.finish().map_err(|why| CallError::new(Fault::Garbage, WHAT, &link.endpoint, why))?;
     Ok(EtcdAnswer::Snapshot { bytes, sha256, blake3, revision })
-}
-
-/// Creates a private file, or empties the existing one.
-fn open(path: &Path) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
 #[cfg(test)]

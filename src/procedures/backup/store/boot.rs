@@ -13,7 +13,10 @@ use std::path::Path;
 use client::{Hashed, ServedContent};
 use tools::Tools;
 
-use super::{Library, is_path, unreadable};
+use super::{Library, disk_error, link_or_copy, on_disk, unreadable, workspace};
+use crate::base::clock;
+use crate::base::draft::{self, FolderDraft};
+use crate::base::id::RunId;
 use crate::etcd_files::hash_kv::hash_kv;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::{Form, Proof, StoredBackup, data_dir};
@@ -61,10 +64,16 @@ impl Library {
         let tools = tools::find(kept, self.tools.as_deref()).await.map_err(BootFailure::NotTried)?;
         // etcd's programs can open the file by its path as long as `plain` exists.
         let plain = self.plain(kept).map_err(BootFailure::Failed)?;
-        let kept = &StoredBackup::new(kept.manifest.clone(), plain.path().display().to_string());
-        let name = &kept.manifest.name;
-        let name = if is_path(name) { format!("etcdops-{}", std::process::id()) } else { name.clone() };
-        let draft = self.draft(&format!("boot-{name}"), WHAT).map_err(BootFailure::Failed)?;
+        let parent = workspace(&self.folder);
+        draft::sweep(&parent);
+        let draft = FolderDraft::begin(&parent, &format!("boot-{}", RunId::new(clock::now())))
+            .map_err(|error| BootFailure::Failed(on_disk(WHAT, &error)))?;
+        let mut file = plain.path().to_owned();
+        if parent != self.folder && file.starts_with(&self.folder) {
+            file = tokio::task::block_in_place(|| link_or_copy(kept, &draft.folder().join("backup")))
+                .map_err(|error| BootFailure::Failed(disk_error(WHAT, draft.folder(), &error)))?;
+        }
+        let kept = &StoredBackup::new(kept.manifest.clone(), file.display().to_string());
         watch.line("restores it into a throw-away folder");
         process::restore(kept, draft.folder(), &tools).await?;
         watch.line("starts etcd from it");

@@ -24,6 +24,7 @@ pub(super) use self::listing::Listing;
 use super::aws::{Access, AwsEnvironment, access};
 use super::shelf::{LONGEST, MANIFEST, parse};
 use super::take::to_json;
+use crate::base::directory;
 use crate::base::hash::Sha256Writer;
 use crate::cluster::host::OffSite;
 use crate::etcd_files::{Manifest, StoredBackup};
@@ -194,7 +195,7 @@ impl ObjectBucket {
         watch: &dyn Watch,
     ) -> Result<String, CallError> {
         let unread = |error: std::io::Error| super::unreadable(from, error);
-        let mut source = tokio::fs::File::open(from).await.map_err(unread)?;
+        let mut source = tokio::fs::File::from_std(directory::open(from).map_err(unread)?);
         let mut digest = Sha256Writer::new(std::io::sink());
         let (mut buffer, mut done) = (vec![0; 1 << 20], 0);
         loop {

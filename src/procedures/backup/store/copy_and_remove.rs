@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::intake::{check_digest, copy_into};
 use super::{Library, in_use, on_disk, publish, refused, shelf, unnamed_file};
+use crate::base::directory;
 use crate::base::draft::{self, FolderDraft};
 use crate::base::ownership::{self, Kind};
 use crate::etcd_files::StoredBackup;
@@ -47,7 +48,7 @@ impl Library {
     ) -> Result<StoredBackup, CallError> {
         let (from, folder) = (Path::new(&kept.path), draft.folder());
         let copy = || -> io::Result<(File, String)> {
-            let source = File::open(from)?;
+            let source = directory::open(from)?;
             let total = source.metadata()?.len();
             copy_into(source, total, folder, watch)
         };
@@ -89,7 +90,7 @@ impl Library {
                 continue;
             };
             // A new backup of this name may be in the making.
-            match owned.rename(&self.folder.join(format!(".{name}{}", draft::DELETED))) {
+            match owned.rename(&format!(".{name}{}", draft::DELETED)) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 moved => moved.map_err(|error| failed(name, &error))?,
             }

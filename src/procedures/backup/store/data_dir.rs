@@ -1,9 +1,9 @@
 //! Builds the data directory for a restore that does not use etcd's tools.
 
-use std::fs::File;
 use std::path::Path;
 
 use super::{Library, refused};
+use crate::base::directory;
 use crate::etcd_files::restore::{Restoration, build};
 use crate::etcd_files::source::FileSource;
 use crate::op::host::restore::Build;
@@ -29,7 +29,8 @@ impl Library {
 pub fn with_archive(restore: &Restore, file: &Path) -> Result<Restore, String> {
     let Some(wanted) = restore.build.as_deref() else { return Ok(restore.clone()) };
     // The host patches this very file, so a database inside an archive must not be accepted.
-    let source = File::open(file).and_then(FileSource::new).map_err(|error| format!("{}: {error}", file.display()))?;
+    let source =
+        directory::open(file).and_then(FileSource::new).map_err(|error| format!("{}: {error}", file.display()))?;
     let restoration = Restoration {
         members: &parse_initial_cluster(&restore.initial_cluster)?,
         name: &restore.name,

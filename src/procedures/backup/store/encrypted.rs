@@ -2,14 +2,14 @@
 //! with this process, however it ends.
 
 use std::collections::HashMap;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, BufWriter, Read};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 
 use super::take::check_written;
 use super::{Library, disk_error, refused, shelf, unnamed_file};
+use crate::base::directory;
 use crate::base::encryption::{NotDecrypted, PrivateKeys, Recipients, decrypt, encrypt, given};
 use crate::base::files::existing_folder;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
@@ -84,7 +84,7 @@ impl Library {
         let mut encrypted =
             write_encrypted(file, &path, &recipients).map_err(|error| disk_error(what, &path, &error))?;
         encrypted.content_read = manifest.verified.as_ref().map(|verified| verified.at);
-        let back = File::open(&path).map_err(|error| disk_error(what, &path, &error))?;
+        let back = directory::open(&path).map_err(|error| disk_error(what, &path, &error))?;
         let back = blake3_of(&back).map_err(|damage| refused(what, damage))?;
         check_written(back == encrypted.blake3, what, &path)?;
         manifest.encrypted = Some(encrypted);
@@ -135,7 +135,8 @@ impl Library {
     }
 
     fn open(&self, kept: &StoredBackup) -> Result<Box<dyn Read>, CallError> {
-        let file = File::open(&kept.path).map_err(|error| failed(kept, Fault::of_disk(&error), &error.to_string()))?;
+        let file =
+            directory::open(&kept.path).map_err(|error| failed(kept, Fault::of_disk(&error), &error.to_string()))?;
         let keys = self.private_keys().map_err(|why| failed(kept, Fault::Auth, &why))?;
         decrypt(file, &keys).map_err(|why| {
             let fault = match why {
@@ -184,11 +185,11 @@ fn key_comment(key: &str) -> &str {
 
 /// Writes the encrypted file, private and synced to the disk.
 fn write_encrypted(file: &File, to: &Path, recipients: &Recipients) -> io::Result<Encrypted> {
-    let goal = OpenOptions::new().write(true).create_new(true).mode(0o600).open(to)?;
+    let goal = directory::create_new(to)?;
     let goal = Sha256Writer::new(Blake3Writer::new(BufWriter::with_capacity(1 << 20, goal)));
     // Opened again, so that it is read from the beginning.
     let plain = unnamed_file::path(file);
-    let mut packed = zstd::stream::read::Encoder::new(File::open(&plain)?, LEVEL)?;
+    let mut packed = zstd::stream::read::Encoder::new(directory::open(&plain)?, LEVEL)?;
     let (goal, sha256) = encrypt(&mut packed, goal, recipients)?.finish();
     let (goal, blake3) = goal.finish();
     let goal = goal.into_inner()?;

@@ -11,6 +11,7 @@ use super::derived::Derived;
 use super::intake::copy_into;
 use super::take::check_written;
 use super::{Library, SNAPSHOT, unnamed_file, unreadable};
+use crate::base::directory;
 use crate::etcd_files::archive::{ArchiveFile, entries};
 use crate::etcd_files::data_dir::DATABASE;
 use crate::etcd_files::salvage::{DamagedCopy, salvage};
@@ -84,7 +85,7 @@ fn with_log(
         return Ok(None);
     }
     let source = |entry: &ArchiveFile| -> io::Result<FileSource> {
-        Ok(SourcePart::of(File::open(archive)?, entry.offset, entry.size))
+        Ok(SourcePart::of(directory::open(archive)?, entry.offset, entry.size))
     };
     let segments = entries.iter().filter_map(|entry| {
         let name: SegmentName = entry.path.strip_prefix("member/wal/")?.parse().ok()?;
@@ -102,7 +103,7 @@ fn with_log(
 
 /// The content of the archive, and its files.
 fn read(archive: &Path, manifest: &Manifest) -> Result<(Inspected, Vec<ArchiveFile>), CallError> {
-    let open = || File::open(archive).map_err(|error| unreadable(archive, error));
+    let open = || directory::open(archive).map_err(|error| unreadable(archive, error));
     let wanted = match manifest.blake3 {
         Some(_) => WantedDigests::Blake3,
         None => WantedDigests::Both,
@@ -115,7 +116,7 @@ fn read(archive: &Path, manifest: &Manifest) -> Result<(Inspected, Vec<ArchiveFi
 
 /// The content of a file in the archive.
 pub(super) fn part(archive: &Path, entry: &ArchiveFile) -> io::Result<Take<File>> {
-    let mut source = File::open(archive)?;
+    let mut source = directory::open(archive)?;
     source.seek(SeekFrom::Start(entry.offset))?;
     Ok(source.take(entry.size))
 }

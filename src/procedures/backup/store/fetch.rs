@@ -1,14 +1,13 @@
 //! Copies the archive of a data directory from a host into the library.
 
-use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::Duration;
 
 use super::take::{check_written, read};
 use super::{ARCHIVE, Library, disk_error, publish, unreadable};
 use crate::base::clock;
+use crate::base::directory;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::cluster::member::Id;
 use crate::etcd_files::{BackupSource, How, Manifest, WantedDigests};
@@ -61,9 +60,7 @@ pub(super) fn with_identity(source: &BackupSource, identity: Option<(Id, Id)>) -
 /// Downloads the archive in parts, each over a connection that may be a new one. Returns its SHA-256 and BLAKE3.
 async fn download(fetch: &Fetch, to: &Path, hosts: &Hosts, watch: &dyn Watch) -> Result<(String, String), CallError> {
     let failed = |error: io::Error| disk_error("fetch a backup", to, &error);
-    let mut options = OpenOptions::new();
-    let file = options.write(true).create(true).truncate(true).mode(0o600).open(to);
-    let file: File = file.map_err(failed)?;
+    let file = directory::create(to).map_err(failed)?;
     let mut goal = Sha256Writer::new(Blake3Writer::new(file));
     let mut done = 0;
     loop {

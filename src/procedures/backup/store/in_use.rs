@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
 
+use crate::base::directory;
 use crate::transport::lock;
 
 /// The backups that this process has used last, the oldest first.
@@ -27,7 +28,7 @@ fn try_lock(
     take: fn(&File) -> Result<(), TryLockError>,
     tries: usize,
 ) -> Result<Option<File>, InUse> {
-    let Ok(file) = File::open(directory) else { return Ok(None) };
+    let Ok(file) = directory::open(directory) else { return Ok(None) };
     for attempt in 0..tries {
         if attempt > 0 {
             std::thread::sleep(PAUSE);

@@ -14,6 +14,7 @@ use super::{
     ARCHIVE, Library, SNAPSHOT, STRIDE, disk_error, pack, publish, refused, shelf, stored_sha256, unnamed_file,
 };
 use crate::base::clock;
+use crate::base::directory;
 use crate::base::files::{existing_folder, free_space};
 use crate::base::hash::{Sha256Writer, sha256_reader};
 use crate::etcd_files::{BackupSource, How, Inspected, Manifest, Shelf, StoredBackup, inspect_any};
@@ -150,7 +151,7 @@ impl Library {
         if !metadata.is_file() {
             return Err("it is neither a file nor a folder: write it to a file first".to_owned());
         }
-        let file = File::open(from).map_err(|error| error.to_string())?;
+        let file = directory::open(from).map_err(|error| error.to_string())?;
         at_rest(&file)?;
         let changed = metadata.modified().ok().and_then(|at| Timestamp::try_from(at).ok());
         let unpacked = Unpacker::new(&folder, free, self.private_keys(), watch).unpacked(&file)?;

@@ -40,6 +40,7 @@ pub use hung::{CHECK_FILE_SERVER, STORE_TIMEOUT};
 pub use off_site::sent;
 pub use outside::is_path;
 pub use preview::PreviewTransport;
+pub use sharing::{link_or_copy, register, workspace};
 pub use shelf::list;
 pub(crate) use undo_records::{KEY_LIST_PREFIX, KEY_RECORD_AGE};
 
@@ -89,7 +90,7 @@ impl Library {
     /// Creates nothing before the first backup. `None`: the inventory names no store.
     pub fn of(cluster: &ClusterConfig) -> Option<Self> {
         Some(Self {
-            folder: cluster.library()?,
+            folder: register(cluster)?,
             cluster: cluster.name.clone(),
             group: cluster.backups.group.clone(),
             encryption: cluster.backups.encrypt.clone(),

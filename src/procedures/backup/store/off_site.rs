@@ -1,7 +1,6 @@
 //! Copies of backups away from this machine: sent there, and fetched from there.
 
-use std::fs::{File, OpenOptions};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,8 +10,9 @@ use rustix::fs::OFlags;
 use super::bucket::{Listing, ObjectBucket};
 use super::take::digest;
 use super::{Library, disk_error, on_disk, publish, shelf, stored_sha256, unreadable};
+use crate::base::directory::{self, Entry};
 use crate::base::draft::FolderDraft;
-use crate::base::files::write_private;
+use crate::base::files::{LONGEST_TEXT, read_limited, write_private};
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
 use crate::etcd_files::off_site::{Deletions, Failed, OffSiteCopies, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo};
@@ -167,7 +167,7 @@ impl Library {
         }
         let name = format!("{}.copy", manifest.name);
         let draft = FolderDraft::begin(&self.folder, &name).map_err(|error| on_disk(&what, &error))?;
-        let source = File::open(path).map_err(|error| unreadable(path, error))?;
+        let source = directory::open(path).map_err(|error| unreadable(path, error))?;
         tokio::task::block_in_place(|| self.store((&source, draft.folder(), &[]), &mut manifest, &what, watch))?;
         if manifest.encrypted.is_none() {
             let why = "backups are not encrypted, and copies leave this machine: set `backups.encrypt`";
@@ -216,7 +216,7 @@ impl Library {
         };
         let draft = self.draft(name, &what)?;
         let path = draft.folder().join(&copy.manifest.file);
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
+        let file = directory::create_new(&path);
         let file = file.map_err(|error| disk_error(&what, &path, &error))?;
         let digest = bucket.get(&copy, file, watch).await?;
         let manifest = copy.manifest;
@@ -248,8 +248,7 @@ impl Library {
     async fn lock(&self, watch: &dyn Watch) -> Result<File, CallError> {
         let path = self.folder.join(LOCK);
         let failed = |error: std::io::Error| disk_error("copy the backups", &path, &error);
-        let flags = OFlags::NOFOLLOW.bits().cast_signed();
-        let file = OpenOptions::new().create(true).append(true).mode(0o600).custom_flags(flags).open(&path);
+        let file = Entry::at(&path).and_then(|lock| lock.open(OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW));
         let file = file.map_err(failed)?;
         self.share_own_entries();
         while let Err(error) = file.try_lock() {
@@ -265,7 +264,7 @@ impl Library {
 
 /// The last known state of the copies. A record that cannot be read counts as empty: the places themselves have the facts.
 pub fn sent(folder: &Path) -> Sent {
-    let text = std::fs::read(folder.join(RECORD)).unwrap_or_default();
+    let text = read_limited(&folder.join(RECORD), LONGEST_TEXT).unwrap_or_default();
     let found: Sent = serde_json::from_slice(&text).unwrap_or_default();
     match format::known(Some(&found.schema), SENT_FORMAT, None) {
         Ok(_) => found,

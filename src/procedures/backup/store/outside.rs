@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use super::check::damaged_error;
 use super::intake::{check_digest, read};
 use super::{Library, refused, shelf};
+use crate::base::directory;
 use crate::base::files::scratch_dir;
 use crate::base::hash::sha256_reader;
 use crate::cluster::host::{Encrypt, Keep};
@@ -70,7 +71,7 @@ impl Library {
         let Some(mut own) = shelf::outside(Path::new(path)).map_err(|why| refused(what, why))? else {
             return Ok(None);
         };
-        let digest = File::open(&own.path).and_then(sha256_reader).map_err(|error| refused(what, error))?.0;
+        let digest = directory::open(&own.path).and_then(sha256_reader).map_err(|error| refused(what, error))?.0;
         check_digest(&own, &digest, what)?;
         own.undecryptable = self.can_decrypt(&own).err().map(|error| error.message);
         Ok(Some(own))

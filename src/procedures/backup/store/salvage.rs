@@ -1,11 +1,11 @@
 //! Makes a backup that a restore accepts from the readable parts of damaged data directories.
 
-use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use super::fetch::{PART, PART_BOUND};
 use super::{Library, SNAPSHOT, disk_error, hosts_missing, publish, refused, shelf, unnamed_file, unreadable};
+use crate::base::directory;
 use crate::cluster::member::Id;
 use crate::etcd_files::data_dir::DATABASE;
 use crate::etcd_files::salvage::{DamagedCopy, SalvagedBackup, salvage};
@@ -116,7 +116,7 @@ fn local(from: &Damaged) -> Result<DamagedCopy, String> {
     let names = log.as_ref().and_then(|folder| std::fs::read_dir(folder).ok());
     let names = names.into_iter().flatten().flatten();
     let names = segments(names.filter_map(|entry| entry.file_name().into_string().ok()));
-    let open = |path: &Path| File::open(path).and_then(FileSource::new).ok();
+    let open = |path: &Path| directory::open(path).and_then(FileSource::new).ok();
     let log: Vec<FileSource> = names.iter().filter_map(|name| open(&log.as_ref()?.join(name))).collect();
     let database = open(&database);
     if database.is_none() && log.is_empty() {

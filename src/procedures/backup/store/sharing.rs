@@ -1,14 +1,17 @@
 //! A backup store that the accounts of one Unix group share.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::Access;
 
-use super::shelf::{self, MANIFEST};
+use super::shelf;
 use super::{CHECK_FILE_SERVER, Library, STORE_TIMEOUT, off_site, on_disk, refused, undo_records};
-use crate::base::files::{create_private_dir, existing_folder, write_private};
+use crate::base::directory::{self, Directory};
+use crate::base::files::{create_private_dir, existing_folder, read_limited, scratch_dir, write_private};
 use crate::base::group::Group;
 use crate::base::quote::quote;
+use crate::cluster::host::ClusterConfig;
+use crate::etcd_files::StoredBackup;
 use crate::op::CallError;
 
 /// The last known state that an operator has accepted or restored.
@@ -52,6 +55,17 @@ impl Library {
 
     fn check_permissions(&self) -> Result<(), NoAccess> {
         self.group()?;
+        if let Err(error) = Directory::open(&self.folder)
+            && error.kind() == std::io::ErrorKind::InvalidInput
+        {
+            return Err(NoAccess {
+                why: format!("cannot use the backup store: {error}"),
+                hint: format!(
+                    "check who created the link, then replace it with a directory or a bind mount: ls -ld {}",
+                    quote(&self.folder.to_string_lossy())
+                ),
+            });
+        }
         let directory = existing_folder(&self.folder);
         if rustix::fs::access(&directory, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)
             != Err(rustix::io::Errno::ACCESS)
@@ -83,20 +97,32 @@ impl Library {
 
     /// Opens all that this account has in the store to the group, including backups from before the store was shared.
     pub(crate) fn share_own_entries(&self) {
-        let (Ok(Some(group)), Ok(entries)) = (self.group(), std::fs::read_dir(&self.folder)) else { return };
-        for entry in entries.flatten() {
-            if is_of_etcdops(&entry.path(), &entry.file_name().to_string_lossy()) {
-                // The next change tries again, and a restore plan names every backup that it cannot read.
-                let _ = group.share(&entry.path(), 2);
+        let (Ok(Some(group)), Ok(directory)) = (self.group(), Directory::open(&self.folder)) else { return };
+        // After an error, the next change tries again. A restore plan names every backup that it cannot read.
+        let _ = self.share_entries(group, &directory);
+        let undo = directory.entry(undo_records::DIRECTORY);
+        let _ = group.share_entry(&undo, 0).and_then(|()| self.share_entries(group, &undo.open_directory()?));
+    }
+
+    /// Drafts, backups of other clusters and files of other programs stay as they are.
+    fn share_entries(&self, group: Group, directory: &Directory) -> std::io::Result<()> {
+        let names = directory.names()?;
+        for name in names.iter().filter_map(|name| name.to_str()) {
+            let entry = directory.entry(name);
+            let manifest = || shelf::stored_manifest(entry.path().parent()?, name).ok()?;
+            if [off_site::RECORD, off_site::LOCK].contains(&name)
+                || name.starts_with(undo_records::KEY_LIST_PREFIX)
+                || manifest().is_some_and(|manifest| manifest.cluster == self.cluster)
+            {
+                let _ = group.share_entry(&entry, 1);
             }
         }
+        Ok(())
     }
 
     /// The text of the accepted state, if there is one.
     pub fn accepted_state(&self) -> Option<Vec<u8>> {
-        let path = self.folder.join(ACCEPTED);
-        path.metadata().ok().filter(|file| file.is_file() && file.len() <= shelf::LONGEST)?;
-        std::fs::read(path).ok()
+        read_limited(&self.folder.join(ACCEPTED), shelf::LONGEST).ok()
     }
 
     pub fn set_accepted_state(&self, text: &[u8]) -> Result<(), CallError> {
@@ -107,9 +133,33 @@ impl Library {
     }
 }
 
-/// Drafts stay private, and files of other programs stay as they are.
-fn is_of_etcdops(path: &Path, name: &str) -> bool {
-    [off_site::RECORD, off_site::LOCK, undo_records::DIRECTORY].contains(&name)
-        || name.starts_with(undo_records::KEY_LIST_PREFIX)
-        || shelf::is_name(name) && path.join(MANIFEST).is_file()
+/// Returns the cluster's directory in its backup store, and guards all later access to it against links.
+pub fn register(cluster: &ClusterConfig) -> Option<PathBuf> {
+    cluster.library().inspect(|path| directory::register_store(path, cluster.backups.group.is_some()))
+}
+
+/// Where a temporary etcd keeps its data. etcd and its tools follow links, so they never run in a shared store.
+pub fn workspace(store: &Path) -> PathBuf {
+    if is_private(store) { store.to_owned() } else { scratch_dir() }
+}
+
+fn is_private(path: &Path) -> bool {
+    Directory::open(path).is_ok_and(|directory| !directory.is_shared())
+}
+
+/// Makes a backup available at `target` to another process, and returns the path of its file there.
+///
+/// `target` becomes a link. A backup in a shared store is copied instead, because its path could be redirected.
+pub fn link_or_copy(backup: &StoredBackup, target: &Path) -> std::io::Result<PathBuf> {
+    let file = std::path::absolute(&backup.path)?;
+    let source = file.parent().ok_or(std::io::ErrorKind::NotFound)?;
+    if is_private(source) {
+        std::os::unix::fs::symlink(source, target)?;
+    } else {
+        create_private_dir(target).map_err(std::io::Error::other)?;
+        for name in [backup.manifest.file.as_str(), shelf::MANIFEST] {
+            std::io::copy(&mut directory::open(source.join(name))?, &mut directory::create_new(&target.join(name))?)?;
+        }
+    }
+    Ok(target.join(&backup.manifest.file))
 }

@@ -5,6 +5,8 @@ use std::path::Path;
 
 use super::place;
 use super::sharing::HOW_TO_SHARE;
+use crate::base::directory::{self, Directory};
+use crate::base::files::read_limited;
 use crate::base::format;
 use crate::etcd_files::off_site::newest_first;
 use crate::etcd_files::{Manifest, Shelf, StoredBackup, manifest};
@@ -41,14 +43,13 @@ pub fn list(folder: &Path) -> Result<Shelf, CallError> {
         let why = if is_denied { format!("permission denied; {HOW_TO_SHARE}") } else { error.to_string() };
         CallError::new(Fault::Refused, "list the backups", place(folder), why)
     };
-    let entries = match std::fs::read_dir(folder) {
-        Ok(entries) => entries,
+    let names = match Directory::open(folder).and_then(|directory| directory.names()) {
+        Ok(names) => names,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Shelf::default()),
         Err(error) => return Err(failed(&error)),
     };
     let mut shelf = Shelf::default();
-    for entry in entries {
-        let name = entry.map_err(|error| failed(&error))?.file_name();
+    for name in names {
         let name = name.to_string_lossy();
         if !is_folder(&name) {
             continue;
@@ -101,20 +102,10 @@ pub(super) fn outside(path: &Path) -> Result<Option<StoredBackup>, String> {
 
 fn read_manifest(folder: &Path, name: &str) -> Result<Option<Manifest>, String> {
     let path = folder.join(name).join(MANIFEST);
-    let size = match std::fs::metadata(&path) {
-        Ok(metadata) => metadata.len(),
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
-            return Ok(None);
-        }
-        Err(error) => return Err(format!("{}: {error}", path.display())),
-    };
-    if size > LONGEST {
-        return Err(format!("{} has {size} bytes: no manifest", path.display()));
-    }
-    match std::fs::read(&path) {
+    match read_limited(&path, LONGEST) {
         Ok(text) => parse(&text, name, &path.display().to_string()).map(Some),
-        // Another process has just removed the backup.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => Err(error.to_string()),
         Err(error) => Err(format!("{}: {error}", path.display())),
     }
 }
@@ -151,10 +142,11 @@ struct ManifestHeader {
 
 /// Why the file is not whole. An interrupted copy may have the manifest, whose name comes first, and only a part of the file.
 fn incomplete(file: &Path, size: u64) -> Option<String> {
-    match std::fs::metadata(file) {
+    match directory::open(file).and_then(|file| file.metadata()) {
         Ok(metadata) if metadata.len() == size => None,
         Ok(metadata) => Some(format!("it has {} bytes, not {size}", metadata.len())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Some("the file is gone".to_owned()),
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => Some(error.to_string()),
         // That the file cannot be read now says nothing about it.
         Err(_) => None,
     }

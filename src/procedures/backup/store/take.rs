@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::{Library, SNAPSHOT, disk_error, publish, unreadable};
+use crate::base::directory;
 use crate::cluster::member::Id;
 use crate::etcd_files::{
     BackupSource, Damage, Form, How, Inspected, Manifest, WantedDigests, blake3_of, inspect, inspect_archive,
@@ -104,7 +105,7 @@ fn unexpected_answer(take: &TakeSnapshot, answer: &EtcdAnswer) -> CallError {
 /// Syncs the file to the disk, outside the threads of the async runtime.
 async fn sync(path: &Path) -> Result<(), CallError> {
     let own = path.to_owned();
-    let syncing = tokio::task::spawn_blocking(move || File::open(&own)?.sync_all());
+    let syncing = tokio::task::spawn_blocking(move || directory::open(&own)?.sync_all());
     let synced = syncing.await.unwrap_or_else(|error| Err(io::Error::other(error)));
     synced.map_err(|error| disk_error(WHAT, path, &error))
 }
@@ -132,7 +133,7 @@ async fn in_background<T: Send + 'static>(
     work: impl FnOnce(File) -> Result<T, Damage> + Send + 'static,
 ) -> Result<Result<T, Damage>, CallError> {
     let own = path.to_owned();
-    let reading = tokio::task::spawn_blocking(move || match File::open(&own) {
+    let reading = tokio::task::spawn_blocking(move || match directory::open(&own) {
         Ok(file) => work(file),
         // The manifest exists without the file: this is permanent.
         Err(error) if error.kind() == io::ErrorKind::NotFound => Err(Damage::file("the file is gone")),

@@ -1,22 +1,22 @@
 //! Files without a name, in which backups are made: no other process can open them, and they disappear with this process, however it
 //! ends.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Seek, SeekFrom};
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, Mode, OFlags};
 
+use crate::base::directory::{Directory, Entry};
+use crate::base::file_draft::FileDraft;
+
 /// A new file on the disk of this folder.
 pub(super) fn create(folder: &Path) -> io::Result<File> {
-    let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
-    match rustix::fs::open(folder, flags, Mode::RUSR | Mode::WUSR) {
-        Ok(opened) => Ok(File::from(opened)),
-        // Not every file system supports this: then the file gets a name that is removed at once.
-        Err(_) => tempfile::tempfile_in(folder),
-    }
+    Entry::at(folder)?.open(OFlags::TMPFILE | OFlags::RDWR).or_else(|_| {
+        // Not every file system supports `O_TMPFILE`. Dropping the draft removes its name.
+        FileDraft::beside(&Directory::open(folder)?.entry("unnamed"))?.file().try_clone()
+    })
 }
 
 /// The path at which this process, and the programs that it starts, can open the file again while it is held.
@@ -29,12 +29,13 @@ pub(super) fn link(file: &File, to: &Path) -> io::Result<()> {
     // If it was made with a name, its mode depends on the umask.
     rustix::fs::fchmod(file, Mode::RUSR | Mode::WUSR)?;
     file.sync_all()?;
-    if rustix::fs::linkat(CWD, path(file), CWD, to, AtFlags::SYMLINK_FOLLOW).is_ok() {
+    let to = Entry::at(to)?;
+    if rustix::fs::linkat(CWD, path(file), to.parent(), to.name(), AtFlags::SYMLINK_FOLLOW).is_ok() {
         return Ok(());
     }
     let mut from = file.try_clone()?;
     from.seek(SeekFrom::Start(0))?;
-    let mut goal = OpenOptions::new().write(true).create_new(true).mode(0o600).open(to)?;
+    let mut goal = to.create_new_file()?;
     io::copy(&mut from, &mut goal)?;
     goal.sync_all()
 }

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use tempfile::NamedTempFile;
 
 use super::handling::Handling;
 use super::refused;
-use crate::base::files::{create_private_dir, sync_dir, write_cache};
+use crate::base::directory::{self, Directory, Entry};
+use crate::base::file_draft::FileDraft;
+use crate::base::files::{create_private_dir, read_start, write_cache};
 use crate::base::format;
 use crate::base::hash::Blake3Writer;
 use crate::base::ownership::{self, Kind};
@@ -96,7 +97,7 @@ pub(super) struct WrittenKeys {
 /// A new list. Its digest becomes its name.
 pub(super) struct ListDraft {
     folder: PathBuf,
-    out: Blake3Writer<BufWriter<NamedTempFile>>,
+    out: Blake3Writer<BufWriter<FileDraft>>,
 }
 
 impl ListDraft {
@@ -115,7 +116,8 @@ impl ListDraft {
                 // Without the marker, the only consequence is that the directory is not deleted later.
                 let _ = ownership::mark_new_directory(folder, SCHEMA.as_bytes());
             }
-            let mut out = Blake3Writer::new(BufWriter::new(NamedTempFile::new_in(folder)?));
+            let mut out =
+                Blake3Writer::new(BufWriter::new(FileDraft::beside(&Directory::open(folder)?.entry("list"))?));
             writeln!(out, "{schema}")?;
             Ok(out)
         };
@@ -136,9 +138,7 @@ impl ListDraft {
         let (out, digest) = self.out.finish();
         let finish = || {
             let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
-            file.as_file().sync_all()?;
-            file.persist(self.folder.join(&digest))?;
-            sync_dir(&self.folder)
+            file.commit(&Entry::at(&self.folder.join(&digest))?)
         };
         finish().map_err(|error| failed(&error))?;
         Ok(digest)
@@ -160,7 +160,7 @@ pub struct KeyChangeList {
 
 impl KeyChangeList {
     pub(super) fn open(path: PathBuf) -> Result<Option<Self>, CallError> {
-        let file = match File::open(&path) {
+        let file = match directory::open(&path) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(failed(&error)),
@@ -180,14 +180,14 @@ impl KeyChangeList {
     pub(super) fn digest(&self) -> Result<String, CallError> {
         let read = || {
             let mut hash = Blake3Writer::new(io::sink());
-            io::copy(&mut File::open(&self.path)?, &mut hash)?;
+            io::copy(&mut directory::open(&self.path)?, &mut hash)?;
             Ok(hash.finish().1)
         };
         read().map_err(|error| failed(&error))
     }
 
     pub(super) fn progress(folder: &Path) -> WrittenKeys {
-        let text = std::fs::read(folder.join(PROGRESS)).unwrap_or_default();
+        let text = read_start(&folder.join(PROGRESS), u64::MAX).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()
     }
 

@@ -23,10 +23,10 @@ use std::collections::HashSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::base::clock;
 use crate::base::files::safe_name;
 use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
+use crate::base::{clock, directory};
 use crate::etcd_files::StoredBackup;
 use crate::op::keys::{KeyContent, KeySeen, KeysRestored};
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, LibraryAnswer, LibraryOp, Watch};
@@ -83,17 +83,13 @@ impl KeyRestorer<'_> {
     }
 
     fn forget_old_lists(self) {
-        let Ok(entries) = std::fs::read_dir(self.0.directory()) else {
-            return;
-        };
-        for entry in entries.flatten() {
-            let changed = entry.metadata().and_then(|metadata| metadata.modified()).ok();
+        for name in directory::names_in(self.0.directory()) {
+            let Some(Ok(_)) = name.strip_prefix(KEY_LIST_PREFIX).map(str::parse::<RunId>) else { continue };
+            let path = self.0.directory().join(name);
+            let changed = directory::open(&path).and_then(|list| list.metadata()?.modified()).ok();
             let age = changed.and_then(|at| std::time::SystemTime::from(clock::now()).duration_since(at).ok());
-            let name = entry.file_name();
-            let run = name.to_str().and_then(|name| name.strip_prefix(KEY_LIST_PREFIX));
-            let is_list = run.is_some_and(|run| run.parse::<RunId>().is_ok());
-            if is_list && age.is_some_and(|age| age > KEY_RECORD_AGE) {
-                let _ = ownership::delete(&entry.path(), Kind::KeyLists);
+            if age.is_some_and(|age| age > KEY_RECORD_AGE) {
+                let _ = ownership::delete(&path, Kind::KeyLists);
             }
         }
     }

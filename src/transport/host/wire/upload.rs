@@ -6,6 +6,7 @@ use std::path::Path;
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
+use crate::base::directory;
 use crate::op::Watch;
 
 /// The number of bytes that are read at a time.
@@ -19,7 +20,7 @@ pub(super) async fn send(
     pipe: &mut (dyn AsyncWrite + Send + Unpin),
     watch: &dyn Watch,
 ) -> io::Result<()> {
-    let mut rest = File::open(path).await?.take(size);
+    let mut rest = File::from_std(directory::open(path)?).take(size);
     let (mut portion, mut done) = (vec![0; PORTION], 0);
     while rest.limit() > 0 {
         let count = rest.read(&mut portion).await?;

@@ -1,6 +1,6 @@
 //! The temporary etcd: its data directory, its start and its end.
 
-use std::fs::{DirBuilder, File, OpenOptions};
+use std::fs::{DirBuilder, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
@@ -11,6 +11,7 @@ use tokio::process::Child;
 use super::BootFailure;
 use super::client::{self, CLIENT, PEER, ServedContent};
 use super::tools::{RestoreMethod, Tools};
+use crate::base::directory;
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::{Form, StoredBackup, archive};
 use crate::procedures::backup::store::extract::part;
@@ -59,7 +60,7 @@ pub(super) async fn restore(kept: &StoredBackup, folder: &Path, tools: &Tools) -
 
 /// Unpacks the data directory in the folder `of` of the archive.
 fn unpack(from: &Path, of: &str, data: &Path) -> io::Result<()> {
-    let source = FileSource::new(File::open(from)?)?;
+    let source = FileSource::new(directory::open(from)?)?;
     let entries = archive::entries(&source).map_err(|damage| io::Error::other(damage.to_string()))?;
     // Only created here: if the caller stops waiting, it removes these folders, and no file may appear after that.
     for folder in ["member/snap", "member/wal"] {
