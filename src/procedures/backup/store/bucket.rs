@@ -4,6 +4,7 @@
 
 mod client;
 mod errors;
+mod foreign_keys;
 mod listing;
 mod owned;
 

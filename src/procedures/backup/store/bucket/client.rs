@@ -11,7 +11,7 @@ use object_store::client::{
 };
 use reqwest::redirect::Policy;
 
-use super::PART;
+use super::{PART, foreign_keys};
 use crate::cluster::host::{OffSite, TlsFiles};
 use crate::procedures::backup::store::aws::Access;
 use crate::transport::tls::{Protocol, Tls, install_provider, no_tls};
@@ -65,6 +65,11 @@ impl S3Client {
     }
 
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        if let Some(prefix) = foreign_keys::listed_prefix(request.uri()) {
+            let (head, body) = self.downloads.call(request).await?.into_parts();
+            let page = foreign_keys::remove_from_page(&String::from_utf8_lossy(&body.bytes().await?), &prefix);
+            return Ok(HttpResponse::from_parts(head, page.into()));
+        }
         let allowance = upload_time(request.body().content_length());
         if allowance.is_zero() {
             return self.downloads.call(request).await;

@@ -13,6 +13,7 @@ use crate::etcd_files::off_site::newest_first;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::CallError;
 use crate::procedures::backup::store::shelf::{MANIFEST, is_name};
+use crate::procedures::backup::store::{ARCHIVE, SNAPSHOT};
 
 /// The number of directories that are read in parallel.
 const AT_ONCE: usize = 16;
@@ -82,9 +83,17 @@ impl ObjectBucket {
             found.map(|object| object.size)
         };
         let (mut copy, mut owned) = (None, None);
-        if size(MANIFEST).is_some()
-            && let Some(content) = self.read_small(&name, MANIFEST).await?
-        {
+        // Older versions wrote no marker, but every copy has an encrypted file with one of these names.
+        let is_own_file = |file: &str| {
+            file == MARKER_FILE || [SNAPSHOT, ARCHIVE].iter().any(|own| file.starts_with(own) && file.contains(".age"))
+        };
+        let may_be_copy = objects.iter().filter_map(|object| object.location.filename()).any(is_own_file);
+        let manifest = if size(MANIFEST).is_some() { self.read_small(&name, MANIFEST).await } else { Ok(None) };
+        // The manifest of another program may be archived, or closed to these credentials.
+        if let (Err(error), false) = (&manifest, may_be_copy) {
+            return Ok(Directory { name, copy: Some(Err(error.message.clone())), owned: None });
+        }
+        if let Some(content) = manifest? {
             owned = OwnedCopy::claim(Kind::Backup, &content, &name, &objects);
             copy = Some(self.parse_manifest(&name, &content).map(|manifest| {
                 let size = size(&manifest.file);
