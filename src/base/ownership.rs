@@ -36,6 +36,8 @@ pub enum Kind {
     KeyLists,
     /// One key list.
     KeyList,
+    /// The list of backups that an unfinished run needs.
+    Pin,
     Playground,
     /// The journal of a run, or the progress file next to it.
     RunFile,
@@ -67,6 +69,7 @@ impl Kind {
             Self::Draft => true,
             Self::ControlSockets => head.starts_with(b"Control sockets of etcdops"),
             Self::KeyLists | Self::KeyList => head.starts_with(b"etcdops/key-changes/v"),
+            Self::Pin => contains("\"etcdops/pin/v"),
             Self::Playground => contains("\"etcdops/playground/v"),
             Self::RunFile => contains("\"etcdops/journal/v"),
             Self::ClusterRecord => contains("\"etcdops/record/v"),
@@ -82,7 +85,7 @@ impl Kind {
             Self::Playground => Location::Inside("playground.json"),
             Self::KeyLists => Location::AnyInside,
             Self::RunFile => Location::Beside("journal.jsonl"),
-            Self::KeyList | Self::ClusterRecord | Self::TimerUnit => Location::Itself,
+            Self::KeyList | Self::Pin | Self::ClusterRecord | Self::TimerUnit => Location::Itself,
         }
     }
 

@@ -15,7 +15,7 @@ use crate::engine::run::{left, operator};
 use crate::session::adopt;
 use crate::session::closing::{Inventory, conclude};
 use crate::session::inventory_change::Update;
-use crate::session::{Context, Exit, Failure, act, inventory_change, secrets};
+use crate::session::{Context, Exit, Failure, act, inventory_change, pins, secrets};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ResumeArgs {
@@ -36,6 +36,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     let (mut run, from) = choice::find(context, args.run.as_deref(), args.from.clone()).await?;
     let stored = &mut run.stored;
     if matches!(stored.state.ended, Some(RunOutcome::Done)) {
+        pins::release(context, &stored.plan).await;
         if !runs::abandon::clear_old_markers(context, stored).await? {
             context.ui.say(&format!("Run {} is already done. Nothing to resume.", stored.id));
         }
@@ -61,6 +62,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     if from.is_none()
         && let Some(later) = adopt::ended_elsewhere(&run, &transport).await?
     {
+        pins::release(context, &stored.plan).await;
         context.ui.say(&adopt::end_in_words(&later));
         if args.write_inventory {
             inventory_change::after(context, &settings, &transport, &later.plan, Update::Write).await?;
@@ -86,6 +88,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     adopt::refuse_if_continued_elsewhere(&run, &transport).await?;
     let journal = run.open()?;
     let interrupt = crate::session::signals::listen(&context.ui);
+    pins::add(context, &stored.plan).await;
     let run_context = RunContext {
         transport: &transport,
         journal: Box::new(journal),

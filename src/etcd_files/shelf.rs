@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::lineage::Whose;
 use super::manifest::{Form, Manifest};
+use crate::base::id::RunId;
 use crate::cluster::member::Id;
 
 /// A backup and its path.
@@ -22,14 +23,24 @@ pub struct StoredBackup {
     /// The backup is only expected, for a plan that is shown before it exists. Its keys can be neither read nor counted.
     #[serde(skip)]
     pub is_forecast: bool,
-    /// Another process uses it, so the retention rules do not delete it now.
     #[serde(skip)]
-    pub is_in_use: bool,
+    pub protection: Option<Protection>,
+}
+
+/// Why retention keeps a backup regardless of its rules.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Protection {
+    /// This unfinished run needs it.
+    Pinned(RunId),
+    /// Another process has selected it, for example for a plan that awaits confirmation.
+    InUse,
+    /// Its manifest names another cluster, so it does not count toward any rule either.
+    OtherCluster,
 }
 
 impl StoredBackup {
     pub fn new(manifest: Manifest, path: String) -> Self {
-        Self { manifest, path, undecryptable: None, is_forecast: false, is_in_use: false }
+        Self { manifest, path, undecryptable: None, is_forecast: false, protection: None }
     }
 }
 

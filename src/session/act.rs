@@ -313,6 +313,7 @@ pub(crate) async fn carry_out(
     let (known, record) = refused.map_or((0, None), |earlier| (earlier.bytes, Some("")));
     let journal = store.open(&plan.run, known, record).map_err(|error| Failure::of(Exit::Refused, &error))?;
     let interrupt = super::signals::listen(&context.ui);
+    super::pins::add(context, plan).await;
     let run_context = RunContext {
         transport,
         journal: Box::new(journal),

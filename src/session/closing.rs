@@ -39,6 +39,9 @@ pub(crate) async fn conclude(
     inventory: Inventory<'_>,
 ) -> Result<(), Failure> {
     let ui = &context.ui;
+    if matches!(ending.outcome, RunOutcome::Done | RunOutcome::Refused) {
+        super::pins::remove_ended(context, plan).await;
+    }
     let is_checked = plan.locks_hosts() && ending.outcome != RunOutcome::Refused;
     let is_in_a_hurry = ending.outcome != RunOutcome::Done && super::signals::listen(ui).stop_now();
     let observed = if is_checked && !is_in_a_hurry {

@@ -48,6 +48,11 @@ impl BackupCommands<'_> {
                 return Err(no_such_backup(&self.settings.cluster.name, &found, name));
             }
             self.check_ownership(name)?;
+            if let Some(run) = self.transport.library().and_then(|store| store.pinned_by(name)) {
+                return Err(Failure::refused(format!("cannot remove {name}: unfinished run {run} needs it"))
+                    .cause(UNDONE)
+                    .hint(format!("finish the run: etcdops resume {run}\nor abandon it: etcdops runs abandon {run}")));
+            }
             if !leaving.contains(name) {
                 leaving.push(name.clone());
             }

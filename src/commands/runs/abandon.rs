@@ -28,7 +28,7 @@ use crate::session::adopt::{self, AdoptedRun};
 use crate::session::confirm::confirm;
 use crate::session::manual::{Units, manual};
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, shared_runs};
+use crate::session::{Context, Exit, Failure, pins, shared_runs};
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunStanding};
 
@@ -41,9 +41,13 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
     };
     let (run, from) = (name.as_str(), from.as_deref());
     let run = match from {
-        None => AdoptedRun::own(find(&context.runs(), Some(run)).map_err(|failure| {
-            failure.hint("if it was started on another machine: etcdops runs abandon RUN --from HOST")
-        })?),
+        None => match find(&context.runs(), Some(run)) {
+            Ok(stored) => AdoptedRun::own(stored),
+            Err(failure) => {
+                let hint = "if it was started on another machine: etcdops runs abandon RUN --from HOST";
+                return super::unrecorded::release_pin(context, run, yes).await?.ok_or_else(|| failure.hint(hint));
+            }
+        },
         Some(host) => {
             let (settings, transport) = context.connected().await?;
             let run = adopt::parse_full_name(run)?;
@@ -56,6 +60,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
     let stored = &run.stored;
     let state = runs_view::standing(&stored.state);
     if matches!(state, RunStanding::Done | RunStanding::Refused) {
+        pins::release(context, &stored.plan).await;
         if !clear_old_markers(context, stored).await? {
             context.ui.say(&format!("Run {} has already finished. Nothing to abandon.", stored.id));
         }
@@ -67,6 +72,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
     if from.is_none()
         && let Some(later) = adopt::ended_elsewhere(&run, &transport).await?
     {
+        pins::release(context, &stored.plan).await;
         context.ui.say(&adopt::end_in_words(&later));
         return Ok(Exit::Done);
     }
@@ -177,6 +183,7 @@ async fn give_up(
     report_unfinished_members(context, stored, transport).await;
     // A host that does not answer keeps its marker, and must not keep etcd stopped on the others.
     let started = restarts.run(context, settings, transport).await;
+    pins::release(context, &stored.plan).await;
     if let (Err(_), Err(uncleared)) = (&started, &cleared) {
         ui.warn(&uncleared.one_line());
     }

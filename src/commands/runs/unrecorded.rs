@@ -1,4 +1,4 @@
-//! A run with markers but without any record: it was interrupted while it set them, and its machine is lost.
+//! Abandons a run that has left markers or a pin, but no journal that this account can read.
 
 use futures_util::future::join_all;
 
@@ -9,7 +9,7 @@ use crate::engine::run::consent::{Question, QuestionKind};
 use crate::engine::run::lock;
 use crate::op::host::Marker;
 use crate::session::confirm::confirm;
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, pins};
 use crate::transport::Transport;
 
 /// Clears the run's markers. If it is still running after all, it stops before its first change, because they are gone.
@@ -50,6 +50,29 @@ pub(super) async fn give_up(
     };
     confirm(context, &question, yes, "nothing was changed").await?;
     let cleared = clear_markers(cluster, run, transport, &format!(" --from {from}")).await;
+    if let Some((store, pin)) = pins::find(cluster, run).await {
+        pins::remove(context, &store, &pin).await;
+    }
     context.ui.say(&format!("Abandoned run {run}."));
     cleared.map(|()| Exit::Done)
+}
+
+/// Removes the pin of the run with this full ID. Returns `None` if it has no pin.
+pub(super) async fn release_pin(context: &Context, run: &str, yes: bool) -> Result<Option<Exit>, Failure> {
+    let Ok(run) = run.parse::<RunId>() else { return Ok(None) };
+    let Ok(settings) = context.settings().await else { return Ok(None) };
+    let Some((store, pin)) = pins::find(&settings.cluster, &run).await else { return Ok(None) };
+    let mut detail = vec!["Its journal was not found. Another account may still want to resume it.".to_owned()];
+    detail.extend(pin.backups.iter().map(|name| format!("Retention may then delete {name}.")));
+    let question = Question {
+        text: format!("Release the backups of run {run}?"),
+        detail,
+        kind: QuestionKind::Typed(settings.cluster.name),
+    };
+    confirm(context, &question, yes, "nothing was changed").await?;
+    if !pins::remove(context, &store, &pin).await {
+        return Ok(Some(Exit::Failed));
+    }
+    context.ui.say(&format!("Released the backups of run {run}."));
+    Ok(Some(Exit::Done))
 }

@@ -5,13 +5,18 @@ use jiff::Timestamp;
 use super::retention;
 use crate::cluster::host::Keep;
 use crate::etcd_files::off_site::{Due, newest_first};
-use crate::etcd_files::shelf::StoredBackup;
+use crate::etcd_files::shelf::{Protection, StoredBackup};
 
 pub fn due(library: &[StoredBackup], there: &[StoredBackup], keep: &Keep, now: Timestamp) -> Due {
     let whole = || there.iter().filter(|copy| copy.manifest.damage.is_none());
     let is_there = |kept: &StoredBackup| whole().any(|copy| copy.manifest.name == kept.manifest.name);
     let missing = || library.iter().filter(|kept| !is_there(kept));
-    let mut all: Vec<StoredBackup> = missing().chain(whole()).cloned().collect();
+    let mut all: Vec<StoredBackup> = missing().cloned().collect();
+    for backup in &mut all {
+        // A temporary protection is no reason to upload an expired backup.
+        backup.protection.take_if(|protection| *protection != Protection::OtherCluster);
+    }
+    all.extend(whole().cloned());
     newest_first(&mut all);
     let fates = retention::decide(&all, keep, now);
     let is_wanted = |kept: &&StoredBackup| {

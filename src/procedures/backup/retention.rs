@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::cluster::host::Keep;
 use crate::etcd_files::manifest::{How, Manifest};
 use crate::etcd_files::off_site::newest_first;
-use crate::etcd_files::shelf::{StoredBackup, Upcoming};
+use crate::etcd_files::shelf::{Protection, StoredBackup, Upcoming};
 
 /// The number of days for which a history snapshot is kept.
 const HISTORY_DAYS: i64 = 14;
@@ -34,6 +34,7 @@ type Rule = (&'static str, Option<u32>, fn(Timestamp) -> String);
 /// - These stay regardless of the rules: the newest verified backup, the newest one that a recovery chooses automatically (the former may be a cold
 ///   copy, or a file that does not name its cluster), and the last one of each cluster.
 /// - A backup that is dated after `now` stays and is not counted, because its age is unknown.
+/// - A backup with a [`Protection`] stays.
 pub fn decide(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<BackupDecision> {
     let (ahead, dated) = backups.split_at(backups.partition_point(|kept| kept.manifest.taken > now));
     let ahead = ahead.iter().map(|kept| BackupDecision {
@@ -48,7 +49,9 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Backup
     let mut reasons: Vec<Vec<String>> = vec![Vec::new(); backups.len()];
     let counted: Vec<usize> = (0..backups.len()).filter(|place| counts(&backups[*place])).collect();
     let newest = |fits: fn(&Manifest) -> bool| {
-        backups.iter().position(|kept| kept.manifest.is_good() && kept.manifest.is_original() && fits(&kept.manifest))
+        backups.iter().position(|kept| {
+            is_own(kept) && kept.manifest.is_good() && kept.manifest.is_original() && fits(&kept.manifest)
+        })
     };
     let taken = newest(|manifest| manifest.is_restorable() && manifest.source.cluster_id.is_some());
     let (verified, restorable) = (newest(|_| true), taken.or_else(|| newest(Manifest::is_restorable)));
@@ -78,7 +81,7 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Backup
         } else if !reasons.is_empty() {
             Some(reasons.join(", "))
         } else {
-            exempt(kept, now)
+            exempt(kept, now).or_else(|| describe_protection(kept))
         };
         BackupDecision {
             name: kept.manifest.name.clone(),
@@ -104,7 +107,7 @@ impl Upcoming {
         let mut all = backups.to_vec();
         if let Some(model) = backups.iter().chain(others).find(|backup| counts(backup)) {
             all.extend((0..self.count).map(|number| {
-                let mut placeholder = model.clone();
+                let mut placeholder = StoredBackup { protection: None, ..model.clone() };
                 let manifest = &mut placeholder.manifest;
                 // No backup can have a name with a space.
                 manifest.name = format!("upcoming {number}");
@@ -123,8 +126,9 @@ impl Upcoming {
 /// The last backups of each cluster, in case its members start again with empty data directories: the backups of the new cluster are then valid,
 /// but empty. With the same settings the new cluster gets the same ID, so the backup with the highest revision is kept too.
 fn last_of_clusters(backups: &[StoredBackup]) -> Vec<(usize, String)> {
-    let restorable =
-        |kept: &StoredBackup| kept.manifest.is_good() && kept.manifest.is_restorable() && kept.manifest.is_original();
+    let restorable = |kept: &StoredBackup| {
+        is_own(kept) && kept.manifest.is_good() && kept.manifest.is_restorable() && kept.manifest.is_original()
+    };
     let mut places: Vec<usize> = (0..backups.len()).filter(|place| restorable(&backups[*place])).collect();
     let newest = first_of_clusters(backups, &places, "newest one");
     places.sort_by_key(|place| Reverse(backups[*place].manifest.content.store_revision()));
@@ -151,10 +155,22 @@ fn rules(keep: &Keep) -> [Rule; 5] {
     ]
 }
 
+fn is_own(backup: &StoredBackup) -> bool {
+    backup.protection != Some(Protection::OtherCluster)
+}
+
+fn describe_protection(backup: &StoredBackup) -> Option<String> {
+    Some(match backup.protection.as_ref()? {
+        Protection::Pinned(run) => format!("needed by unfinished run {run}"),
+        Protection::InUse => "in use by another process".to_owned(),
+        Protection::OtherCluster => format!("belongs to cluster {} (never pruned)", backup.manifest.cluster),
+    })
+}
+
 /// Whether the rules apply to this backup.
 fn counts(kept: &StoredBackup) -> bool {
     let manifest = &kept.manifest;
-    manifest.how == How::Live && manifest.is_good() && !manifest.is_altered() && !manifest.is_suspect()
+    is_own(kept) && manifest.how == How::Live && manifest.is_good() && !manifest.is_altered() && !manifest.is_suspect()
 }
 
 /// The reason why no rule may remove this backup.

@@ -79,7 +79,7 @@ impl BackupPrune {
     fn expired(&self, site: &Site<'_>, seen: &Observations) -> Vec<String> {
         let Ok(store) = seen.library() else { return Vec::new() };
         let mut names = expired_in(store, site.run, &site.cluster.backups.keep);
-        names.retain(|name| self.may_delete(name) && store.find(name).is_some_and(|kept| !kept.is_in_use));
+        names.retain(|name| self.may_delete(name));
         names
     }
 }

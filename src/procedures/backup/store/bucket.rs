@@ -117,8 +117,12 @@ impl ObjectBucket {
 
     /// Reads a manifest or a marker, up to the size limit of manifests. Returns `None` if the object does not exist.
     async fn read_small(&self, name: &str, file: &str) -> Result<Option<Vec<u8>>, CallError> {
-        let failed = |error| self.failed(&format!("read {file} of copy {name}"), &error);
-        let mut chunks = match self.store.get(&self.path(&[name, file])?).await {
+        self.read_object(&self.path(&[name, file])?, &format!("read {file} of copy {name}")).await
+    }
+
+    async fn read_object(&self, path: &Path, what: &str) -> Result<Option<Vec<u8>>, CallError> {
+        let failed = |error| self.failed(what, &error);
+        let mut chunks = match self.store.get(path).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             response => response.map_err(failed)?.into_stream(),
         };

@@ -8,6 +8,7 @@ use super::intake::{check_digest, copy_into};
 use super::{Library, in_use, on_disk, publish, refused, shelf, unnamed_file};
 use crate::base::directory;
 use crate::base::draft::{self, FolderDraft};
+use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
 use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
@@ -66,6 +67,15 @@ impl Library {
 
     /// Hides each backup with one rename before its files are deleted. Nothing is deleted if any of the names is not a backup of etcdops.
     pub(super) fn remove(&self, names: &[String]) -> Result<(), CallError> {
+        self.remove_unless(names, |name| self.pinned_by(name))
+    }
+
+    /// Removes a corrupt backup that an intact copy replaces, even if it is pinned.
+    pub(super) fn remove_corrupt(&self, name: &str) -> Result<(), CallError> {
+        self.remove_unless(&[name.to_owned()], |_| None)
+    }
+
+    fn remove_unless(&self, names: &[String], pinned_by: impl Fn(&str) -> Option<RunId>) -> Result<(), CallError> {
         let failed = |name: &str, error: &io::Error| {
             CallError::new(Fault::Refused, format!("remove backup {name}"), self.place(), error.to_string())
         };
@@ -89,6 +99,10 @@ impl Library {
                 used = Some(failed(name, &io::Error::other("another etcdops process is using it")));
                 continue;
             };
+            if let Some(run) = pinned_by(name) {
+                used = Some(failed(name, &io::Error::other(format!("unfinished run {run} needs it"))));
+                continue;
+            }
             // A new backup of this name may be in the making.
             match owned.rename(&format!(".{name}{}", draft::DELETED)) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,

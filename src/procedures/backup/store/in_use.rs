@@ -1,5 +1,7 @@
 //! Keeps one process from deleting a backup that another one is using. A user holds a shared lock on the backup's
 //! directory until it exits. On a file system without locks, no backup counts as in use.
+//!
+//! This covers planning and confirmation. Once a run has begun, its pin protects the backup.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};

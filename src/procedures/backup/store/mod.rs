@@ -21,6 +21,7 @@ mod intake;
 mod off_site;
 mod outside;
 mod pack;
+mod pins;
 mod preview;
 mod rewind;
 mod rewrite;
@@ -39,6 +40,7 @@ pub(crate) use encrypted::Plain;
 pub use hung::{CHECK_FILE_SERVER, STORE_TIMEOUT};
 pub use off_site::sent;
 pub use outside::is_path;
+pub use pins::Pin;
 pub use preview::PreviewTransport;
 pub use sharing::{link_or_copy, register, workspace};
 pub use shelf::list;
@@ -55,6 +57,7 @@ use crate::base::files::{FileError, free_space, write_private};
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
 use crate::etcd_files::manifest::{HISTORY_SCHEMA, SCHEMA};
+use crate::etcd_files::shelf::Protection;
 use crate::etcd_files::{BackupSource, Compared, How, Inspected, Manifest, READER, StoredBackup, Verified};
 use crate::op::{CallError, Fault, LibraryAnswer, LibraryOp, THIS_MACHINE, Watch};
 
@@ -134,9 +137,11 @@ impl Library {
         match op {
             LibraryOp::List => {
                 draft::sweep(&self.folder);
-                let mut found = shelf::list(&self.folder)?;
+                let mut found = self.list_protected()?;
                 for kept in found.backups.iter_mut().filter(|_| self.keep != Keep::default()) {
-                    kept.is_in_use = in_use::by_others(&self.folder.join(&kept.manifest.name));
+                    if kept.protection.is_none() && in_use::by_others(&self.folder.join(&kept.manifest.name)) {
+                        kept.protection = Some(Protection::InUse);
+                    }
                 }
                 Ok(LibraryAnswer::Shelf(found))
             }

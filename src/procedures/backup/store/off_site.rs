@@ -9,7 +9,7 @@ use rustix::fs::OFlags;
 
 use super::bucket::{Listing, ObjectBucket};
 use super::take::digest;
-use super::{Library, disk_error, on_disk, publish, shelf, stored_sha256, unreadable};
+use super::{Library, disk_error, on_disk, publish, stored_sha256, unreadable};
 use crate::base::directory::{self, Entry};
 use crate::base::draft::FolderDraft;
 use crate::base::files::{LONGEST_TEXT, read_limited, write_private};
@@ -29,7 +29,7 @@ impl Library {
     /// The copies at each place. All places are asked in parallel.
     pub(super) async fn copies(&self, bound: Duration) -> Vec<OffSiteCopies> {
         let asked = self.off_site.iter().map(|place| async move {
-            let answer = async { self.bucket(place).await?.list().await };
+            let answer = async { self.list_bucket(&self.bucket(place).await?).await };
             let listing = match tokio::time::timeout(bound, answer).await {
                 Ok(answer) => answer.map_err(|error| error.message),
                 Err(_) => Err(format!("no answer within {} s", bound.as_secs())),
@@ -92,13 +92,18 @@ impl Library {
         watch: &dyn Watch,
     ) -> Result<(), CallError> {
         let bucket = self.bucket(place).await?;
-        let mut listing = bucket.list().await?;
-        let library = shelf::list(&self.folder)?;
+        let mut listing = self.list_bucket(&bucket).await?;
+        let library = self.list_protected()?;
         let now = clock::now();
         let due = due(&library.backups, &listing.shelf.backups, place.rules(&self.keep), now);
-        let expired = due.deletions(&listing.abandoned(now));
+        let mut expired = due.deletions(&listing.abandoned(now));
         let send = due.send.iter().filter_map(|name| library.find(name));
         let mut result = self.upload_all(&bucket, send.collect(), &mut listing, watch).await;
+        if result.is_ok() && !due.send.is_empty() && !expired.is_empty() {
+            // A run may have begun during the uploads.
+            let current = self.list_bucket(&bucket).await?.shelf;
+            expired.retain(|name| current.find(name).is_none_or(|copy| copy.protection.is_none()));
+        }
         // An earlier attempt of the same run may have deleted some of them.
         let gone = only.unwrap_or_default().iter().filter(|name| !listing.owned.contains_key(*name));
         let mut deleted: Vec<String> = gone.filter(|name| !due.send.contains(name)).cloned().collect();
@@ -225,8 +230,7 @@ impl Library {
             let why = format!("the SHA-256 of what came is {digest}, not {known}: the copy is damaged");
             return Err(CallError::new(Fault::Refused, what, copy.path, why));
         }
-        // The one here is damaged.
-        self.remove(&[name.to_owned()])?;
+        self.remove_corrupt(name)?;
         publish(draft, manifest, &what).map(Some)
     }
 
@@ -238,7 +242,14 @@ impl Library {
         Ok(bucket.access_from().to_owned())
     }
 
-    async fn bucket(&self, place: &OffSite) -> Result<ObjectBucket, CallError> {
+    /// Lists a bucket, and marks the copies that retention must keep.
+    async fn list_bucket(&self, bucket: &ObjectBucket) -> Result<Listing, CallError> {
+        let mut listing = bucket.list().await?;
+        self.mark_protected(&mut listing.shelf.backups, &listing.pins);
+        Ok(listing)
+    }
+
+    pub(super) async fn bucket(&self, place: &OffSite) -> Result<ObjectBucket, CallError> {
         // The folder has the same name as in the library, so that a copy of it can be used as one.
         let own = self.folder.file_name().unwrap_or_default();
         ObjectBucket::open(place, &own.to_string_lossy()).await

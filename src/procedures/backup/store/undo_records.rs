@@ -51,9 +51,10 @@ impl Library {
         if records.holds(run.as_str()) {
             return Ok(None);
         }
+        let pins = self.pins();
         for record in self.undoable() {
             let age = Duration::try_from(clock::now().duration_since(record.manifest.taken));
-            if age.is_ok_and(|age| age > KEY_RECORD_AGE) {
+            if age.is_ok_and(|age| age > KEY_RECORD_AGE) && !pins.iter().any(|pin| pin.covers(&record.manifest)) {
                 // The next run tries again.
                 let _ = ownership::delete(&records.folder.join(&record.manifest.name), Kind::Backup);
             }

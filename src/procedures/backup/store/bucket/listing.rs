@@ -8,12 +8,13 @@ use object_store::{ObjectMeta, ObjectStore};
 
 use super::ObjectBucket;
 use super::owned::OwnedCopy;
+use crate::base::id::RunId;
 use crate::base::ownership::{Kind, MARKER_FILE};
 use crate::etcd_files::off_site::newest_first;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::CallError;
 use crate::procedures::backup::store::shelf::{MANIFEST, is_name};
-use crate::procedures::backup::store::{ARCHIVE, SNAPSHOT};
+use crate::procedures::backup::store::{ARCHIVE, Pin, SNAPSHOT, pins};
 
 /// The number of directories that are read in parallel.
 const AT_ONCE: usize = 16;
@@ -24,6 +25,7 @@ pub(in crate::procedures::backup::store) struct Listing {
     pub(in crate::procedures::backup::store) shelf: Shelf,
     /// The copies and unfinished uploads that etcdops owns, by name.
     pub(in crate::procedures::backup::store) owned: BTreeMap<String, OwnedCopy>,
+    pub(in crate::procedures::backup::store) pins: Vec<Pin>,
 }
 
 impl Listing {
@@ -50,11 +52,14 @@ impl ObjectBucket {
     /// Lists all copies, newest first. A copy whose file does not have the size in its manifest counts as damaged.
     pub(in crate::procedures::backup::store) async fn list(&self) -> Result<Listing, CallError> {
         let mut directories: BTreeMap<String, Vec<ObjectMeta>> = BTreeMap::new();
+        let mut listing = Listing::default();
         let folder = self.path(&[])?;
         let mut objects = self.store.list(Some(&folder));
         while let Some(object) = objects.try_next().await.map_err(|error| self.failed("list the copies", &error))? {
             let inner = object.location.as_ref().strip_prefix(&format!("{}/", self.folder));
-            if let Some((name, file)) = inner.and_then(|inner| inner.split_once('/'))
+            if let Some(run) = inner.and_then(|inner| inner.strip_prefix(pins::PREFIX)?.parse::<RunId>().ok()) {
+                listing.pins.extend(self.read_pin(&run).await?);
+            } else if let Some((name, file)) = inner.and_then(|inner| inner.split_once('/'))
                 && is_name(name)
                 && !file.contains('/')
             {
@@ -63,7 +68,6 @@ impl ObjectBucket {
         }
         let reads = directories.into_iter().map(|(name, objects)| self.read_directory(name, objects));
         let mut reads = futures_util::stream::iter(reads).buffer_unordered(AT_ONCE);
-        let mut listing = Listing::default();
         while let Some(Directory { name, copy, owned }) = reads.try_next().await? {
             listing.owned.extend(owned.map(|owned| (name.clone(), owned)));
             match copy {

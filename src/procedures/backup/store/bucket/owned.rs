@@ -9,8 +9,10 @@ use object_store::{ObjectMeta, ObjectStoreExt};
 use serde::{Deserialize, Serialize};
 
 use super::ObjectBucket;
+use crate::base::id::RunId;
 use crate::base::ownership::{Kind, MARKER_FILE};
 use crate::op::{CallError, Fault};
+use crate::procedures::backup::store::Pin;
 use crate::procedures::backup::store::shelf::{MANIFEST, is_name};
 
 /// The format of upload markers.
@@ -83,6 +85,26 @@ impl ObjectBucket {
             deleted.map_err(|error| self.failed(&format!("delete copy {}", copy.name), &error))?;
         }
         Ok(())
+    }
+
+    pub(in crate::procedures::backup::store) async fn read_pin(&self, run: &RunId) -> Result<Option<Pin>, CallError> {
+        let name = Pin::file_name(run);
+        let content = self.read_object(&self.path(&[&name])?, "read a pin").await?;
+        Ok(content.and_then(|content| Pin::parse(&name, &content)))
+    }
+
+    pub(in crate::procedures::backup::store) async fn write_pin(&self, pin: &Pin) -> Result<(), CallError> {
+        let written = self.store.put(&self.path(&[&Pin::file_name(&pin.run)])?, pin.to_json().into()).await;
+        written.map(drop).map_err(|error| self.failed("pin copies", &error))
+    }
+
+    /// A pin is its own proof of ownership.
+    pub(in crate::procedures::backup::store) async fn delete_pin(&self, run: &RunId) -> Result<(), CallError> {
+        if self.read_pin(run).await?.is_none() {
+            return Ok(());
+        }
+        let deleted = self.delete_object(&self.path(&[&Pin::file_name(run)])?).await;
+        deleted.map_err(|error| self.failed("unpin copies", &error))
     }
 
     /// Writes a new object, reads it back and deletes it.

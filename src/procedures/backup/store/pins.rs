@@ -1,0 +1,144 @@
+//! Pins keep what an unfinished run needs, also while no process executes that run.
+//!
+//! A pin is the file `.pin-RUN` in the cluster's directory, where every account that prunes finds it. Each off-site
+//! location gets a copy, because a machine with another backup store may prune there.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+
+use super::bucket::ObjectBucket;
+use super::{Library, disk_error, in_use, is_path, on_disk, shelf};
+use crate::base::directory;
+use crate::base::files::{read_limited, write_with_mode};
+use crate::base::id::RunId;
+use crate::base::ownership::{self, Kind};
+use crate::etcd_files::shelf::Protection;
+use crate::etcd_files::{Manifest, Shelf, StoredBackup};
+use crate::op::{CallError, Fault};
+
+const SCHEMA: &str = "etcdops/pin/v1";
+pub(super) const PREFIX: &str = ".pin-";
+/// An unreachable bucket must not delay a recovery for long.
+const OFF_SITE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Keeps the named backups, the backups that the run takes, and its key lists and undo record.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Pin {
+    schema: String,
+    pub run: RunId,
+    /// The backups and undo records that the run reads.
+    pub backups: BTreeSet<String>,
+}
+
+impl Pin {
+    pub(super) fn file_name(run: &RunId) -> String {
+        format!("{PREFIX}{run}")
+    }
+
+    /// Accepts a newer format that has the same fields, because ignoring a pin deletes data.
+    pub(super) fn parse(file_name: &str, content: &[u8]) -> Option<Self> {
+        let pin: Self = serde_json::from_slice(content).ok()?;
+        (Kind::Pin.is_marker(content) && file_name == Self::file_name(&pin.run)).then_some(pin)
+    }
+
+    pub(super) fn to_json(&self) -> Vec<u8> {
+        serde_json::to_vec(self).unwrap_or_default()
+    }
+
+    pub(super) fn covers(&self, manifest: &Manifest) -> bool {
+        self.backups.contains(&manifest.name) || manifest.run.as_ref() == Some(&self.run)
+    }
+}
+
+impl Library {
+    pub fn pins(&self) -> Vec<Pin> {
+        let read = |name: String| Pin::parse(&name, &read_limited(&self.folder.join(&name), shelf::LONGEST).ok()?);
+        directory::names_in(&self.folder).into_iter().filter(|name| name.starts_with(PREFIX)).filter_map(read).collect()
+    }
+
+    /// The unfinished run that needs this backup.
+    pub fn pinned_by(&self, name: &str) -> Option<RunId> {
+        let manifest = shelf::stored_manifest(&self.folder, name).ok().flatten();
+        let covers = |pin: &Pin| manifest.as_ref().map_or(pin.backups.contains(name), |manifest| pin.covers(manifest));
+        self.pins().into_iter().find(covers).map(|pin| pin.run)
+    }
+
+    /// A pin for those of the names and paths that refer to backups from before the run.
+    pub fn new_pin(&self, run: &RunId, references: &BTreeSet<String>) -> Pin {
+        let find = |reference: &String| {
+            if is_path(reference) {
+                return shelf::outside(Path::new(reference)).ok()?;
+            }
+            [&self.folder, &self.undo_records().folder]
+                .into_iter()
+                .find_map(|store| shelf::find(store, reference).ok()?)
+        };
+        let found = references.iter().filter_map(find).map(|backup| backup.manifest);
+        let backups = found.filter(|manifest| manifest.run.as_ref() != Some(run)).map(|manifest| manifest.name);
+        Pin { schema: SCHEMA.to_owned(), run: run.clone(), backups: backups.collect() }
+    }
+
+    pub fn add_pin(&self, pin: &Pin) -> Result<(), CallError> {
+        const WHAT: &str = "pin backups";
+        // A deletion checks the pins under the exclusive lock, so it cannot miss this one.
+        for name in &pin.backups {
+            in_use::hold(&self.folder.join(name));
+        }
+        self.create(WHAT)?;
+        // The directory restricts access. Every account that can prune must be able to read the pin.
+        let written = write_with_mode(&self.folder.join(Pin::file_name(&pin.run)), &pin.to_json(), 0o644);
+        written.map_err(|error| on_disk(WHAT, &error))
+    }
+
+    pub fn remove_pin(&self, run: &RunId) -> Result<(), CallError> {
+        let path = self.folder.join(Pin::file_name(run));
+        ownership::delete(&path, Kind::Pin).map_err(|error| disk_error("unpin backups", &path, &error))
+    }
+
+    pub async fn add_pin_off_site(&self, pin: &Pin) -> Result<(), CallError> {
+        self.in_each_bucket(async |bucket| bucket.write_pin(pin).await).await.into_iter().collect()
+    }
+
+    pub async fn remove_pin_off_site(&self, run: &RunId) -> Result<(), CallError> {
+        self.in_each_bucket(async |bucket| bucket.delete_pin(run).await).await.into_iter().collect()
+    }
+
+    pub async fn find_pin_off_site(&self, run: &RunId) -> Option<Pin> {
+        self.in_each_bucket(async |bucket| bucket.read_pin(run).await).await.into_iter().find_map(|pin| pin.ok()?)
+    }
+
+    async fn in_each_bucket<T>(
+        &self,
+        request: impl AsyncFn(&ObjectBucket) -> Result<T, CallError>,
+    ) -> Vec<Result<T, CallError>> {
+        let requests = self.off_site.iter().map(async |place| {
+            let response = Box::pin(async { request(&self.bucket(place).await?).await });
+            let timeout = |_| CallError::new(Fault::Timeout, "access the pins", &place.to, "timed out");
+            tokio::time::timeout(OFF_SITE_TIMEOUT, response).await.map_err(timeout)?
+        });
+        join_all(requests).await
+    }
+
+    /// Lists the store, and marks the backups that are pinned or belong to another cluster.
+    pub(super) fn list_protected(&self) -> Result<Shelf, CallError> {
+        let mut found = shelf::list(&self.folder)?;
+        self.mark_protected(&mut found.backups, &[]);
+        Ok(found)
+    }
+
+    pub(super) fn mark_protected(&self, backups: &mut [StoredBackup], off_site_pins: &[Pin]) {
+        let pins = self.pins();
+        for backup in backups {
+            backup.protection = if backup.manifest.cluster == self.cluster {
+                let pin = pins.iter().chain(off_site_pins).find(|pin| pin.covers(&backup.manifest));
+                pin.map(|pin| Protection::Pinned(pin.run.clone()))
+            } else {
+                Some(Protection::OtherCluster)
+            };
+        }
+    }
+}
