@@ -22,7 +22,7 @@ use crate::op::{CallError, LibraryAnswer, LibraryOp};
 use crate::procedures::backup::store::list;
 use crate::session::calls::{self, library};
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, other_stores};
 use crate::ui::{Ui, backups_view};
 
 pub use get::GetArgs;
@@ -266,6 +266,7 @@ impl<'a> BackupCommands<'a> {
     }
 
     async fn list(&self) -> Result<Exit, Failure> {
+        other_stores::warn_of_newer(self.context, &self.settings).await;
         let (found, copies) = (self.shelf().await?, self.copies().await?);
         let ui = &self.context.ui;
         let cluster = &self.settings.cluster;
@@ -286,6 +287,9 @@ impl<'a> BackupCommands<'a> {
     }
 
     async fn show(&self, name: Option<&str>) -> Result<Exit, Failure> {
+        if name.is_none() {
+            other_stores::warn_of_newer(self.context, &self.settings).await;
+        }
         let found = self.shelf().await?;
         let kept = self.find(&found, name)?;
         let ui = &self.context.ui;

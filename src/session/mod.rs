@@ -20,6 +20,7 @@ pub(crate) mod manual;
 pub(crate) mod marked_runs;
 pub(crate) mod misplaced;
 pub(crate) mod new_host;
+pub(crate) mod other_stores;
 pub(crate) mod pins;
 mod private_key;
 pub mod refusal;

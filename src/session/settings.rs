@@ -151,6 +151,7 @@ mod inventory_trust;
 mod overrides;
 mod surroundings;
 
+pub(crate) use choose::load_others;
 pub use choose::{Loaded, load};
 pub use credentials::PasswordSource;
 pub use surroundings::{Environment, Surroundings};
@@ -284,6 +285,7 @@ impl Context {
         for note in &settings.notes {
             self.ui.say(note);
         }
+        super::other_stores::warn_of_hidden_inventory(self, &settings);
         Ok(settings)
     }
 

@@ -12,7 +12,7 @@ use crate::op::{CallError, LibraryAnswer, LibraryOp, Watch};
 use crate::procedures::backup::off_site_retention::due;
 use crate::session::calls::watched_library;
 use crate::session::confirm::confirm_yes_no;
-use crate::session::{Exit, Failure};
+use crate::session::{Exit, Failure, other_stores};
 use crate::ui::{Ui, backups_view, text};
 
 /// Transfers end when they make no progress, not after this time.
@@ -115,6 +115,9 @@ impl BackupCommands<'_> {
     pub(super) async fn fetch(&self, name: Option<&str>) -> Result<Exit, Failure> {
         if self.settings.cluster.backups.copies.is_empty() {
             return Err(self.no_places());
+        }
+        if name.is_none() {
+            other_stores::warn_of_newer(self.context, &self.settings).await;
         }
         let copies = self.copies().await?;
         let mut all = Shelf::default();

@@ -12,7 +12,7 @@ use crate::etcd_files::{Damage, Shelf, StoredBackup};
 use crate::op::CallError;
 use crate::procedures::backup::store::{Library, is_path};
 use crate::session::settings::{Settings, resolve};
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, other_stores};
 
 pub(in crate::commands) struct BackupReader<'a> {
     pub(super) context: &'a Context,
@@ -53,7 +53,11 @@ impl<'a> BackupReader<'a> {
     pub(in crate::commands) async fn new(context: &'a Context, names: &[Option<&str>]) -> Result<Self, Failure> {
         let is_file = |name: Option<&str>| name.is_some_and(|name| path_of(&Shelf::default(), name).is_some());
         if !names.iter().copied().all(is_file) {
-            return Self::of(context, context.settings().await?);
+            let settings = context.settings().await?;
+            if names.contains(&None) {
+                other_stores::warn_of_newer(context, &settings).await;
+            }
+            return Self::of(context, settings);
         }
         // An inventory is optional. It may name the private key.
         let settings = resolve(&context.global, &context.surroundings()).await;

@@ -12,7 +12,7 @@ use crate::op::Fault;
 use crate::procedures::backup::store::{Library, list, workspace};
 use crate::session::remembered::lineage;
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, other_stores};
 use crate::ui::can_ask;
 
 /// The logs of a member: etcd reserves one file of 64 MB, and the next one.
@@ -36,6 +36,9 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
         .library()
         .ok_or_else(|| nothing(format!("{} has no backup store", cluster.name)).hint("etcdops backup"))?;
     let shelf = list(&library).map_err(|error| Failure::of(Exit::Refused, &error))?;
+    if args.backup.is_none() {
+        other_stores::warn_of_newer(context, settings).await;
+    }
     let kept = match &args.backup {
         Some(name) => shelf
             .find(name)

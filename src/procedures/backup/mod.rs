@@ -12,6 +12,7 @@ pub mod choice;
 pub mod naming;
 pub mod off_site_problems;
 pub mod off_site_retention;
+pub mod other_stores;
 pub mod problems;
 pub mod retention;
 pub mod steps;

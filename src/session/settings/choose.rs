@@ -63,6 +63,17 @@ fn first_place(surroundings: &Surroundings) -> Result<Loaded, Failure> {
     Ok(Loaded::default())
 }
 
+/// The trusted inventories in the default locations, except the file `used`.
+pub(crate) fn load_others(used: Option<&str>, surroundings: &Surroundings) -> Vec<Result<Loaded, Failure>> {
+    let used = used.and_then(|file| fs::canonicalize(file).ok());
+    let trusted = Trusted::of_process(&surroundings.environment);
+    let others = surroundings.places.iter().filter(|path| {
+        let is_used = used.is_some() && fs::canonicalize(path).ok() == used;
+        !is_used && (path.is_absolute() || trusted.reason_for_distrust(path).is_none())
+    });
+    others.filter_map(|path| read(path, surroundings).transpose()).collect()
+}
+
 /// `None`: there is no such file.
 fn read(path: &Path, surroundings: &Surroundings) -> Result<Option<Loaded>, Failure> {
     match SourceFile::read_bytes(path) {

@@ -27,7 +27,7 @@ pub(super) const LOCK: &str = ".copies.lock";
 
 impl Library {
     /// The copies at each place. All places are asked in parallel.
-    pub(super) async fn copies(&self, bound: Duration) -> Vec<OffSiteCopies> {
+    pub(crate) async fn copies(&self, bound: Duration) -> Vec<OffSiteCopies> {
         let asked = self.off_site.iter().map(|place| async move {
             let answer = async { self.list_bucket(&self.bucket(place).await?).await };
             let listing = match tokio::time::timeout(bound, answer).await {
