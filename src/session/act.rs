@@ -157,6 +157,9 @@ pub(crate) async fn make_plan(
         accept: &options.accept,
     };
     check_names(options, &settings.cluster)?;
+    if selects_backup(&document, parameters) {
+        super::other_stores::refuse_if_newer(context, settings).await?;
+    }
     let caught_up = Box::pin(catch_up::record(context, settings, &options.dead, transport));
     let (mut prepared, caught_up) = tokio::join!(prepare(&request, transport), caught_up);
     caught_up.check_cluster(settings, options)?;
@@ -192,6 +195,14 @@ fn check_agreed_loss(options: &ActOptions, plan: &Plan) -> Result<(), Failure> {
     }
     let failure = Failure { needs_new_plan: true, ..Failure::refused(EXCEEDED) };
     Err(excess.into_iter().fold(failure, Failure::cause).cause("No data was replaced.").hint(PLAN_AGAIN))
+}
+
+/// Whether a parameter that was not given defaults to the newest backup.
+fn selects_backup(runbook: &crate::engine::runbook::types::Runbook, given: &Parameters) -> bool {
+    let mut defaulted = runbook.parameters.iter().filter(|(name, _)| !given.contains_key(name.as_str()));
+    defaulted.any(|(_, parameter)| {
+        parameter.default.as_ref().and_then(Value::as_str).is_some_and(|text| text.contains("backups.newest"))
+    })
 }
 
 /// Embedded runbooks, and the user's own.

@@ -14,7 +14,7 @@ use crate::session::act_options::Parameters;
 use crate::session::calls::library;
 use crate::session::remembered::lineage;
 use crate::session::settings::Settings;
-use crate::session::{Exit, Failure};
+use crate::session::{Exit, Failure, other_stores};
 use crate::transport::Transport;
 
 /// The backup of a restore.
@@ -28,6 +28,11 @@ pub(super) enum Chosen {
 
 pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, source: &RestoreSource) -> Result<Exit, Failure> {
     let Restorer { settings, .. } = *restorer;
+    if matches!(source, RestoreSource::Newest) {
+        other_stores::refuse_if_newer(restorer.context, settings).await?;
+    } else {
+        other_stores::warn_of_newer(restorer.context, settings).await;
+    }
     let chosen = match (source, args.revision) {
         (RestoreSource::Newest, Some(wanted)) => Chosen::Named(newest_with_revision(settings, wanted)?),
         _ => restorer.locate(source).await?,

@@ -15,7 +15,7 @@ use crate::procedures::recovery::source::Conversion;
 use crate::session::act::given;
 use crate::session::act_options::ActOptions;
 use crate::session::refusal::check_names;
-use crate::session::{Exit, Failure, new_host};
+use crate::session::{Exit, Failure, new_host, other_stores};
 use crate::ui::recover_view;
 
 pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs) -> Result<Exit, Failure> {
@@ -117,6 +117,7 @@ async fn carry_out(
     parameters.extend(args.client_parameters());
     match method {
         Method::Backup(source) => {
+            other_stores::refuse_if_newer(context, settings).await?;
             let chosen = restorer.convert(restorer.locate(&source).await?, [Some(Conversion::Extract)]).await?;
             restorer.restore(chosen, RUNBOOK, parameters).await
         }

@@ -9,8 +9,9 @@ use crate::findings::problem::Severity;
 use crate::procedures::health::summary::predicate;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::recovery::menu::{Choice, Choices, Findings, RevisionDrop, Way};
+use crate::procedures::recovery::method::Method;
 use crate::session::act_options::ActOptions;
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, other_stores};
 use crate::ui::can_ask;
 use crate::ui::prompt::Prompt;
 use crate::ui::recover_view::{self, Listing};
@@ -59,6 +60,9 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let Some(choice) = choose(context, options, &choices).await? else { return Ok(Exit::Refused) };
+    if options.yes && matches!(Method::from(choice), Method::Backup(_)) {
+        other_stores::refuse_if_newer(context, settings).await?;
+    }
     let mut act = ActOptions { agreed_loss: options.yes.then(|| survey.found.loss_limit()), ..options.clone() };
     act.dead.extend(choice.dead.iter().filter(|host| !options.dead.contains(host)).cloned());
     act.accept.extend(choice.accept.iter().filter(|check| !options.accept.contains(check)).cloned());

@@ -22,7 +22,7 @@ use crate::session::calls::{library, shelf};
 use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known};
 use crate::session::remembered::{self, last_record};
 use crate::session::shared_runs::{self, OwnRuns};
-use crate::session::{Failure, marked_runs};
+use crate::session::{Failure, marked_runs, other_stores};
 use crate::ui::recover_view;
 
 pub(super) struct Survey {
@@ -66,6 +66,7 @@ impl Survey {
             ui.warn(&error.to_string());
             Shelf::default()
         });
+        other_stores::warn_of_newer(context, settings).await;
         let all = off_site::with_copies(restorer, stored).await;
         let record = last_record(&cluster.name);
         let mut backups = BackupFound::of(&all, cluster, &found.known(record.as_ref()), context.now());
