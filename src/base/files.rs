@@ -5,7 +5,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::OFlags;
+use rustix::fs::{Access, OFlags};
 
 use crate::base::directory::{self, Entry};
 use crate::base::file_draft::FileDraft;
@@ -119,6 +119,13 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
         draft.commit(&real)
     };
     write().map_err(failed("write", path))
+}
+
+/// Whether this account has the permissions that [`replace`] needs.
+pub fn can_replace(path: &Path) -> bool {
+    let (Ok(real), Ok(file)) = (path.canonicalize(), path.metadata()) else { return false };
+    let is_writable = |path: &Path| rustix::fs::access(path, Access::WRITE_OK).is_ok();
+    is_writable(folder_of(&real)) && (file.uid() == rustix::process::geteuid().as_raw() || is_writable(&real))
 }
 
 /// Puts the content into the file with mode 0600, whole or not at all, also through a power cut.

@@ -7,7 +7,9 @@ use futures_util::future::join_all;
 use super::settings::Settings;
 use super::{Context, Exit, Failure, shared_runs};
 use crate::base::duration::Span;
+use crate::base::files::{can_replace, replace};
 use crate::base::hint::etcdops;
+use crate::base::quote::quote;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::edit;
 use crate::cluster::model::{Model, ModelMember};
@@ -127,26 +129,48 @@ pub(crate) async fn after(
         }
         return Ok(None);
     }
-    if update != Update::Ask || ui.manner.verbose > 0 {
-        ui.talk(&format!("\n{}", edit::diff(file, &text, &edited)));
+    save(context, plan, file, (&text, &edited), update).await
+}
+
+/// Shows, offers or writes the edited inventory. Only a write that `--write-inventory` has requested can fail the command.
+async fn save(
+    context: &Context,
+    plan: &Plan,
+    file: &str,
+    (text, edited): (&str, &str),
+    update: Update,
+) -> Result<Option<NextStep>, Failure> {
+    let (ui, is_writable) = (&context.ui, can_replace(Path::new(file)));
+    if update != Update::Ask || ui.manner.verbose > 0 || !is_writable {
+        ui.talk(&format!("\n{}", edit::diff(file, text, edited)));
     }
-    let command = etcdops("resume").args([plan.run.as_str(), "--write-inventory"]).to_string();
+    let (advice, command) = if is_writable {
+        ("Update the inventory to match", etcdops("resume").args([plan.run.as_str(), "--write-inventory"]).to_string())
+    } else {
+        ("The inventory is read-only for you. Apply the diff above", format!("sudoedit {}", quote(file)))
+    };
+    let next_step = |text: &str| Some(NextStep { text: text.to_owned(), command: Some(command.clone()) });
     if update == Update::Suggest
-        || update == Update::Ask && !confirms(context, &format!("Update {file} to match?")).await
+        || update == Update::Ask && !(is_writable && confirms(context, &format!("Update {file} to match?")).await)
     {
-        return Ok(Some(NextStep { text: "Update the inventory to match".to_owned(), command: Some(command) }));
+        return Ok(next_step(advice));
     }
     // The operator may have taken minutes to answer.
-    if std::fs::read_to_string(file).ok().as_ref() != Some(&text) {
-        return Ok(Some(NextStep { text: format!("{file} changed meanwhile. Update it"), command: Some(command) }));
+    if std::fs::read_to_string(file).ok().as_deref() != Some(text) {
+        return Ok(next_step(&format!("{file} changed meanwhile. Update it")));
     }
-    crate::base::files::replace(Path::new(file), edited.as_bytes()).map_err(|error| {
-        Failure::of(Exit::Failed, &error)
-            .cause("The run itself succeeded.")
-            .hint(format!("fix the cause, then run: {command}"))
-    })?;
-    if write {
-        ui.talk(&format!("Updated {file}."));
+    match (replace(Path::new(file), edited.as_bytes()), update) {
+        (Ok(()), Update::Write) => ui.talk(&format!("Updated {file}.")),
+        (Ok(()), _) => {}
+        (Err(error), Update::Write) => {
+            let advice = if is_writable { "fix the cause, then run" } else { "apply the diff above" };
+            let failure = Failure::of(Exit::Failed, &error).cause("The run itself succeeded.");
+            return Err(failure.hint(format!("{advice}: {command}")));
+        }
+        (Err(error), _) => {
+            ui.warn(&error.to_string());
+            return Ok(next_step(advice));
+        }
     }
     Ok(None)
 }

@@ -13,7 +13,10 @@ use crate::ui::can_ask;
 use crate::ui::prompt::Prompt;
 
 pub(crate) fn can_offer(settings: &Settings, options: &ActOptions) -> bool {
-    settings.file.is_some() && !options.yes && !options.only_shows() && can_ask()
+    settings.file.as_ref().is_some_and(|file| crate::base::files::can_replace(Path::new(file)))
+        && !options.yes
+        && !options.only_shows()
+        && can_ask()
 }
 
 /// Asks for the name of a host, and offers to add it. Returns whether it was added.
