@@ -11,6 +11,7 @@ mod backups_extract;
 mod backups_kept;
 mod backups_memory;
 mod backups_packed;
+mod backups_shared;
 mod backups_stale;
 mod backups_stalled;
 mod built_data_dir;

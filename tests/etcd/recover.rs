@@ -3,6 +3,8 @@
 mod again;
 mod encrypted;
 mod off_site;
+mod other_inventory;
+mod pins;
 mod revision;
 mod upgrade_backup;
 
@@ -16,6 +18,8 @@ use serde_json::Value;
 
 use crate::support::cli::{Cli, Ran, program_path};
 use crate::support::etcd::{Etcds, USUAL, etcdctl, programs};
+use crate::support::keys::key;
+use crate::support::s3::{SECRET, Storage, credentials};
 use crate::support::terminal::{ESC, MENU, keys};
 use crate::support::wait_until;
 
@@ -68,6 +72,23 @@ impl Play {
             self.kill(host);
         }
         wait_until("nothing answers", || matches!(self.run(&["health"]).code, 11 | 12));
+    }
+
+    /// The playground's inventory with these keys under `backups`.
+    fn inventory_with(&self, backups: &str) -> String {
+        let text = fs::read_to_string(self.0.folder("data").join("etcdops/playground/inventory.yaml")).unwrap();
+        text.replace("  playground:\n", &format!("  playground:\n    backups: {{{backups}}}\n"))
+    }
+
+    /// The keys under `backups` for encrypted copies in this storage.
+    fn copies_in(&self, storage: &Storage) -> String {
+        credentials(&self.0, SECRET);
+        let identity = self.0.work().join("key");
+        format!("encrypt: {{to: {}, identity: {}}}, copies: {}", key(&identity), identity.display(), storage.place(""))
+    }
+
+    fn backup_with(&self, inventory: &str) -> String {
+        self.run(&["--config", inventory, "backup", "--yes", "-q"]).code(0).stdout.trim().to_owned()
     }
 
     fn runs(&self) -> usize {

@@ -6,9 +6,10 @@ use std::time::Duration;
 use etcd_client::{Client, Txn, TxnOp, WatchOptions};
 use serde_json::Value;
 
-use crate::etcd::restore_keys::{backed_up, backup, value};
+use crate::etcd::restore_keys::{backed_up, backup, cli_for, value};
 use crate::support::cli::Cli;
 use crate::support::etcd::{Etcds, USUAL};
+use crate::support::s3::entries;
 
 /// More than fits into a few transactions.
 const MANY: u64 = 20_000;
@@ -75,4 +76,40 @@ fn a_killed_run_restores_its_revision_after_etcd_has_compacted_it() {
     let _ = cli.run(["resume", "--yes"]).code(0);
     assert_eq!(count_and_revision(&etcds).0, MANY);
     assert_eq!(value(&etcds, "/many/199/99"), "at the revision");
+}
+
+#[test]
+fn a_killed_run_keeps_its_source_and_its_key_list() {
+    let (etcds, cli) = backed_up(USUAL, &[]);
+    write_many(&etcds);
+    backup(&etcds, &cli, "many");
+    etcds.control(0, &["del", "--prefix", "/many/"]);
+    kill_while_restoring(&etcds, &cli, ["--from", "library/c/many/snapshot.db"]);
+    let store = cli.work().join("library/c");
+    let list = entries(&store).into_iter().find(|name| name.starts_with(".keys-")).unwrap();
+    std::fs::File::open(store.join(&list)).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    // A comparison deletes old key lists.
+    let _ = cli.run(["restore-keys", "first", "--from", "before", "--plan"]).code(0);
+    assert!(store.join(list).exists());
+    let _ = cli.run(["backups", "remove", "many", "--yes"]).code(3);
+    let _ = cli.run(["resume", "--yes"]).code(0);
+    assert_eq!(count_and_revision(&etcds).0, MANY);
+    let _ = cli.run(["backups", "remove", "many", "--yes"]).code(0);
+}
+
+#[test]
+fn an_account_without_the_journal_can_release_the_source() {
+    let (etcds, cli) = backed_up(USUAL, &[]);
+    write_many(&etcds);
+    backup(&etcds, &cli, "many");
+    etcds.control(0, &["del", "--prefix", "/many/"]);
+    kill_while_restoring(&etcds, &cli, ["--from", "many"]);
+    let colleague = cli_for(&etcds);
+    std::os::unix::fs::symlink(cli.work().join("library"), colleague.work().join("library")).unwrap();
+    let remove = ["backups", "remove", "before", "many", "--yes"];
+    let refused = colleague.run(remove).code(3);
+    assert!(cli.work().join("library/c/before").exists());
+    let run = refused.stderr.split_whitespace().last().unwrap();
+    let _ = colleague.run(["runs", "abandon", run, "--yes"]).code(0);
+    let _ = colleague.run(remove).code(0);
 }

@@ -280,3 +280,24 @@ fn a_private_store_is_shared_by_following_the_hints() {
     }
     b.etcdops("backup --yes").good();
 }
+
+#[test]
+fn the_guide_shares_the_inventory_of_init_and_root_stays_its_owner() {
+    let lab = Lab::up(&["--members", "3", "--etcd", VERSION, "--tls", "--client-cert-auth"]);
+    let [a, b] = lab.accounts(["operator-a", "operator-b"]);
+    a.sh("mv etcdops.yaml unused; etcdops init etcd-1 --yes && mv unused etcdops.yaml").good();
+    // The bastion shares /etc with the machine that runs the tests.
+    let directory = lab.folder().join("team/etc").display().to_string();
+    let guide = include_str!("../../docs/team.md").split_once("## Share the inventory").unwrap().1;
+    let commands = guide.split("```sh\n").nth(2).unwrap().split_once("```").unwrap().0;
+    let commands = commands.replace("/etc/etcdops", &directory).replace("ACCOUNT", "operator-a");
+    lab.as_root_beside(&a, &format!("set -e\n{commands}")).good();
+
+    let read = || b.sh(&format!("cat {directory}/etcdops.yaml")).good();
+    let before = read();
+    let remove = format!("etcdops --config {directory}/etcdops.yaml remove-member etcd-3");
+    let shown = b.sh(&format!("while echo y; do sleep 1; done | script -qec '{remove}' /dev/null")).good();
+    assert!(shown.contains("sudoedit"), "{shown}");
+    assert_eq!(lab.etcdctl_at(&["etcd-1"], &["member", "list"]).good().lines().count(), 2);
+    assert_eq!(read(), before);
+}

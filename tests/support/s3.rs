@@ -101,6 +101,7 @@ impl Storage {
 }
 
 /// A relay on loopback in front of a [`Storage`]. It records the request line and the headers of every request, in lowercase.
+/// Access to objects in a directory named `forbidden` is denied.
 pub struct Recorder {
     pub address: String,
     requests: Arc<Mutex<Vec<String>>>,
@@ -139,7 +140,8 @@ fn relay(client: &TcpStream, mut server: &TcpStream, requests: &Mutex<Vec<String
         let lowercase = head.to_lowercase();
         let length = lowercase.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
         requests.lock().unwrap().push(lowercase);
-        server.write_all(head.as_bytes())?;
+        // Another path invalidates the signature.
+        server.write_all(head.replace("/forbidden/", "/denied/").as_bytes())?;
         io::copy(&mut client.by_ref().take(length.unwrap_or(0)), &mut server)?;
     }
 }

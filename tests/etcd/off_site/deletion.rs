@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde_json::{Value, json};
 
 use super::{VALUE, World};
-use crate::support::s3::entries;
+use crate::support::s3::{Recorder, entries};
 
 const MARKER: &str = ".made-by-etcdops";
 const FILE: &str = "snapshot.db.zst.age";
@@ -129,4 +129,35 @@ fn a_copy_without_a_marker_is_listed_restored_and_pruned() {
     world.backup();
     let [newer] = world.copies().try_into().unwrap();
     assert_ne!(newer, name);
+}
+
+/// Backups are uploaded, pruned and fetched while these objects exist.
+fn assert_copies_work_beside(foreign: &[&str]) {
+    let world = World::new("");
+    let (root, relay) = (world.storage.copies("c"), Recorder::start(&world.storage));
+    world.inventory(&world.storage.place(", keep: {last: 1}").replace(&world.storage.address(), &relay.address));
+    for name in foreign {
+        put_old(&root.join(name), "data");
+    }
+    let before = world.copies().len();
+    world.backup();
+    world.backup();
+    assert_eq!(world.copies().len(), before + 1);
+    world.lose_library();
+    let _ = world.cli.run(["backups", "fetch"]).code(0);
+    let _ = world.cli.run(["backups", "get", "secret"]).code(0).stdout(VALUE);
+    assert!(foreign.iter().all(|name| root.join(name).exists()));
+}
+
+#[test]
+fn foreign_keys_with_control_characters_hide_no_copy() {
+    // These fill the first page of the listing.
+    let page: Vec<String> = (0..1001).map(|number| format!("0/{number}\t")).collect();
+    let odd = ["notes\r", "a\nb/manifest.json", "x/\u{7f}", "<Contents>&"];
+    assert_copies_work_beside(&page.iter().map(String::as_str).chain(odd).collect::<Vec<_>>());
+}
+
+#[test]
+fn an_unreadable_foreign_manifest_hides_no_copy() {
+    assert_copies_work_beside(&["forbidden/manifest.json"]);
 }

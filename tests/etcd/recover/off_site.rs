@@ -2,24 +2,12 @@
 
 use super::again::wiped;
 use super::*;
-use crate::support::keys::key;
-use crate::support::s3::{SECRET, Storage, credentials};
 
 #[test]
 fn the_cluster_comes_back_from_a_copy_when_the_library_is_lost() {
     let play = Play::up();
     let storage = Storage::start();
-    credentials(&play.0, SECRET);
-    let identity = play.0.work().join("key");
-    let backups = format!(
-        "  playground:\n    backups: {{store: library, encrypt: {{to: {}, identity: {}}}, copies: {}}}\n",
-        key(&identity),
-        identity.display(),
-        storage.place("")
-    );
-    let own = play.0.folder("data").join("etcdops/playground/inventory.yaml");
-    let text = fs::read_to_string(own).unwrap();
-    play.0.write("etcdops.yaml", &text.replace("  playground:\n", &backups));
+    play.0.write("etcdops.yaml", &play.inventory_with(&format!("store: library, {}", play.copies_in(&storage))));
     play.control(&["put", "early", "1"]);
     let _ = play.run(&["backup", "--yes"]).code(0);
     play.control(&["put", "late", "2"]);

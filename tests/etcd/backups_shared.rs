@@ -1,0 +1,145 @@
+//! Links and backups of other clusters in a backup store.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+
+use etcdops::base::draft::FolderDraft;
+use etcdops::base::ownership::{self, Kind};
+use etcdops::base::{directory, files};
+
+use crate::etcd::backups_boot::{cli_with, serving};
+use crate::support::cli::Cli;
+use crate::support::etcd::{Etcds, USUAL};
+use crate::support::s3::entries;
+
+/// Cluster `prod` keeps one backup in `store`. Cluster `other` has two backups in `private`.
+struct Stores {
+    _etcds: Etcds,
+    cli: Cli,
+}
+
+impl Stores {
+    fn new(has_group: bool) -> Self {
+        let (etcds, mut cli) = (serving(USUAL, &[]), cli_with(USUAL));
+        let group = if has_group { format!(", group: {}", rustix::process::getegid().as_raw()) } else { String::new() };
+        let entry = |name: &str, backups: &str| {
+            format!("  {name}: {{endpoints: ['{}'], backups: {{{backups}}}}}\n", etcds.url(0))
+        };
+        let prod = entry("prod", &format!("store: store, keep: {{last: 1}}{group}"));
+        cli.write("etcdops.yaml", &format!("clusters:\n{prod}{}", entry("other", "store: private")));
+        cli.set("ETCDOPS_CLUSTER", "prod");
+        for _ in 0..2 {
+            let _ = cli.run(["--cluster", "other", "backup", "--yes"]).code(0);
+        }
+        Self { _etcds: etcds, cli }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.cli.work().join(name)
+    }
+
+    fn backup(&self) -> String {
+        self.cli.run(["backup", "--yes", "-q"]).code(0).stdout.trim().to_owned()
+    }
+}
+
+/// The path, mode and content hash of everything in a directory tree.
+fn fingerprint(path: &Path) -> Vec<String> {
+    let hash = blake3::hash(&fs::read(path).unwrap_or_default());
+    let own = format!("{} {:o} {hash:.8}", path.display(), path.metadata().map_or(0, |found| found.mode()));
+    std::iter::once(own).chain(entries(path).iter().flat_map(|name| fingerprint(&path.join(name)))).collect()
+}
+
+#[test]
+fn a_linked_cluster_directory_is_refused_if_others_can_write_to_the_store() {
+    for has_group in [true, false] {
+        let stores = Stores::new(has_group);
+        fs::create_dir(stores.path("store")).unwrap();
+        fs::set_permissions(stores.path("store"), Permissions::from_mode(0o2770)).unwrap();
+        symlink(stores.path("private/other"), stores.path("store/prod")).unwrap();
+        let before = fingerprint(&stores.path("private"));
+        for command in ["backup --yes", "backups prune --yes", "backups verify --all", "backups list"] {
+            let ran = stores.cli.run(command.split(' '));
+            assert_eq!(fingerprint(&stores.path("private")), before, "{command}");
+            let _ = ran.code(3).says(&["symbolic link"]);
+        }
+    }
+}
+
+#[test]
+fn no_link_below_the_cluster_directory_is_followed() {
+    let stores = Stores::new(true);
+    stores.backup();
+    let (store, private) = (stores.path("store/prod"), stores.path("private/other"));
+    let [first, second] = entries(&private).try_into().unwrap();
+    symlink(private.join(&first), store.join(&first)).unwrap();
+    symlink(&private, store.join("restore-keys.undo")).unwrap();
+    fs::create_dir(store.join(&second)).unwrap();
+    let before = fingerprint(&private);
+    for (linked, copied) in [("manifest.json", "snapshot.db"), ("snapshot.db", "manifest.json")] {
+        let (from, to) = (private.join(&second), store.join(&second));
+        fs::remove_dir_all(&to).and_then(|()| fs::create_dir(&to)).unwrap();
+        symlink(from.join(linked), to.join(linked)).unwrap();
+        fs::copy(from.join(copied), to.join(copied)).unwrap();
+        let _ = stores.cli.run(["backups", "verify", "--all"]);
+        stores.backup();
+        assert_eq!(fingerprint(&private), before);
+        for name in [&first, &second] {
+            assert_ne!(stores.cli.run(["backups", "copy", name, "out"]).code, 0);
+        }
+        assert_eq!(entries(&stores.path("out")), [""; 0]);
+    }
+}
+
+#[test]
+fn backups_of_another_cluster_are_neither_pruned_nor_shared() {
+    let stores = Stores::new(true);
+    fs::create_dir(stores.path("store")).unwrap();
+    let store = stores.path("store/prod");
+    fs::rename(stores.path("private/other"), &store).unwrap();
+    let foreign = entries(&store);
+    let state = || foreign.iter().flat_map(|name| fingerprint(&store.join(name))).collect::<Vec<_>>();
+    let before = state();
+    let (expired, _) = (stores.backup(), stores.backup());
+    let _ = stores.cli.run(["backups", "prune", "--yes"]).code(0);
+    assert_eq!(state(), before);
+    assert!(!store.join(expired).exists());
+}
+
+#[test]
+fn a_linked_root_and_a_link_in_a_private_store_work() {
+    for (has_group, link, target) in [(true, "store", "disk"), (false, "store/prod", "disk/prod")] {
+        let stores = Stores::new(has_group);
+        files::create_private_dir(&stores.path(target)).unwrap();
+        files::create_private_dir(stores.path(link).parent().unwrap()).unwrap();
+        symlink(stores.path(target), stores.path(link)).unwrap();
+        let (_, newest) = (stores.backup(), stores.backup());
+        let _ = stores.cli.run(["backups", "verify", "--boot"]).code(0);
+        let _ = stores.cli.run(["rehearse"]).code(0);
+        assert_eq!(entries(&stores.path("disk/prod")), [newest]);
+    }
+}
+
+#[test]
+fn a_link_that_appears_during_an_operation_redirects_nothing() {
+    let cli = Cli::new();
+    let (store, private, moved) = (cli.work().join("store/prod"), cli.work().join("private"), cli.work().join("moved"));
+    for name in ["store/prod/old", "private/old", "private/.new.part"] {
+        cli.write(&format!("{name}/manifest.json"), r#"{"schema": "etcdops/backup/v1"}"#);
+    }
+    directory::register_store(&store, true);
+    let draft = FolderDraft::begin(&store, "new").unwrap();
+    let expired = ownership::claim(&store.join("old"), Kind::Backup).unwrap();
+    let before = fingerprint(&private);
+    fs::rename(&store, &moved).unwrap();
+    symlink(&private, &store).unwrap();
+
+    assert!(directory::create(&draft.folder().join("snapshot.db")).is_err());
+    assert!(files::write_private(&draft.folder().join("manifest.json"), b"new").is_err());
+    assert!(files::replace(&store.join("old/manifest.json"), b"new").is_err());
+    expired.delete().unwrap();
+    drop(draft);
+    assert_eq!(fingerprint(&private), before);
+    assert_eq!(entries(&moved), [""; 0]);
+}
