@@ -20,6 +20,7 @@ mod sides;
 pub mod stores;
 pub mod streams;
 pub mod survey;
+pub mod test_write;
 pub mod together;
 pub(crate) mod views;
 

@@ -8,7 +8,7 @@ use crate::base::duration::Span;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::op::comparison::place_of;
 use crate::op::etcd::COMPACTED;
-use crate::op::{Call, EtcdAnswer, EtcdOp, Reply, StoreSeen, To, Unwatched};
+use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Reply, StoreSeen, To, Unwatched};
 use crate::transport::Transport;
 
 /// The lowest rate at which etcd hashes a database, in bytes per second. A fast host takes 5 s for 8 GB.
@@ -57,7 +57,7 @@ async fn of_member(
     if let (Standing::Unreachable, Some(cause)) = (seen.standing, &seen.cause) {
         return (place, Err(cause.message.clone()));
     }
-    (place, store(&seen.endpoint, revision, transport, time_limit(seen, bound)).await)
+    (place, StoreReader::new(seen, transport, bound).read(revision).await.map_err(|error| error.to_string()))
 }
 
 /// The time limit of a query that may read the member's whole database.
@@ -65,30 +65,72 @@ pub fn time_limit(seen: &MemberSeen, usual: Span) -> Span {
     Span(usual.0 + Duration::from_secs(seen.db_size.unwrap_or(0) / HASHED_A_SECOND))
 }
 
-async fn store(endpoint: &str, revision: u64, transport: &dyn Transport, bound: Span) -> Result<StoreSeen, String> {
-    let ask = async |op| {
-        let to = To::Etcd { endpoint: endpoint.to_owned(), op };
-        let call = Call { to, timeout: bound };
-        let reply = transport.perform(&call, &Unwatched).await;
-        reply.map_err(|error| error.to_string())
-    };
-    let (mut hash, count) = join(ask(EtcdOp::HashKv { revision }), ask(EtcdOp::CountKeys { revision })).await;
-    if hash.as_ref().is_err_and(|why| why.contains(COMPACTED)) {
-        let latest = ask(EtcdOp::HashKv { revision: 0 }).await;
-        match latest {
-            Ok(Reply::Etcd(EtcdAnswer::Hash { revision: at, .. })) if at == revision => hash = latest,
-            // A restore that raises the revision also compacts it, and revoked leases or clients add the next one at once.
-            Ok(Reply::Etcd(EtcdAnswer::Hash { compacted, .. })) if compacted == revision => {
-                hash = ask(EtcdOp::HashKv { revision: revision + 1 }).await;
-            }
-            _ => {}
+/// etcd's hash of a store.
+#[derive(Clone, Copy, Debug)]
+pub struct StoreHash {
+    pub hash: u32,
+    /// The member's present revision.
+    pub revision: u64,
+    /// Hashes are comparable only at the same compact revision.
+    pub compacted: u64,
+}
+
+/// Queries the store of one member.
+pub struct StoreReader<'a> {
+    endpoint: &'a str,
+    transport: &'a dyn Transport,
+    timeout: Span,
+}
+
+impl<'a> StoreReader<'a> {
+    /// The timeout is extended for the size of the member's database.
+    pub fn new(member: &'a MemberSeen, transport: &'a dyn Transport, timeout: Span) -> Self {
+        Self { endpoint: &member.endpoint, transport, timeout: time_limit(member, timeout) }
+    }
+
+    pub async fn count_keys(&self, revision: u64) -> Result<u64, CallError> {
+        match self.query(EtcdOp::CountKeys { revision }).await? {
+            Reply::Etcd(EtcdAnswer::Counted { keys, .. }) => Ok(keys),
+            _ => Err(self.unexpected_reply()),
         }
     }
-    match (hash?, count?) {
-        (
-            Reply::Etcd(EtcdAnswer::Hash { hash, revision, compacted }),
-            Reply::Etcd(EtcdAnswer::Counted { keys, .. }),
-        ) => Ok(StoreSeen { hash, keys, revision, compacted }),
-        _ => Err("an answer that is not a hash".to_owned()),
+
+    /// The hash of exactly this revision. See [`COMPACTED`] for the second query.
+    pub async fn hash(&self, revision: u64) -> Result<StoreHash, CallError> {
+        match self.query_hash(revision).await {
+            Err(error) if error.message.contains(COMPACTED) => {
+                self.query_hash(0).await.ok().filter(|latest| latest.revision == revision).ok_or(error)
+            }
+            result => result,
+        }
+    }
+
+    /// The store for a comparison between members, which may use the hash of the next revision.
+    async fn read(&self, at: u64) -> Result<StoreSeen, CallError> {
+        let (hash, keys) = join(self.hash(at), self.count_keys(at)).await;
+        let StoreHash { hash, revision, compacted } = match hash {
+            // A restore that raises the revision also compacts it, and revoked leases or clients add the next one at once.
+            Err(error) if error.message.contains(COMPACTED) => {
+                self.query_hash(at + 1).await.ok().filter(|next| next.compacted == at).ok_or(error)?
+            }
+            result => result?,
+        };
+        Ok(StoreSeen { hash, keys: keys?, revision, compacted })
+    }
+
+    async fn query_hash(&self, revision: u64) -> Result<StoreHash, CallError> {
+        match self.query(EtcdOp::HashKv { revision }).await? {
+            Reply::Etcd(EtcdAnswer::Hash { hash, revision, compacted }) => Ok(StoreHash { hash, revision, compacted }),
+            _ => Err(self.unexpected_reply()),
+        }
+    }
+
+    async fn query(&self, op: EtcdOp) -> Result<Reply, CallError> {
+        let call = Call { to: To::Etcd { endpoint: self.endpoint.to_owned(), op }, timeout: self.timeout };
+        self.transport.perform(&call, &Unwatched).await
+    }
+
+    fn unexpected_reply(&self) -> CallError {
+        CallError::new(Fault::Garbage, "read the store", self.endpoint, "unexpected reply")
     }
 }

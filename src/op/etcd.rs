@@ -13,6 +13,9 @@ use crate::cluster::version::Version;
 /// has compacted. That hash can then only be queried as the latest one (revision 0).
 pub const COMPACTED: &str = "required revision has been compacted";
 
+/// The payload of [`EtcdOp::TestWrite`] in bytes: several packets, like an ordinary Kubernetes object.
+pub const TEST_WRITE_BYTES: usize = 4096;
+
 #[derive(Clone, Debug, PartialEq)]
 pub enum EtcdOp {
     // Looks, which write nothing to the log.
@@ -53,6 +56,9 @@ pub enum EtcdOp {
     SampleWrites {
         length: std::time::Duration,
     },
+    /// A Raft proposal of [`TEST_WRITE_BYTES`] without a put or a delete. It adds an entry to the log, but does not count
+    /// as a change, because it never matters whether it was applied.
+    TestWrite,
     // Changes.
     MemberAdd {
         peer_urls: Vec<String>,
@@ -120,6 +126,7 @@ impl EtcdOp {
             Self::ReadKeys { .. } => "read keys",
             Self::SampleWrites { .. } => "watch the writes",
             Self::WriteKeys(_) => "write keys",
+            Self::TestWrite => "send a test write",
             Self::Prove => "write and read",
             Self::MemberAdd { .. } => "add a member",
             Self::MemberRemove { .. } => "remove a member",
@@ -144,7 +151,9 @@ impl EtcdOp {
         Some(match self {
             Self::Status => words(&["endpoint", "status"]),
             Self::MemberList => words(&["member", "list"]),
-            Self::LinearizableRead | Self::Prove | Self::LogEntries { .. } => words(&["endpoint", "health"]),
+            Self::LinearizableRead | Self::TestWrite | Self::Prove | Self::LogEntries { .. } => {
+                words(&["endpoint", "health"])
+            }
             Self::HashKv { revision } => words(&["endpoint", "hashkv", &format!("--rev={revision}")]),
             Self::CheckRootRole => words(&["endpoint", "hashkv"]),
             Self::CountKeys { .. } => words(&["get", "", "--from-key", "--count-only", "--write-out=fields"]),
@@ -186,6 +195,7 @@ impl EtcdOp {
                 | Self::ListKeys { .. }
                 | Self::ReadKeys { .. }
                 | Self::SampleWrites { .. }
+                | Self::TestWrite
                 | Self::Snapshot { .. }
         )
     }

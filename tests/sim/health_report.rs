@@ -203,3 +203,11 @@ fn a_tried_write_reveals_the_alarms_of_etcd_3_3() {
     assert_eq!((found.health.verdict, found.health.writes.accepted), (ClusterVerdict::Degraded, Some(false)));
     assert!(!summary::is_healthy(&found.evidence.observed), "the closing line of a run agrees");
 }
+
+#[test]
+fn a_tried_write_goes_through_every_voter() {
+    let prod = Delayed::new("3.5.35", 0, |_| Duration::ZERO);
+    prod.world.make_leader("etcd-1");
+    prod.world.drop_large_packets("etcd-3");
+    assert!(prod.examine(Request { try_write: true, ..thorough() }).health.has(Code::WriteFailed));
+}

@@ -9,11 +9,13 @@ use super::state::State;
 use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
-use etcdops::op::etcd::{COMPACTED, StatusAnswer};
+use etcdops::op::etcd::{COMPACTED, StatusAnswer, TEST_WRITE_BYTES};
 use etcdops::op::{CallError, EtcdAnswer, EtcdOp, Fault};
 
 /// Bytes of a small database.
 pub(super) const DB_SIZE: u64 = 20_480;
+
+const CLIENT_WRITE_BYTES: usize = 2048;
 
 /// The default quota.
 const QUOTA: u64 = 2 << 30;
@@ -36,6 +38,7 @@ impl State {
             EtcdOp::MemberRemove { .. }
                 | EtcdOp::MemberUpdate { .. }
                 | EtcdOp::AlarmList
+                | EtcdOp::TestWrite
                 | EtcdOp::AlarmDisarm { .. }
                 | EtcdOp::Compact { .. }
         );
@@ -55,6 +58,14 @@ impl State {
                     },
                 });
             }
+            EtcdOp::TestWrite if !self.accepts_request(host, TEST_WRITE_BYTES) => {
+                return fail("etcdserver: request is too large");
+            }
+            EtcdOp::TestWrite if self.latent.drops_large_packets.contains(&host) => {
+                Err("etcdserver: request timed out".to_owned())
+            }
+            EtcdOp::TestWrite => return Ok(EtcdAnswer::Done),
+            EtcdOp::HashKv { .. } if self.latent.denies_hashes => return fail("etcdserver: permission denied"),
             EtcdOp::HashKv { revision } if self.hides_hash(*revision, process.version) => {
                 return fail(&format!("etcdserver: mvcc: {COMPACTED}"));
             }
@@ -92,6 +103,11 @@ impl State {
             }
             Err(message) => fail(&message),
         }
+    }
+
+    fn accepts_request(&self, host: usize, bytes: usize) -> bool {
+        let limit = self.hosts[host].process.as_ref().and_then(|process| process.setting("max-request-bytes"));
+        limit.and_then(|limit| limit.parse::<usize>().ok()).is_none_or(|limit| bytes <= limit)
     }
 
     fn ask_to_change(&mut self, host: usize, op: &EtcdOp) -> Result<EtcdAnswer, String> {
@@ -322,7 +338,8 @@ impl State {
             process.is_some_and(|process| process.leads && process.joined)
         });
         let Some(leader) = leader else { return false };
-        if self.alarms.iter().any(|(_, alarm)| alarm == "NOSPACE") {
+        if self.alarms.iter().any(|(_, alarm)| alarm == "NOSPACE") || !self.accepts_request(leader, CLIENT_WRITE_BYTES)
+        {
             return false;
         }
         let by = self.hosts[leader].process.as_ref().map_or(0, |process| process.cluster);

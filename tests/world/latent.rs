@@ -8,11 +8,14 @@ use etcdops::cluster::host::ServiceKind;
 use etcdops::host::service::boot::{BootFault, StorageFault};
 
 use super::World;
+use super::service::ENV_FILE;
 use super::state::State;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Latent {
     pub(super) auth_disabled: bool,
+    pub(super) denies_hashes: bool,
+    pub(super) drops_large_packets: BTreeSet<usize>,
     pub(super) expired_ca: Option<Arc<Certificate>>,
     /// The hosts whose data volume is not in /etc/fstab.
     undeclared_mounts: BTreeSet<usize>,
@@ -46,6 +49,22 @@ impl World {
 
     pub fn disable_auth(&self) {
         self.state().latent.auth_disabled = true;
+    }
+
+    pub fn deny_hashes(&self) {
+        self.state().latent.denies_hashes = true;
+    }
+
+    pub fn drop_large_packets(&self, host: &str) {
+        let mut state = self.state();
+        let host = state.find(host).unwrap();
+        state.latent.drops_large_packets.insert(host);
+    }
+
+    /// From its next start, the member rejects ordinary writes.
+    pub fn lower_request_limit(&self, host: &str) {
+        let text = self.read_file(host, ENV_FILE).unwrap();
+        self.write_file(host, ENV_FILE, &format!("{text}ETCD_MAX_REQUEST_BYTES=32\n"));
     }
 
     pub fn expire_ca(&self) {

@@ -43,6 +43,12 @@ pub struct Before {
     pub revision: Option<u64>,
     /// Recorded if the plan has an outage, after which no other member can vouch for the data.
     pub content: Option<Content>,
+    /// Why that content or its hash could not be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub content_error: Option<String>,
+    /// The voters through which a test write failed.
+    #[serde(skip_serializing_if = "FailedWrites::is_none")]
+    pub failed_writes: FailedWrites,
     /// `None`: the hashes were not compared.
     pub hashes_agree: Option<bool>,
     /// The kinds of alarms, including a NOSPACE that the next write would raise. `None`: they are unknown.
@@ -55,6 +61,31 @@ pub struct Before {
     pub unknown_api_servers: Vec<String>,
     /// Recorded just before the step [`Promises::cold_start`].
     pub on_disk: Option<OnDisk>,
+}
+
+/// The voters that did not accept writes before a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FailedWrites {
+    #[default]
+    None,
+    Through(Vec<String>),
+    /// All healthy voters, so no more is expected of a member that joins them.
+    All,
+}
+
+impl FailedWrites {
+    fn is_none(&self) -> bool {
+        *self == Self::None
+    }
+
+    pub fn includes(&self, host: &str) -> bool {
+        match self {
+            Self::None => false,
+            Self::Through(hosts) => hosts.iter().any(|known| known == host),
+            Self::All => true,
+        }
+    }
 }
 
 /// The data directories from which a cluster without quorum is started.

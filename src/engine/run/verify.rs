@@ -1,8 +1,10 @@
 //! Compares the cluster with the promises of the plan, after each changed member and at the end.
 
+mod content;
 mod gather;
 mod judge;
 mod revert;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -184,10 +186,11 @@ impl Driver<'_, '_> {
         }
         let has_data_passed = progress.has_data_passed;
         let data = async { if has_data_passed { Vec::new() } else { self.data_issues(expected, &evidence).await } };
-        let (data, links, clients) =
-            tokio::join!(data, self.link_issues(expected, &evidence), self.client_issues(expected));
+        let writes = self.write_issues(expected, &evidence, alarms.as_deref());
+        let (data, links, clients, writes) =
+            tokio::join!(data, self.link_issues(expected, &evidence), self.client_issues(expected), writes);
         progress.has_data_passed = data.is_empty();
-        issues.extend([data, links, clients].into_iter().flatten());
+        issues.extend([data, links, clients, writes].into_iter().flatten());
         issues
     }
 

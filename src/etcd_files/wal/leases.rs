@@ -4,7 +4,7 @@ use super::super::leased::rule_prefix;
 use super::super::proto::{FieldValue, fields, first_bytes, number};
 
 /// The deepest nesting of transactions that is followed.
-const MAX_DEPTH: u8 = 8;
+pub(super) const MAX_DEPTH: u8 = 8;
 
 /// The ID in the header of a request, or 0.
 pub(super) fn request_id(request: &[u8]) -> u64 {
@@ -24,7 +24,7 @@ pub(super) fn collect(request: &[u8], found: &mut Vec<(String, u64)>) {
     }
 }
 
-fn messages(message: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
+pub(super) fn messages(message: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
     fields(message).map_while(|field| field).filter_map(|field| match field {
         (number, FieldValue::Bytes(bytes)) => Some((number, bytes)),
         _ => None,

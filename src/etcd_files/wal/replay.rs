@@ -1,6 +1,6 @@
 //! Collects the results of a log's records.
 
-use super::super::proto::numbers;
+use super::super::proto::{first_bytes, numbers};
 use super::leases;
 use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
 use super::v2_keys::V2Names;
@@ -160,7 +160,7 @@ impl ReplayedLog {
         if entry.index > self.covered {
             self.v2_names.apply(entry.index, entry.data);
         }
-        if entry.index > self.applied && is_v3_request(entry.data) {
+        if entry.index > self.applied && is_v3_request(entry.data) && !is_read_only_transaction(entry.data) {
             self.requests.push(entry.index);
             if self.leased.len() < MAX_LEASED {
                 leases::collect(entry.data, &mut self.leased);
@@ -174,4 +174,15 @@ impl ReplayedLog {
 /// entry of a new leader.
 fn is_v3_request(data: &[u8]) -> bool {
     !data.is_empty() && OldRequest::within(data).is_ok_and(|old| old.is_none())
+}
+
+/// Up to etcd 3.4, the consistent index is saved only with a write, so a test write would look like data that the database lacks.
+fn is_read_only_transaction(request: &[u8]) -> bool {
+    fn only_reads(transaction: &[u8], depth: u8) -> bool {
+        let branches = leases::messages(transaction).filter(|(field, _)| matches!(field, 2 | 3));
+        // The operation 1 is a range, and 4 is a nested transaction.
+        let mut operations = branches.flat_map(|(_, operation)| leases::messages(operation));
+        operations.all(|(field, inner)| field == 1 || field == 4 && depth > 0 && only_reads(inner, depth - 1))
+    }
+    first_bytes(request, 6).is_some_and(|transaction| only_reads(transaction, leases::MAX_DEPTH))
 }

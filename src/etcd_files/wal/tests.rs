@@ -115,6 +115,25 @@ fn requests_that_the_database_lacks_are_counted() {
     assert_eq!([0, 2, 3, 6, 7, 8].map(counted), [(4, 1), (4, 1), (3, 1), (1, 1), (0, 1), (0, 0)]);
 }
 
+#[test]
+fn a_transaction_is_unapplied_only_if_it_can_write() {
+    // The nested transaction compares a key, puts it, or deletes it.
+    for (request, expected) in [
+        (&b"\x32\x09\x1a\x07\x22\x05\x0a\x03\x1a\x01k"[..], 0),
+        (b"\x32\x0b\x1a\x09\x22\x07\x12\x05\x12\x03\x0a\x01k", 1),
+        (b"\x32\x0b\x1a\x09\x22\x07\x1a\x05\x1a\x03\x0a\x01k", 1),
+    ] {
+        let mut writer = Writer::begin(0);
+        writer.entry(1, 1, request);
+        writer.state(1, 1);
+        let segment = writer.with_tail(64);
+        let mut reader = SegmentReader::new(0, 0);
+        reader.open(SegmentName { seq: 0, index: 0 }, segment.len() as u64, true);
+        reader.feed(&segment).unwrap();
+        assert_eq!(reader.finish().unapplied.committed, expected);
+    }
+}
+
 /// A restore writes the members, and then a snapshot of the full database.
 #[test]
 fn only_a_log_that_began_without_a_database_has_the_whole_history() {

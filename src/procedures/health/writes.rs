@@ -8,7 +8,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::findings::problem::{Code, critical};
 use crate::findings::{Gap, Outcome};
 use crate::observe::Evidence;
-use crate::op::{CallError, Fault};
+use crate::observe::test_write::{exceeds_limit, is_conclusive};
 
 /// Whether the cluster accepts writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -57,11 +57,6 @@ pub(super) fn writes(evidence: &Evidence, verdict: ClusterVerdict) -> Writes {
     }
 }
 
-/// Whether the error is about the cluster, and not about these credentials or this connection.
-fn is_conclusive(error: &CallError) -> bool {
-    matches!(error.fault, Fault::Timeout | Fault::Silent | Fault::Refused)
-}
-
 pub(super) fn has_failed(evidence: &Evidence) -> bool {
     matches!(&evidence.tried_write, Some(Err(error)) if is_conclusive(error))
 }
@@ -69,6 +64,11 @@ pub(super) fn has_failed(evidence: &Evidence) -> bool {
 /// The result of `Check::Writes`. An alarm that blocks writes is the result of another check.
 pub(super) fn outcome(evidence: &Evidence, writes: &Writes) -> Outcome {
     match (&evidence.tried_write, writes.refusal()) {
+        (Some(Err(error)), _) if exceeds_limit(error) => Outcome::Failed(critical(
+            Code::WriteFailed,
+            format!("A test write of 4 KiB through {} failed: {}.", error.place, error.message),
+            Hint::when("Check max-request-bytes", etcdops("settings")),
+        )),
         (Some(Err(error)), _) if is_conclusive(error) => Outcome::Failed(critical(
             Code::WriteFailed,
             format!("A test write through {} failed: {}. The cause is unknown.", error.place, error.message),

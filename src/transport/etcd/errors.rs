@@ -68,6 +68,9 @@ pub(super) fn classify(error: &Error, op: &EtcdOp, what: &str, link: &Link) -> R
     if *op == EtcdOp::LinearizableRead && denied_after_quorum(error) {
         return Ok(EtcdAnswer::ReadDenied);
     }
+    if *op == EtcdOp::TestWrite && denied_after_quorum(error) {
+        return Ok(EtcdAnswer::Done);
+    }
     // Another client, such as kube-apiserver, has compacted further since the revision was read.
     if matches!(op, EtcdOp::Compact { .. }) && failure.message.contains(COMPACTED) {
         return Ok(EtcdAnswer::Done);
@@ -82,7 +85,7 @@ pub(super) fn failure(error: &Error, what: &str, link: &Link) -> CallError {
     classify_error(error, &link.notes).in_call(what, &link.endpoint)
 }
 
-/// etcd confirms a linearizable read with the quorum before it checks permissions (tested with 3.3 to 3.7).
+/// etcd takes a linearizable read or a proposal through the quorum before it checks permissions (tested with 3.3 to 3.7).
 fn denied_after_quorum(error: &Error) -> bool {
     let Error::GRpcStatus(status) = error else { return false };
     let denied = match status.code() {

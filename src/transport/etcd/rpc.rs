@@ -11,6 +11,7 @@ use super::convert::{self, signed, unsigned};
 use super::link::Link;
 use super::{errors, keys, snapshot};
 use crate::cluster::member::Id;
+use crate::op::etcd::TEST_WRITE_BYTES;
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
 
 /// The key of the linearizable read: etcdctl reads the same one, so the permissions that it needs are known.
@@ -79,6 +80,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer,
         EtcdOp::Compact { revision } => {
             done(client.compact(signed(*revision), Some(CompactionOptions::new().with_physical())).await?)
         }
+        EtcdOp::TestWrite => Box::pin(send_test_write(client)).await?,
         EtcdOp::Prove => {
             Box::pin(log_entry(client)).await?;
             done(client.get(PROBE_KEY, None).await?)
@@ -138,6 +140,13 @@ async fn log_entry(client: &mut Client) -> Result<(), Error> {
     let write = TxnOp::put(PROBE_KEY, "", None);
     client.txn(Txn::new().when([never]).and_then([write])).await?;
     Ok(())
+}
+
+/// etcd proposes every transaction that contains another one, even in a branch that never runs. Without a put, it needs
+/// neither quota nor write permission.
+async fn send_test_write(client: &mut Client) -> Result<EtcdAnswer, Error> {
+    let padding = Txn::new().when([Compare::value(PROBE_KEY, CompareOp::Equal, vec![b'.'; TEST_WRITE_BYTES])]);
+    client.txn(Txn::new().or_else([TxnOp::txn(padding)])).await.map(done)
 }
 
 fn alarm_type(alarm: &str) -> Option<AlarmType> {

@@ -83,3 +83,27 @@ async fn a_terminal_shows_etcd_first_and_ends_with_only_the_final_headline() {
     assert_eq!((last.matches("MEMBER").count(), last.matches("Checking").count()), (1, 0), "{last}");
     assert!(last.contains("not checked: "), "{last}");
 }
+
+#[tokio::test]
+async fn a_test_write_finds_a_low_request_limit_and_changes_no_key() {
+    for version in ["3.3.25", "3.4.23", "3.5.35", "3.6.16", "3.7.3"] {
+        for (limit, code) in [("--max-request-bytes=1024", 10), ("--max-request-bytes=8192", 0)] {
+            let etcds = Etcds::start(version, 1, false, &[limit]);
+            until(&cluster_of(&etcds), "healthy", all_healthy).await;
+            etcds.control(0, &["put", "health", "kept"]);
+            let read = || etcds.control(0, &["get", "health", "-w", "json"]);
+            let (mut cli, before) = (Cli::new(), read());
+            assert_eq!(document(&cli, &etcds, &["--try-write"], code)["writes"]["accepted"], code == 0, "{version}");
+            assert_eq!(read(), before, "{version}");
+
+            for command in ["user add root:secret", "user add nobody:secret", "auth enable"] {
+                etcds.control(0, &command.split(' ').collect::<Vec<_>>());
+            }
+            cli.set("ETCDOPS_PASSWORD", "secret");
+            let url = etcds.url(0);
+            let ran = cli.run(["health", "-o", "json", "--try-write", "--user", "nobody", "--endpoints", &url]);
+            let found: Value = serde_json::from_str(&ran.stdout).unwrap();
+            assert_eq!(found["writes"]["accepted"], code == 0, "{version} without any permission: {found:#}");
+        }
+    }
+}

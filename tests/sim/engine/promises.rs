@@ -52,7 +52,8 @@ fn assert_finishes(world: &World, plan: &Plan, kept: &KeptJournal) {
 
 type Fault = fn(&World);
 
-const FAULTS: [(Fault, Promise); 5] = [
+const FAULTS: [(Fault, Promise); 6] = [
+    (|world| world.drop_large_packets("etcd-2"), Promise::Availability),
     (|world| world.corrupt("etcd-2"), Promise::Data),
     (|world| world.raise_alarm("etcd-2", "NOSPACE"), Promise::Availability),
     (|world| world.fail_dials_of_etcd("etcd-2", "etcd-3"), Promise::Quorum),
@@ -298,4 +299,48 @@ fn a_cluster_id_on_which_the_disks_disagree_is_reported_as_not_verified() {
     assert_finishes(&world, &plan, &kept);
     let is_reported = |warning: &String| warning.starts_with("Not verified") && warning.contains("cluster ID");
     assert!(warnings(&kept).iter().any(is_reported), "{:?}", warnings(&kept));
+}
+
+#[test]
+fn a_restart_stops_at_the_first_member_that_rejects_ordinary_writes() {
+    for version in ["3.3.25", "3.6.16"] {
+        let (world, cluster) = cluster(version, 3);
+        for host in HOSTS {
+            world.lower_request_limit(host);
+        }
+        let plan = rolling_restart(&world, &cluster);
+        assert_breaks(&world, &plan, &KeptJournal::until(usize::MAX), Promise::Availability);
+        assert_eq!(HOSTS.map(|host| world.running_setting(host, "max-request-bytes").is_some()), [false, true, false]);
+        write(&world, 1);
+    }
+}
+
+#[test]
+fn a_request_limit_that_rejects_ordinary_writes_is_rolled_back() {
+    let (world, cluster) = cluster("3.5.35", 3);
+    let plan = plan(&world, &cluster, "change-settings", json!({ "set": "max-request-bytes=1024" }));
+    assert_breaks(&world, &plan, &KeptJournal::until(usize::MAX), Promise::Availability);
+    assert_eq!(HOSTS.map(|host| world.running_setting(host, "max-request-bytes")), [None, None, None]);
+}
+
+#[test]
+fn a_failed_hash_query_before_or_after_an_outage_is_reported_as_not_verified() {
+    for (fails_before, expected) in
+        [(true, "could not be hashed before the run"), (false, "cannot be hashed on etcd-1")]
+    {
+        let (world, cluster) = cluster("3.5.35", 1);
+        let plan = plan(&world, &cluster, "reboot", json!({ "hosts": "etcd-1" }));
+        if fails_before {
+            world.deny_hashes();
+        }
+        let kept = killed_after(&world, &plan, "/reboot");
+        if fails_before {
+            world.repair_latent_faults();
+        } else {
+            world.deny_hashes();
+        }
+        assert_finishes(&world, &plan, &kept);
+        let is_reported = |warning: &String| warning.starts_with("Not verified") && warning.contains(expected);
+        assert!(warnings(&kept).iter().any(is_reported), "{:?}", warnings(&kept));
+    }
 }

@@ -6,7 +6,7 @@ use super::judge::{self, Expected, Issue};
 use crate::base::duration::Span;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::observed::MemberSeen;
-use crate::engine::plan::promises::{Before, Content, Data, OnDisk};
+use crate::engine::plan::promises::{Before, Data, OnDisk};
 use crate::engine::plan::types::PlannedStep;
 use crate::engine::run::driver::Driver;
 use crate::observe::alarms::Alarm;
@@ -43,25 +43,30 @@ impl Driver<'_, '_> {
         let (evidence, alarms) = self.cluster_and_alarms().await;
         let revision = judge::common_revision(&evidence.observed);
         let imminent = judge::over_quota(&evidence).next().map(|_| judge::NOSPACE.to_owned());
-        let alarms = alarms.map(|alarms| alarms.into_iter().map(|alarm| alarm.kind).chain(imminent).collect());
-        let before = Before { revision, alarms, ..Before::default() };
+        let kinds =
+            alarms.as_ref().map(|alarms| alarms.iter().map(|alarm| alarm.kind.clone()).chain(imminent).collect());
+        let before = Before { revision, alarms: kinds, ..Before::default() };
         if !self.promises.changes_members() {
             return before;
         }
-        let (compared, streams) = tokio::join!(self.hashes(&evidence), self.streams(&evidence, false));
+        let writes = self.writes_before(&evidence, alarms.as_deref());
+        let (compared, streams, failed_writes) =
+            tokio::join!(self.hashes(&evidence), self.streams(&evidence, false), writes);
         let hashes_agree = match compared {
             Some(found) if found.differs() => Some(false),
             Some(found) if !found.unknown.is_empty() => None,
             _ => judge::serves(&evidence.observed).then_some(true),
         };
         let has_outage = !self.plan.steps.iter().all(PlannedStep::keeps_quorum);
-        let needs_content = has_outage && self.promises.data == Data::Kept && hashes_agree == Some(true);
-        let content = match judge::healthy_voters(&evidence.observed).next().zip(revision).filter(|_| needs_content) {
-            Some((member, revision)) => self.content(member, revision, true).await.ok(),
-            None => None,
+        let needs_content = has_outage && self.promises.data == Data::Kept && hashes_agree != Some(false);
+        let source = judge::healthy_voters(&evidence.observed).next().zip(revision).filter(|_| needs_content);
+        let (content, content_error) = match source {
+            Some((member, revision)) => self.content_before(member, revision).await,
+            None => (None, None),
         };
         let down = streams.into_iter().filter(|stream| stream.state.is_down());
-        Before { content, hashes_agree, links_down: down.map(|stream| (stream.from, stream.to)).collect(), ..before }
+        let links_down = down.map(|stream| (stream.from, stream.to)).collect();
+        Before { content, content_error, failed_writes, hashes_agree, links_down, ..before }
     }
 
     /// The intact data directories on the hosts of this step. `None`: there are none, or they cannot be read.
@@ -114,12 +119,7 @@ impl Driver<'_, '_> {
         }
         let mut issues: Vec<Issue> =
             self.hashes(evidence).await.and_then(|found| expected.hashes(&found)).into_iter().collect();
-        if let Some(wanted) = expected.content() {
-            let compared = judge::healthy_voters(&evidence.observed).map(async |member| {
-                judge::content(member, &wanted, self.content(member, wanted.revision, wanted.hash.is_some()).await)
-            });
-            issues.extend(join_all(compared).await.into_iter().flatten());
-        }
+        issues.extend(self.content_issues(expected, &evidence.observed).await);
         issues
     }
 
@@ -146,20 +146,6 @@ impl Driver<'_, '_> {
     async fn streams(&self, evidence: &Evidence, always_read_logs: bool) -> Vec<Stream> {
         let logs = Logs { hosts: &self.locked.hosts, always: always_read_logs };
         streams::all(evidence, logs, self.transport, self.plan.cluster.call_timeout).await
-    }
-
-    async fn content(&self, member: &MemberSeen, revision: u64, with_hash: bool) -> Result<Content, CallError> {
-        let mut content = Content { revision, keys: 0, hash: None };
-        if let EtcdAnswer::Counted { keys, .. } = self.ask_member(member, EtcdOp::CountKeys { revision }).await? {
-            content.keys = keys;
-        }
-        if with_hash
-            && let Ok(EtcdAnswer::Hash { hash, compacted, .. }) =
-                self.ask_member(member, EtcdOp::HashKv { revision }).await
-        {
-            content.hash = Some((hash, compacted));
-        }
-        Ok(content)
     }
 
     pub(super) async fn ask_member(&self, member: &MemberSeen, op: EtcdOp) -> Result<EtcdAnswer, CallError> {

@@ -12,22 +12,21 @@ use crate::engine::plan::types::{Plan, PlannedStep};
 use crate::observe::Evidence;
 use crate::observe::alarms::Alarm;
 use crate::observe::streams::{Stream, StreamState};
+use crate::op::Answered;
 use crate::op::comparison::{Comparison, place_of, votes};
-use crate::op::etcd::COMPACTED;
 use crate::op::host::inspect_control_plane::{ControlPlaneSeen, Readiness};
-use crate::op::{Answered, CallError};
 use crate::step::membership::{is_healthy_voter, same_urls};
 
 pub(super) const NOSPACE: &str = "NOSPACE";
 pub(super) const NO_DOWNTIME: &str = "no downtime";
 
-const AT_ONCE: Span = Span::seconds(0);
+pub(super) const AT_ONCE: Span = Span::seconds(0);
 /// For a query that may have raced with a write or a compaction. It also covers etcd's default dial timeout.
-const RETRY: Span = Span::seconds(3);
+pub(super) const RETRY: Span = Span::seconds(3);
 /// Covers the dial timeout that follows from an election timeout of 5 s.
 const DIAL: Span = Span::seconds(10);
 /// For elections and reconnections.
-const SETTLE: Span = Span::seconds(30);
+pub(super) const SETTLE: Span = Span::seconds(30);
 /// For a member that loads a large database, and for kubelet's longest back-off.
 const START: Span = Span::seconds(330);
 
@@ -54,15 +53,15 @@ pub(super) struct Issue {
 }
 
 impl Issue {
-    fn broken(promise: Promise, timeout: Span, found: String) -> Self {
+    pub(super) fn broken(promise: Promise, timeout: Span, found: String) -> Self {
         Self { promise, gravity: Gravity::Broken, found, timeout, suspects: Vec::new(), blocks_writes: false }
     }
 
-    fn unverified(promise: Promise, timeout: Span, found: String) -> Self {
+    pub(super) fn unverified(promise: Promise, timeout: Span, found: String) -> Self {
         Self { gravity: Gravity::Unverified, ..Self::broken(promise, timeout, found) }
     }
 
-    fn on(mut self, suspect: &str) -> Self {
+    pub(super) fn on(mut self, suspect: &str) -> Self {
         self.suspects.push(suspect.to_owned());
         self
     }
@@ -401,28 +400,6 @@ pub(super) fn over_quota(evidence: &Evidence) -> impl Iterator<Item = (String, u
         let (size, quota) = (seen.db_size?, metric.map(whole).or(seen.db_quota)?);
         (quota > 0 && size >= quota).then(|| (place_of(seen), size, quota))
     })
-}
-
-pub(super) fn content(member: &MemberSeen, wanted: &Content, found: Result<Content, CallError>) -> Option<Issue> {
-    let (member, revision) = (place_of(member), wanted.revision);
-    let broken = |found: String| Issue::broken(Promise::Data, RETRY, found).on(&member);
-    let found = match found {
-        Ok(found) => found,
-        Err(error) => {
-            let timeout = if error.message.contains(COMPACTED) { AT_ONCE } else { RETRY };
-            let found = format!("Revision {revision} cannot be read on {member} ({}).", error.message);
-            return Some(Issue::unverified(Promise::Data, timeout, found));
-        }
-    };
-    if found.keys != wanted.keys {
-        return Some(broken(format!(
-            "At revision {revision}, the key count of {member} is {} instead of {}.",
-            found.keys, wanted.keys
-        )));
-    }
-    let ((hash, compacted), (wanted_hash, wanted_compacted)) = (found.hash?, wanted.hash?);
-    (compacted == wanted_compacted && hash != wanted_hash)
-        .then(|| broken(format!("At revision {revision}, {member} has other data than before the run.")))
 }
 
 pub(super) fn api_server(host: &str, plane: Answered<'_, ControlPlaneSeen>) -> Option<Issue> {

@@ -1,16 +1,19 @@
-//! `health --try-write`: one Raft proposal that changes no data.
+//! `health --try-write`: Raft proposals that change no data.
 
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{Role, Standing};
-use crate::observe::Evidence;
 use crate::observe::alarms::Alarm;
+use crate::observe::{Evidence, test_write};
 use crate::op::comparison::votes;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Reply, To, Unwatched};
+use crate::procedures::health::problems::space;
 use crate::transport::Transport;
 
 /// Lists the alarms through Raft, which takes a WAL sync on a quorum. It also reveals the alarms of etcd 3.3.
+/// Then sends a test write through each voter.
 pub(super) async fn run(evidence: &mut Evidence, transport: &dyn Transport, timeout: Span) {
+    let started = transport.now();
     let members = evidence.observed.members.iter();
     let candidates =
         members.filter(|seen| votes(seen) && (seen.standing == Standing::Healthy || seen.leader.is_some()));
@@ -20,11 +23,25 @@ pub(super) async fn run(evidence: &mut Evidence, transport: &dyn Transport, time
     evidence.tried_write = Some(match transport.perform(&call, &Unwatched).await {
         Ok(Reply::Etcd(EtcdAnswer::Alarms(alarms))) => {
             replace_alarms(evidence, alarms);
-            Ok(())
+            let elapsed = transport.now().duration_since(started).unsigned_abs();
+            write_through_voters(evidence, transport, Span(timeout.0.saturating_sub(elapsed))).await
         }
         Ok(_) => Err(CallError::new(Fault::Garbage, EtcdOp::AlarmList.what(), endpoint, "unexpected response")),
         Err(error) => Err(error),
     });
+}
+
+async fn write_through_voters(evidence: &Evidence, transport: &dyn Transport, timeout: Span) -> Result<(), CallError> {
+    // Other checks report these causes.
+    if !evidence.alarms.is_empty() || space::is_full(evidence) {
+        return Ok(());
+    }
+    let failures = test_write::find_failures(&evidence.observed, transport, timeout).await;
+    failures
+        .into_iter()
+        .map(|(_, error)| error)
+        .min_by_key(|error| !test_write::is_conclusive(error))
+        .map_or(Ok(()), Err)
 }
 
 fn replace_alarms(evidence: &mut Evidence, alarms: Vec<(Id, String)>) {

@@ -1,0 +1,66 @@
+//! Compares the members with a backup, or with their own data from before an outage.
+
+use futures_util::future::join_all;
+
+use super::judge::{self, AT_ONCE, Expected, Issue, RETRY};
+use crate::cluster::observed::{MemberSeen, Observed};
+use crate::engine::plan::promises::{Content, Promise};
+use crate::engine::run::driver::Driver;
+use crate::observe::stores::StoreReader;
+use crate::op::CallError;
+use crate::op::comparison::place_of;
+use crate::op::etcd::COMPACTED;
+
+impl Driver<'_, '_> {
+    /// The part of the content that could be read, and why the rest could not.
+    pub(super) async fn content_before(&self, member: &MemberSeen, revision: u64) -> (Option<Content>, Option<String>) {
+        let store = StoreReader::new(member, self.transport, self.plan.cluster.call_timeout);
+        match tokio::join!(store.count_keys(revision), store.hash(revision)) {
+            (Ok(keys), Ok(found)) => {
+                (Some(Content { revision, keys, hash: Some((found.hash, found.compacted)) }), None)
+            }
+            (Ok(keys), Err(error)) => (Some(Content { revision, keys, hash: None }), Some(error.message)),
+            (Err(error), _) => (None, Some(error.message)),
+        }
+    }
+
+    pub(super) async fn content_issues(&self, expected: &Expected<'_>, observed: &Observed) -> Vec<Issue> {
+        let mut issues = Vec::new();
+        if let Some(why) = &expected.before.content_error {
+            let found = format!("The data could not be hashed before the run ({why}).");
+            issues.push(Issue::unverified(Promise::Data, AT_ONCE, found));
+        }
+        if let Some(wanted) = expected.content() {
+            let compared = judge::healthy_voters(observed).map(|member| self.compare_content(member, wanted));
+            issues.extend(join_all(compared).await.into_iter().filter_map(Result::err));
+        }
+        issues
+    }
+
+    async fn compare_content(&self, member: &MemberSeen, wanted: Content) -> Result<(), Issue> {
+        let store = StoreReader::new(member, self.transport, self.plan.cluster.call_timeout);
+        let (host, revision) = (place_of(member), wanted.revision);
+        let broken = |found: String| Issue::broken(Promise::Data, RETRY, found).on(&host);
+        let failed = |verb: &str, error: CallError| {
+            let timeout = if error.message.contains(COMPACTED) { AT_ONCE } else { RETRY };
+            let found = format!("Revision {revision} cannot be {verb} on {host} ({}).", error.message);
+            Issue::unverified(Promise::Data, timeout, found)
+        };
+        let keys = store.count_keys(revision).await.map_err(|error| failed("read", error))?;
+        if keys != wanted.keys {
+            let found =
+                format!("At revision {revision}, the key count of {host} is {keys} instead of {}.", wanted.keys);
+            return Err(broken(found));
+        }
+        let Some((hash, compacted)) = wanted.hash else { return Ok(()) };
+        let found = store.hash(revision).await.map_err(|error| failed("hashed", error))?;
+        if found.compacted != compacted {
+            let found = format!("{host} was compacted during the run, so only its key count was compared.");
+            return Err(Issue::unverified(Promise::Data, AT_ONCE, found));
+        }
+        if found.hash != hash {
+            return Err(broken(format!("At revision {revision}, {host} has other data than before the run.")));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,32 @@
+//! Finds the faults that let reads and small requests pass, such as a low request limit or a wrong MTU.
+
+use futures_util::future::join_all;
+
+use crate::base::duration::Span;
+use crate::cluster::observed::{Observed, Standing};
+use crate::op::comparison::{place_of, votes};
+use crate::op::{Call, CallError, EtcdOp, Fault, To, Unwatched};
+use crate::transport::Transport;
+
+/// Sends a test write through each healthy voter, and returns the failures by host. Learners accept no writes.
+///
+/// Do not call this while a database exceeds its quota: older versions of etcd would raise NOSPACE.
+pub async fn find_failures(observed: &Observed, transport: &dyn Transport, timeout: Span) -> Vec<(String, CallError)> {
+    let mut writes = Vec::new();
+    for seen in observed.members.iter().filter(|seen| votes(seen) && seen.standing == Standing::Healthy) {
+        let call = Call { to: To::Etcd { endpoint: seen.endpoint.clone(), op: EtcdOp::TestWrite }, timeout };
+        writes
+            .push(async move { transport.perform(&call, &Unwatched).await.err().map(|error| (place_of(seen), error)) });
+    }
+    join_all(writes).await.into_iter().flatten().collect()
+}
+
+/// Whether the error is about the cluster, and not about these credentials or this connection.
+pub fn is_conclusive(error: &CallError) -> bool {
+    matches!(error.fault, Fault::Timeout | Fault::Silent | Fault::Refused)
+}
+
+/// Whether the member's `max-request-bytes` is below the size of the test write.
+pub fn exceeds_limit(error: &CallError) -> bool {
+    error.message.contains("request is too large")
+}
