@@ -195,6 +195,8 @@ pub struct Remembered {
     pub earlier: Earlier,
     #[serde(default, skip_serializing_if = "Placement::is_empty")]
     pub placement: Placement,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authentication: Option<Authentication>,
 }
 
 /// The IDs that a cluster and its members had before restores and rebuilds, the oldest first.
@@ -268,6 +270,18 @@ pub struct Observed {
     /// `None`: the keys or the leases were not counted.
     #[serde(skip)]
     pub permanent_keys: Option<PermanentKeys>,
+    #[serde(skip)]
+    pub authentication: Option<Authentication>,
+}
+
+/// What the replies of a cluster show about its authentication, from the least to the most restricted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Authentication {
+    Disabled,
+    /// Users or roles were created. A client with a certificate cannot learn more without a Raft proposal.
+    Configured,
+    Enabled,
 }
 
 /// The number of keys without a lease. It is a range, because leases come and go while they are counted.
@@ -346,6 +360,8 @@ impl Observed {
         Remembered {
             earlier,
             placement: before.placement.clone(),
+            // Members that have lost their data start without authentication.
+            authentication: self.authentication.max(before.authentication),
             cluster_id: self.cluster_id.or(before.cluster_id),
             revision: self.highest_revision().unwrap_or_default().max(before.revision),
             members: self.members_or(before).into_iter().cloned().collect(),

@@ -13,7 +13,7 @@ use crate::base::ownership::{self, Kind};
 use crate::cluster::doubt::{Doubt, KnownLoss};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{Earlier, Observed, Remembered, Standing};
+use crate::cluster::observed::{Authentication, Earlier, Observed, Remembered, Standing};
 use crate::cluster::runs::summary::RunSummary;
 use crate::op::comparison::votes;
 use crate::transport::Transport;
@@ -46,6 +46,8 @@ pub struct LastKnown {
     /// At least so many of them had no lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub permanent_keys: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authentication: Option<Authentication>,
     pub members: Vec<Member>,
     pub hosts: Vec<String>,
     /// The losses since then.
@@ -92,7 +94,8 @@ impl LastKnown {
             } else {
                 before.revision
             };
-            return Some(Self { findings, revision, hashes: now.hashes, ..before.clone() });
+            let authentication = before.authentication.max(now.authentication);
+            return Some(Self { findings, revision, authentication, hashes: now.hashes, ..before.clone() });
         }
         let same = before.cluster_id == now.cluster_id;
         // A lower revision without a loss is that of a lagging member, unless a run has restored older data.
@@ -101,6 +104,7 @@ impl LastKnown {
             revision: if same && !fell { now.revision.max(before.revision) } else { now.revision },
             keys: now.keys.or(before.keys.filter(|_| same)),
             permanent_keys: now.permanent_keys.or(before.permanent_keys.filter(|_| same)),
+            authentication: now.authentication.or(before.authentication.filter(|_| same)),
             ..now
         })
     }
@@ -183,6 +187,7 @@ impl LastKnown {
             revision: seen.observed.highest_revision().max(seen.observed.read_revision),
             keys: seen.keys,
             permanent_keys: seen.observed.permanent_keys.map(|keys| keys.at_least),
+            authentication: seen.observed.authentication,
             members: rows.iter().filter_map(|row| row.member.clone()).collect(),
             hosts: seen.cluster.hosts.iter().map(|host| host.name.clone()).collect(),
             ..Self::default()
@@ -196,6 +201,7 @@ impl LastKnown {
             revision: self.revision.unwrap_or_default(),
             members: self.members.clone(),
             earlier: self.earlier.clone(),
+            authentication: self.authentication,
             ..Remembered::default()
         }
     }

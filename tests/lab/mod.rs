@@ -28,6 +28,7 @@ mod keys;
 mod kubelet;
 mod leases;
 mod logs;
+mod lost_authentication;
 mod lost_password;
 mod membership;
 mod newcomer;

@@ -3,7 +3,7 @@
 use super::{Reports, belongs, is_mute, is_not_ready, leader};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
-use crate::cluster::observed::{Observed, PermanentKeys, Symptom};
+use crate::cluster::observed::{Authentication, Observed, PermanentKeys, Symptom};
 use crate::cluster::proxy::Proxy;
 use crate::observe::answers::{Answers, EndpointAnswers};
 use crate::observe::views::{MemberListVersion, label, views};
@@ -55,6 +55,7 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
             proxies: proxies.collect(),
             sides: sides::find(cluster, &endpoints),
             permanent_keys: reports.permanent_keys(),
+            authentication: detect_authentication(cluster, &endpoints, cluster_id),
             ..Observed::default()
         },
         login_failure: login_failure(&endpoints),
@@ -78,6 +79,28 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
         other_views,
         ..Evidence::default()
     }
+}
+
+fn detect_authentication(
+    cluster: &ClusterConfig,
+    endpoints: &[EndpointAnswers],
+    cluster_id: Option<Id>,
+) -> Option<Authentication> {
+    let has_certificate =
+        cluster.tls.cert.is_some() || cluster.hosts.iter().any(|host| cluster.tls_for(host).cert.is_some());
+    let own = endpoints.iter().filter(|endpoint| endpoint.status_ok().is_none_or(|status| belongs(status, cluster_id)));
+    let states = own.filter_map(|endpoint| match endpoint.read.as_ref()?.as_ref().ok()? {
+        EtcdAnswer::ReadDenied => Some(Authentication::Enabled),
+        EtcdAnswer::Read { auth_disabled: false, .. } if cluster.auth.user.is_some() => Some(Authentication::Enabled),
+        EtcdAnswer::Read { auth_disabled: false, .. } if has_certificate => {
+            // The revision begins at 1, and rises with each change of a user or a role.
+            let revision = endpoint.all_metrics.as_ref()?.value("etcd_debugging_auth_revision")?;
+            Some(if revision > 1.0 { Authentication::Configured } else { Authentication::Disabled })
+        }
+        _ => Some(Authentication::Disabled),
+    });
+    // No login is tried at a URL that may not receive the password, so a successful read there looks like `Enabled`.
+    states.min()
 }
 
 fn login_failure(endpoints: &[EndpointAnswers]) -> Option<String> {

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use crate::world::{PROGRAMS, World};
+use etcdops::cluster::observed::{Authentication, Remembered};
 use etcdops::engine::run::consent::{QuestionKind, questions};
 use etcdops::engine::run::state::State;
 use serde_json::json;
 
-use super::{Asked, V35, backed_up, loss};
+use super::{Asked, V35, afterwards, backed_up, loss};
 
 fn upgrade() -> Asked<'static> {
     Asked { runbook: "upgrade", parameters: json!({"to": "3.6", "binaries": PROGRAMS}), ..Asked::default() }
@@ -57,4 +58,32 @@ fn fencing_all_members_needs_the_cluster_name_even_if_none_responds() {
     let plan = Asked { runbook: "fence-members", parameters, ..Asked::default() }.planned(&world, &cluster);
     let [question] = questions(&plan, &State::default()).try_into().unwrap();
     assert_eq!(question.kind, QuestionKind::TypedPlan(cluster.name.clone()));
+}
+
+#[test]
+fn a_restore_says_when_it_turns_authentication_off() {
+    let (world, cluster) = backed_up(V35);
+    assert!(world.write());
+    world.pass(Duration::from_secs(60));
+    world.take_backup("newer");
+    let warns = |authentication| {
+        let remembered = Remembered { authentication, ..Remembered::default() };
+        let plan =
+            Asked { parameters: json!({"backup": "own"}), remembered, ..Asked::default() }.planned(&world, &cluster);
+        let warns = loss(&plan).contains("Authentication is disabled in the backup");
+        assert_eq!(afterwards(&plan).contains("auth enable"), warns);
+        warns
+    };
+    let records =
+        [None, Some(Authentication::Disabled), Some(Authentication::Configured), Some(Authentication::Enabled)];
+    assert_eq!(records.map(warns), [false, false, false, true]);
+    for host in ["etcd-1", "etcd-2", "etcd-3"] {
+        world.stop_etcd(host);
+        world.wipe_data(host);
+    }
+    assert_eq!(records.map(warns), [false, false, true, true]);
+    world.change_backups(|all| {
+        all.iter_mut().find(|one| one.manifest.name == "newer").unwrap().manifest.content.auth = true
+    });
+    assert!(warns(None));
 }

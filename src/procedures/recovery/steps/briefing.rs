@@ -2,10 +2,11 @@
 
 use serde_json::{Value, json};
 
+use super::enable_auth::etcdctl_words;
 use super::remains::{HostRemains, Remains};
 use crate::base::counted::{counted, grouped};
-use crate::base::quote::quote;
-use crate::cluster::observed::Remembered;
+use crate::base::quote::{join, quote};
+use crate::cluster::observed::{Authentication, Remembered};
 use crate::etcd_files::{ClientData, Lineage, StoredBackup};
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
@@ -80,6 +81,38 @@ impl<'a> Briefing<'a> {
         } else if backup.manifest.content.auth {
             let login = cluster.auth.user.as_ref().map_or("without a user".to_owned(), |user| format!("as {user}"));
             self.warn(format!("Users and passwords revert to those in the backup. etcdops connects {login}."));
+        } else if let Some(evidence) = self.find_authentication(backup, known) {
+            self.warn(format!(
+                "Authentication is disabled in the backup, but {evidence}. After the restore, any client that can \
+                 connect has full access."
+            ));
+            let host = self.remains.hosts.first().map(|host| host.name);
+            let command = format!("ETCDCTL_API=3 {} auth enable", join(etcdctl_words(cluster, host)));
+            self.next("Create the missing users and roles, then enable authentication", command);
+        }
+    }
+
+    /// The best evidence that the data which `backup` replaces has authentication enabled.
+    fn find_authentication(&self, backup: &StoredBackup, known: &Remembered) -> Option<String> {
+        let cluster = self.site.cluster;
+        if self.remains.copies().any(|copy| copy.auth) {
+            return Some("it is enabled in the current data".to_owned());
+        }
+        let has_current_data =
+            self.remains.copies().any(|copy| copy.intact() && copy.revision >= known.revision.max(2));
+        match known.authentication {
+            Some(Authentication::Enabled) => Some(format!("it was enabled when {} was last seen", cluster.name)),
+            _ if has_current_data => None,
+            Some(Authentication::Configured) => {
+                Some(format!("{} had users or roles when it was last seen", cluster.name))
+            }
+            Some(Authentication::Disabled) | None => {
+                let store = self.remains.library?;
+                let lineage = Lineage::of(store, cluster, known);
+                let newest = &store.newest_of_any_form(&lineage, self.site.run.reference_time())?.manifest;
+                let is_evidence = newest.content.auth && newest.taken > backup.manifest.taken;
+                is_evidence.then(|| format!("it is enabled in the newer backup {}", newest.name))
+            }
         }
     }
 

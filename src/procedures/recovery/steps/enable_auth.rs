@@ -19,7 +19,7 @@ pub(super) fn next_steps(briefing: &mut Briefing<'_>, cluster: &ClusterConfig, h
 }
 
 /// etcdctl with the endpoint and certificates of a member, and without a user.
-fn etcdctl_words(cluster: &ClusterConfig, host: Option<&str>) -> Vec<String> {
+pub(super) fn etcdctl_words(cluster: &ClusterConfig, host: Option<&str>) -> Vec<String> {
     let host = host.and_then(|name| cluster.host(name));
     let endpoint = host.and_then(|host| host.client_url.as_ref()).or(cluster.endpoints.first());
     let tls = host.map_or(&cluster.tls, |host| cluster.tls_for(host));
