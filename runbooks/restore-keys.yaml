@@ -14,6 +14,7 @@ parameters:
   prefix: {type: text, default: "''", help: Restore only keys with this prefix.}
   namespace: {type: text, default: "''", help: Restore only this Kubernetes namespace and its objects.}
   key: {type: text, default: "''", help: Restore only this key.}
+  escaped: {type: bool, default: false, help: 'Always read `\xNN` in `key` and `prefix` as an escape.'}
   delete_extra: {type: bool, default: false, help: Also delete keys that are not in the backup.}
   leased: {type: bool, default: false, help: Also restore keys that had a lease. They are written without one and do not expire.}
   take_backup: {type: bool, default: true, help: Take a backup first if keys are overwritten or deleted.}
@@ -35,6 +36,7 @@ facts:
         prefix: ${{ prefix }}
         namespace: ${{ namespace }}
         key: ${{ key }}
+        escaped: ${{ escaped }}
         delete_extra: ${{ delete_extra }}
         leased: ${{ leased }}
         endpoint: ${{ (voters + [none]) | first }}

@@ -83,13 +83,23 @@ fn escaped_byte(text: &str) -> Option<u8> {
 
 /// The key that [`key_text`] writes as this text.
 pub fn shown_bytes(text: &str) -> Cow<'_, [u8]> {
+    unescape(text, |_| true)
+}
+
+/// The key that [`visible_bytes`] writes as this text, in which only `\x80` to `\xff` are escapes.
+pub fn literal_bytes(text: &str) -> Cow<'_, [u8]> {
+    unescape(text, |byte| !byte.is_ascii())
+}
+
+fn unescape(text: &str, is_escaped: fn(u8) -> bool) -> Cow<'_, [u8]> {
     if !text.contains('\\') {
         return Cow::Borrowed(text.as_bytes());
     }
     let (mut bytes, mut rest) = (Vec::new(), text);
     while let Some(at) = rest.find('\\') {
         bytes.extend_from_slice(&rest.as_bytes()[..at]);
-        let (byte, length) = escaped_byte(&rest[at..]).map_or((b'\\', 1), |byte| (byte, "\\x00".len()));
+        let escaped = escaped_byte(&rest[at..]).filter(|byte| is_escaped(*byte));
+        let (byte, length) = escaped.map_or((b'\\', 1), |byte| (byte, "\\x00".len()));
         bytes.push(byte);
         rest = &rest[at + length..];
     }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use super::backups::get::{ambiguous, check_namespace};
-use super::backups::keys::{SelectionArgs, key_parser};
+use super::backups::keys::{SelectionArgs, key_parser, resolve_key};
 use super::backups::reader::{BackupReader, unreadable};
 use super::backups::revision::described;
 use crate::base::hint::etcdops;
@@ -23,6 +23,7 @@ use crate::session::calls::library;
 use crate::session::remembered::last_record;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
+use crate::ui::Ui;
 use crate::ui::history_view::HistoryView;
 
 #[derive(Clone, Debug, clap::Args)]
@@ -60,7 +61,7 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
     ui.status(Some("Reading the history"));
     let source = reader.open(&kept, None)?;
     let damaged = |damage| unreadable(&manifest.name, &damage);
-    let (selection, similar) = select(args, &source, &manifest.name)?;
+    let (selection, similar) = select(ui, args, &source, &manifest.name)?;
     let query = Query::of(manifest, &source, &selection).map_err(damaged)?;
     let is_one_key = selection.key.is_some();
     let listing = Listing { limit: usize::from(args.rows), all: args.all || is_one_key, by_revision: is_one_key };
@@ -77,13 +78,15 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
 /// The keys that resemble a key which the backup never had.
 type Similar = Option<Vec<Vec<u8>>>;
 
-fn select(args: &HistoryArgs, source: &DatabasePart, backup: &str) -> Result<(Selection, Similar), Failure> {
-    let Some(name) = &args.key else { return Ok((args.keys.selection(), None)) };
-    let found = find(source, name, args.keys.namespace.as_deref(), Among::History);
-    match found.map_err(|damage| unreadable(backup, &damage))? {
+fn select(ui: &Ui, args: &HistoryArgs, source: &DatabasePart, backup: &str) -> Result<(Selection, Similar), Failure> {
+    let damaged = |damage| unreadable(backup, &damage);
+    let selection = args.keys.resolve(ui, &[source], Among::History).map_err(damaged)?;
+    let Some(key) = &args.key else { return Ok((selection, None)) };
+    let name = resolve_key(ui, key, args.keys.escaped, source, Among::History).map_err(damaged)?;
+    match find(source, &name, args.keys.namespace.as_deref(), Among::History).map_err(damaged)? {
         Found::Key(key) => Ok((Selection { key: Some(key_text(&key)), ..Selection::default() }, None)),
-        Found::Missing(similar) => Ok((Selection { key: Some(name.clone()), ..args.keys.selection() }, Some(similar))),
-        Found::Ambiguous(keys) => Err(ambiguous(name, &described(backup, None), &keys)),
+        Found::Missing(similar) => Ok((Selection { key: Some(name), ..selection }, Some(similar))),
+        Found::Ambiguous(keys) => Err(ambiguous(&name, &described(backup, None), &keys)),
     }
 }
 

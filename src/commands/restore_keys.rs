@@ -46,7 +46,7 @@ pub struct RestoreKeysArgs {
     #[arg(long, requires = "change", conflicts_with_all = ["undo", "revision", "delete_extra"])]
     pub overwrite: bool,
     /// Undo an earlier run of restore-keys
-    #[arg(long, value_name = "RUN", conflicts_with_all = ["wanted_key", "from", "prefix", "namespace", "delete_extra", "leased"])]
+    #[arg(long, value_name = "RUN", conflicts_with_all = ["wanted_key", "from", "prefix", "namespace", "escaped", "delete_extra", "leased"])]
     pub undo: Option<String>,
     #[command(flatten)]
     pub keys: SelectionArgs,
@@ -188,6 +188,7 @@ fn parameters(backup: &str, args: &RestoreKeysArgs, take_backup: (&str, Value)) 
         ("key", json!(args.key)),
         ("prefix", json!(args.keys.prefix)),
         ("namespace", json!(args.keys.namespace)),
+        ("escaped", json!(args.keys.escaped.then_some(true))),
         ("delete_extra", json!(args.delete_extra.then_some(true))),
         ("leased", json!(args.leased.then_some(true))),
         take_backup,

@@ -8,8 +8,9 @@ use crate::base::draft::{self, FolderDraft};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::base::printable::key_text;
-use crate::etcd_files::keys::{DatabasePart, SpaceUsage, Weight, Weights, weigh};
+use crate::etcd_files::keys::{DatabasePart, Selection, SpaceUsage, Weight, Weights, weigh};
 use crate::op::{Call, EtcdOp, To, Unwatched};
+use crate::procedures::keys::lookup::Among;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
@@ -49,31 +50,37 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
         let own = args.keys.prefix.as_deref().unwrap_or_default().trim_matches('/');
         own.split('/').filter(|part| !part.is_empty()).count().max(1) + 1
     });
-    let selection = args.keys.selection();
-    let weighed = |name: &str, source: &DatabasePart| {
+    let open = |name: &str| -> Result<(String, DatabasePart), Failure> {
+        let kept = reader.find(Some(name))?;
+        Ok((kept.manifest.name.clone(), reader.open(&kept, None)?))
+    };
+    let earlier = args.since.as_deref().map(open).transpose()?;
+    let weighed = |name: &str, source: &DatabasePart, selection: &Selection| {
         context.ui.status(Some(&format!("Reading {name}")));
-        let weights = weigh(source, &selection, depth);
+        let weights = weigh(source, selection, depth);
         context.ui.status(None);
         weights
     };
-    let of = |name: &str| -> Result<SpaceUsage, Failure> {
-        let kept = reader.find(Some(name))?;
-        let name = &kept.manifest.name;
-        weighed(name, &reader.open(&kept, None)?).map_err(|damage| unreadable(name, &damage))
+    let select_and_weigh = |name: &str, source: &DatabasePart| {
+        let sources: Vec<&DatabasePart> = earlier.iter().map(|(_, source)| source).chain([source]).collect();
+        let selection = args.keys.resolve(&context.ui, &sources, Among::History)?;
+        weighed(name, source, &selection).map(|usage| (selection, usage))
     };
-    let usage = match &args.backup {
-        Some(name) => of(name)?,
+    let (selection, usage) = match args.backup.as_deref().map(open).transpose()? {
+        Some((name, source)) => select_and_weigh(&name, &source).map_err(|damage| unreadable(&name, &damage))?,
         None => {
             let settings = reader.settings()?;
             let folder = snapshot(context, settings).await?;
             let source = DatabasePart::open(&folder.folder().join(FILE));
-            source.and_then(|source| weighed("the cluster", &source)).map_err(|damage| {
+            source.and_then(|source| select_and_weigh("the cluster", &source)).map_err(|damage| {
                 Failure::refused(format!("cannot read the snapshot of {}: {damage}", settings.cluster.name))
                     .hint("etcdops health --deep")
             })?
         }
     };
-    let before = args.since.as_deref().map(of).transpose()?;
+    let before = earlier
+        .map(|(name, source)| weighed(&name, &source, &selection).map_err(|damage| unreadable(&name, &damage)))
+        .transpose()?;
     show(context, args, &usage, before.as_ref().map(|before| &before.prefixes));
     Ok(Exit::Done)
 }

@@ -55,7 +55,10 @@ pub struct CompareKeys {
     pub change: Option<u64>,
     /// With `change`, also the keys that were written since.
     pub overwrite: bool,
+    /// As the operator gave it.
     pub selection: Selection,
+    /// The escapes in the selection are never read literally.
+    pub escaped: bool,
     /// Keys that the backup lacks are to be deleted.
     pub delete_extra: bool,
     /// Also those that belong to a lease.
@@ -69,6 +72,8 @@ pub struct CompareKeys {
 /// The result of a comparison. The keys themselves are in a list in the library, of any length.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeysCompared {
+    /// The keys that the operator's selection means in this backup.
+    pub selection: Selection,
     /// The cluster's revision.
     pub revision: u64,
     pub added: u64,

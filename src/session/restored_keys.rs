@@ -2,12 +2,13 @@
 
 use super::{Exit, Failure};
 use crate::base::counted::counted;
+use crate::base::hint::etcdops;
 use crate::base::printable::shown_bytes;
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::keys::Selection;
 use crate::op::keys::{DeletedAgain, KeysRestored};
 use crate::procedures::backup::store::Library;
-use crate::procedures::keys::command::{for_key, selecting, source_flags};
+use crate::procedures::keys::command::{for_key, source_flags, with_arguments};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::step::Named;
 
@@ -89,11 +90,17 @@ fn command(plan: &Plan, change: Option<u64>, source: &[String]) -> String {
     let change = change.map(|change| change.to_string());
     let mut flags: Vec<&str> = change.iter().flat_map(|change| ["--change", change]).collect();
     flags.extend(source.iter().map(String::as_str));
-    for (name, flag) in [("delete_extra", "--delete-extra"), ("leased", "--leased"), ("overwrite", "--overwrite")] {
+    for (name, flag) in [
+        ("delete_extra", "--delete-extra"),
+        ("leased", "--leased"),
+        ("overwrite", "--overwrite"),
+        ("escaped", "--escaped"),
+    ] {
         flags.extend(plan.parameters.get(name).is_some_and(|value| *value == true).then_some(flag));
     }
     for check in &plan.accepted {
         flags.extend(["--accept", check.as_str()]);
     }
-    selecting("restore-keys", &keys, flags).to_string()
+    // The backup is the same, so the arguments select the same keys.
+    with_arguments(etcdops("restore-keys"), &keys, flags).to_string()
 }

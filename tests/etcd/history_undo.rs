@@ -205,3 +205,38 @@ fn every_printed_command_works_for_any_key() {
     }
     let _ = cli.run(["history", "nothing"]).code(0).shows(&["nothing did not exist"]);
 }
+
+#[test]
+fn a_key_argument_is_literal_if_that_matches_and_printed_commands_are_exact() {
+    const LITERAL: &str = r"/u/a\x09b";
+    const TAB: &str = "/u/a\tb";
+    let etcds = serving(USUAL, &[]);
+    let cli = cli_for(&etcds);
+    let mut writer = Writer::new(&etcds, 0);
+    // The third key has the text in which the first one is displayed.
+    let keys = [LITERAL, TAB, r"/u/a\x5cx09b", r"/w/dom\x5cuser", "/v/\t"];
+    for key in keys {
+        writer.put(key);
+    }
+    let backup = json(&cli, &["history"])["backup"].as_str().unwrap().to_owned();
+    let mut cases: Vec<(&str, &[&str], &str)> = keys.iter().map(|key| (*key, &[][..], *key)).collect();
+    cases.extend([(LITERAL, &["--escaped"][..], TAB), (r"/v/\x09", &[], "/v/\t")]);
+    for (argument, flags, meant) in cases {
+        let query = |words: &[&str]| json(&cli, &[words, &[argument], flags].concat());
+        assert_eq!(query(&["backups", "get", "--from", &backup])["key"], meant);
+        assert_eq!(query(&["backups", "keys", &backup, "--prefix"])["keys"], serde_json::json!([meant]));
+        let usage = query(&["top", "--since", &backup, "--prefix"]).to_string();
+        assert!(usage.contains(&serde_json::json!(meant).to_string()), "{usage}");
+        for selector in [&[argument][..], &["--prefix", argument]] {
+            writer.send(&[(meant.to_owned(), None)]);
+            let later = json(&cli, &["history"])["backup"].as_str().unwrap().to_owned();
+            assert_eq!(query(&["backups", "diff", &later, &backup, "--prefix"])["added"], serde_json::json!([meant]));
+            let line = paste(&cli, &cli.run([&["history"], selector, flags].concat()).code(0).stdout);
+            assert_eq!(state_at(USUAL, &etcds.url(0), 0), writer.intended, "{line}");
+            writer.send(&[(meant.to_owned(), None)]);
+            let _ = cli.run([&["restore-keys", "--from", &backup, "--yes"], selector, flags].concat()).code(0);
+            assert_eq!(state_at(USUAL, &etcds.url(0), 0), writer.intended, "{selector:?} {flags:?}");
+        }
+    }
+    let _ = cli.run(["backups", "get", LITERAL, "--from", &backup]).code(0).says(&["--escaped"]);
+}

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::keys::{KEYS, key_parser};
+use super::keys::{KEYS, key_parser, resolve_key};
 use super::reader::{BackupReader, unreadable};
 use super::revision::{self, described};
 use crate::base::hint::{Command, etcdops};
@@ -27,6 +27,9 @@ pub struct GetArgs {
     /// Look for TYPE/NAME in this Kubernetes namespace
     #[arg(long, short = 'n', value_name = "NAMESPACE")]
     pub namespace: Option<String>,
+    /// Always read \xNN in the key as an escape
+    #[arg(long)]
+    pub escaped: bool,
     /// Read this backup or snapshot file (default: the newest backup)
     #[arg(long, value_name = "BACKUP|FILE")]
     pub from: Option<String>,
@@ -54,7 +57,7 @@ pub(super) async fn run(context: &Context, args: &GetArgs) -> Result<Exit, Failu
     let ui = &context.ui;
     let source = reader.open(&kept, args.revision)?;
     ui.status(Some(&format!("Reading {backup}")));
-    let entry = look_up(&source, backup, args)?;
+    let entry = look_up(ui, &source, backup, args)?;
     ui.status(None);
     match ui.manner.format {
         Format::Json => {
@@ -81,10 +84,11 @@ pub(in crate::commands) fn ambiguous(name: &str, place: &str, keys: &[Vec<u8>]) 
     Failure::usage(format!("{name} matches more than one object in {place}")).hint(suggestions(keys).join("\n"))
 }
 
-fn look_up<'b>(source: &DatabasePart, backup: &'b str, args: &GetArgs) -> Result<Entry<'b>, Failure> {
+fn look_up<'b>(ui: &Ui, source: &DatabasePart, backup: &'b str, args: &GetArgs) -> Result<Entry<'b>, Failure> {
     let damaged = |damage: Damage| unreadable(backup, &damage);
     let place = described(backup, args.revision);
-    let similar = match find(source, &args.key, args.namespace.as_deref(), Among::Present).map_err(damaged)? {
+    let wanted = resolve_key(ui, &args.key, args.escaped, source, Among::Present).map_err(damaged)?;
+    let similar = match find(source, &wanted, args.namespace.as_deref(), Among::Present).map_err(damaged)? {
         Found::Key(key) => {
             let value = value_of(source, &key).map_err(damaged)?.unwrap_or_default();
             return Ok(Entry { backup, revision: args.revision, key, value });
@@ -99,7 +103,7 @@ fn look_up<'b>(source: &DatabasePart, backup: &'b str, args: &GetArgs) -> Result
             format!("{} not found in namespace {namespace} of {place}", args.key),
             list.args(["--namespace", namespace.as_str()]),
         ),
-        None => (format!("key {} not found in {place}", args.key), list),
+        None => (format!("key {wanted} not found in {place}"), list),
     };
     let mut hints = suggestions(&similar);
     hints.push(list.to_string());

@@ -10,9 +10,13 @@ use super::changes::ResourceChanges;
 use super::reader::{BackupReader, unreadable};
 use super::revision::described;
 use crate::base::hint::etcdops;
-use crate::base::printable::{key_text, shown_bytes};
+use crate::base::printable::key_text;
 use crate::etcd_files::Damage;
-use crate::etcd_files::keys::{KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, unsorted};
+use crate::etcd_files::keys::{
+    DatabasePart, KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, unsorted,
+};
+use crate::procedures::keys::argument::{Resolved, resolve};
+use crate::procedures::keys::lookup::Among;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::Ui;
 use crate::ui::text::{self, visible_bytes};
@@ -32,17 +36,41 @@ pub struct SelectionArgs {
     /// Select the keys of this Kubernetes namespace
     #[arg(long, value_name = "NAMESPACE")]
     pub namespace: Option<String>,
+    /// Always read \xNN in a key or prefix as an escape
+    #[arg(long)]
+    pub escaped: bool,
 }
 
-/// Takes a key as its own bytes, or as `backups keys` shows it (`\xff`).
+/// Accepts a key that is not UTF-8. Its escapes are interpreted later, by [`resolve`].
 pub(in crate::commands) fn key_parser() -> impl TypedValueParser<Value = String> {
-    OsStringValueParser::new().map(|given| key_text(&shown_bytes(&visible_bytes(given.as_bytes()))))
+    OsStringValueParser::new().map(|given| visible_bytes(given.as_bytes()))
 }
 
 impl SelectionArgs {
-    pub fn selection(&self) -> Selection {
-        Selection { prefix: self.prefix.clone(), namespace: self.namespace.clone(), key: None }
+    /// The keys that the flags mean in these databases.
+    pub fn resolve(&self, ui: &Ui, sources: &[&DatabasePart], among: Among) -> Result<Selection, Damage> {
+        let given = Selection { prefix: self.prefix.clone(), namespace: self.namespace.clone(), key: None };
+        resolve(&given, self.escaped, sources, among).map(|resolved| show_warning(ui, resolved))
     }
+}
+
+/// The key that an argument means in this database, in the form of [`key_text`].
+pub(in crate::commands) fn resolve_key(
+    ui: &Ui,
+    key: &str,
+    escaped: bool,
+    source: &DatabasePart,
+    among: Among,
+) -> Result<String, Damage> {
+    let given = Selection { key: Some(key.to_owned()), ..Selection::default() };
+    Ok(show_warning(ui, resolve(&given, escaped, &[source], among)?).key.unwrap_or_default())
+}
+
+fn show_warning(ui: &Ui, resolved: Resolved) -> Selection {
+    if let Some(warning) = &resolved.warning {
+        ui.warn(warning);
+    }
+    resolved.selection
 }
 
 /// Prints many lines, a part at a time.
@@ -117,7 +145,8 @@ pub(super) async fn list(
     let source = reader.open(&kept, revision)?;
     ui.status(Some(&format!("Reading {name}")));
     let damaged = |damage: Damage| unreadable(name, &damage);
-    let mut keys = Keys::read(&source, &selection.selection()).map_err(damaged)?;
+    let selection = selection.resolve(ui, &[&source], Among::Present).map_err(damaged)?;
+    let mut keys = Keys::read(&source, &selection).map_err(damaged)?;
     ui.status(None);
     if ui.is_json() {
         let keys = std::iter::from_fn(|| keys.next_present().map(|key| key.map(|(key, _)| key)).transpose());
@@ -152,11 +181,12 @@ pub(super) async fn diff(
         Failure::refused(format!("cannot read backup {} or {}: {damage}", both[0], both[1]))
             .hint(etcdops("backups verify").args(both).to_string())
     };
+    let selection = selection.resolve(ui, &[&one, &other], Among::Present).map_err(damaged)?;
     let (mut counts, mut by_kind) = ([0; KINDS.len()], Sorter::default());
     let mut lines = Lines::new(|lines| ui.data(lines));
     // A program that reads the list gets every key.
     let mut resources = ResourceChanges::new(ui.shows_data() && selection.prefix.is_none() && !ui.manner.quiet);
-    let compared = difference(&one, &other, &selection.selection(), |change, key| {
+    let compared = difference(&one, &other, &selection, |change, key| {
         let kind = KINDS.iter().position(|(kind, ..)| *kind == change).unwrap_or_default();
         counts[kind] += 1;
         if ui.is_json() {

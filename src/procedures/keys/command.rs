@@ -1,12 +1,21 @@
 //! Builds suggested commands that select keys.
 
 use crate::base::hint::{Command, etcdops};
-use crate::base::printable::key_text;
+use crate::base::printable::{key_text, literal_bytes, shown_bytes};
 use crate::etcd_files::keys::Selection;
 
-/// The command with the selection and these flags. The argument parser takes no key for a flag.
+/// The command with exactly this selection and these flags. The argument parser takes no key for a flag.
 pub fn selecting(name: &'static str, keys: &Selection, flags: impl IntoIterator<Item = impl AsRef<str>>) -> Command {
-    let mut command = etcdops(name);
+    let is_ambiguous = keys.key.iter().chain(&keys.prefix).any(|text| literal_bytes(text) != shown_bytes(text));
+    with_arguments(etcdops(name).args(is_ambiguous.then_some("--escaped")), keys, flags)
+}
+
+/// Like [`selecting`], but repeats the arguments as the operator gave them.
+pub fn with_arguments(
+    mut command: Command,
+    keys: &Selection,
+    flags: impl IntoIterator<Item = impl AsRef<str>>,
+) -> Command {
     for (flag, value) in [("--prefix", &keys.prefix), ("--namespace", &keys.namespace)] {
         command = match value {
             Some(value) if value.starts_with('-') => command.arg(format!("{flag}={value}")),

@@ -5,6 +5,7 @@
 //! - Actions: `keys.compare`, `keys.restore`
 //! - Conditions: `encryption_key`, `service_address`, `terminating`
 
+pub mod argument;
 pub mod checks;
 pub mod command;
 pub mod history;

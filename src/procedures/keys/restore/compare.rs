@@ -17,7 +17,9 @@ use crate::etcd_files::keys::{DatabasePart, Keys, Mark};
 use crate::op::etcd::COMPACTED;
 use crate::op::keys::{CompareKeys, KeySeen, KeysCompared};
 use crate::op::{CallError, LibraryAnswer};
+use crate::procedures::keys::argument::{Resolved, resolve};
 use crate::procedures::keys::history::{Query, row_at};
+use crate::procedures::keys::lookup::Among;
 
 const WHAT: &str = "compare the cluster with the backup";
 /// Bytes of values that are requested at a time. They are counted in the backup; the values in the cluster may be longer.
@@ -37,6 +39,10 @@ impl KeyRestorer<'_> {
         member.watch.line("reads the backup");
         let kept = block_in_place(|| self.source(&compare.backup, compare.undo, WHAT))?;
         let (stored, _plain) = block_in_place(|| self.0.database(&kept, compare.revision))?;
+        let among = if compare.change.is_some() { Among::History } else { Among::Present };
+        let resolved = block_in_place(|| resolve(&compare.selection, compare.escaped, &[&stored], among));
+        let Resolved { selection, warning } = resolved.map_err(|damage| refused(WHAT, damage))?;
+        let compare = &CompareKeys { selection: selection.clone(), escaped: true, ..compare.clone() };
         let mut tries = 1;
         loop {
             match Box::pin(self.make_list((&kept, &stored), compare, member)).await {
@@ -45,7 +51,10 @@ impl KeyRestorer<'_> {
                     self.forget_list(&compare.run);
                     return Err(error);
                 }
-                Ok(found) => return Ok(LibraryAnswer::KeysCompared(Box::new(found))),
+                Ok(mut found) => {
+                    found.warnings.extend(warning);
+                    return Ok(LibraryAnswer::KeysCompared(Box::new(KeysCompared { selection, ..found })));
+                }
             }
         }
     }

@@ -34,6 +34,9 @@ pub struct KeysCompare {
     /// Select this key.
     #[serde(default)]
     pub key: Option<String>,
+    /// Always read `\xNN` in `key` and `prefix` as an escape, even if a key has that literal text.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub escaped: bool,
     /// Mark keys that are not in the backup for deletion.
     #[serde(default)]
     pub delete_extra: bool,
@@ -123,6 +126,7 @@ impl Action for KeysCompare {
             change: self.change,
             overwrite: self.overwrite,
             selection: self.selection(),
+            escaped: self.escaped,
             delete_extra: self.delete_extra,
             leased: self.leased,
             endpoint: endpoint.clone(),
@@ -132,7 +136,7 @@ impl Action for KeysCompare {
         if found.in_backup == 0 && !self.undo {
             return unknown(self.nothing_selected());
         }
-        let overwrite = self.change.map(|change| revert(&self.selection(), &self.backup, change, (self.leased, true)));
+        let overwrite = self.change.map(|change| revert(&found.selection, &self.backup, change, (self.leased, true)));
         let overwrite = overwrite.map(|command| command.to_string()).unwrap_or_default();
         if found.written_since > 0 && found.added + found.changed + found.removed + found.same == 0 {
             let skipped = found.warnings.first().map_or("", String::as_str);
