@@ -5,6 +5,7 @@ mod check;
 mod findings;
 mod hidden;
 mod lines;
+mod overrides;
 mod peers;
 mod show;
 

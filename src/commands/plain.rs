@@ -37,7 +37,7 @@ pub async fn run(context: &Context, typed: &PlainCommand) -> Result<Exit, Failur
             parameters.insert(name.clone(), json!(choose::hosts(context, options, &command.header.name).await?));
         }
     }
-    act(context, options, command.runbook, parameters).await
+    act(context, &ActOptions { is_named: true, ..options.clone() }, command.runbook, parameters).await
 }
 
 /// The operator chooses them from a list if the command line has none.

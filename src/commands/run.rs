@@ -45,13 +45,13 @@ pub struct ApplyArgs {
 pub async fn run(context: &Context, args: &RunArgs) -> Result<Exit, Failure> {
     let parameters = parameters(&args.parameters)?;
     let runbook = choose::runbook(context, &args.act, args.runbook.as_deref()).await?;
-    let options = ActOptions { write_inventory: args.write_inventory, ..args.act.clone() };
+    let options = ActOptions { write_inventory: args.write_inventory, is_named: true, ..args.act.clone() };
     act(context, &options, &runbook, parameters).await
 }
 
 /// The same as `run --plan`.
 pub async fn plan(context: &Context, args: &RunArgs) -> Result<Exit, Failure> {
-    let options = ActOptions { plan: true, ..args.act.clone() };
+    let options = ActOptions { plan: true, is_named: true, ..args.act.clone() };
     let runbook = choose::runbook(context, &options, args.runbook.as_deref()).await?;
     act(context, &options, &runbook, parameters(&args.parameters)?).await
 }

@@ -116,6 +116,9 @@ fn check_all(context: &Context, words: &[String]) -> Result<Exit, Failure> {
             Ok(document) => check(document, &catalogue),
             Err(found) => found.clone(),
         };
+        if let Some(misfit) = catalogue.describe_misfit(entry) {
+            context.ui.warn(&misfit);
+        }
         checked.push((entry, found));
     }
     renew_schema(&folders::runbooks());

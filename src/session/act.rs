@@ -1,5 +1,8 @@
 //! What all commands that change something have in common: look, plan, show, ask, run. Each provides only a runbook's name and its parameters.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use serde_json::Value;
 
@@ -139,10 +142,14 @@ pub(crate) async fn make_plan(
 ) -> Result<Box<Plan>, Failure> {
     let mut catalogue = catalogue()?;
     let name = catalogue.find(runbook)?.name.clone();
-    let document = load(context, &catalogue, &name)?;
+    let selected = if options.is_named { name.clone() } else { catalogue.select_for_command(&name, parameters) };
+    let document = load(context, &catalogue, &selected)?;
     let parameters = &secrets::load_for_runbook(context, &document, parameters).await?;
-    let includes =
-        |name: &str| catalogue.load(name).map(|found| found.runbook.clone()).map_err(|error| error.to_string());
+    let loaded = RefCell::new(BTreeSet::from([selected]));
+    let includes = |name: &str| {
+        loaded.borrow_mut().insert(name.to_owned());
+        catalogue.load(name).map(|found| found.runbook.clone()).map_err(|error| error.to_string())
+    };
     let run = RunId::new(context.now());
     let remembered = last_known(&settings.cluster.name);
     let request = Request {
@@ -176,11 +183,21 @@ pub(crate) async fn make_plan(
     {
         prepared = again().await;
     }
+    let overrides: Vec<String> = loaded.take().iter().filter_map(|name| catalogue.describe_use(name)).collect();
     let refusals = match prepared {
-        Ok(plan) => return check_agreed_loss(options, &plan).map(|()| plan),
+        Ok(mut plan) => {
+            check_agreed_loss(options, &plan)?;
+            // A plan without changes runs without being shown.
+            if !overrides.is_empty() && !plan.changes_anything() && !options.only_shows() {
+                context.ui.say(&overrides.join("\n"));
+            }
+            plan.summary.warnings.extend(overrides);
+            return Ok(plan);
+        }
         Err(refusals) => refusals,
     };
     let mut failure = refusals_failure(&name, &refusals);
+    failure.causes.extend(overrides);
     if refusals.iter().any(|refusal| refusal.detail.lacks_backup) {
         let unknown = (&settings.cluster, &Observed::default());
         failure.causes.extend(backup_elsewhere(&shared_runs::known(context, unknown, &options.dead, transport).await));
@@ -216,9 +233,6 @@ fn load(
     name: &str,
 ) -> Result<crate::engine::runbook::types::Runbook, Failure> {
     let entry = catalogue.entry(name)?;
-    if let Some(note) = entry.shadow_note() {
-        context.ui.say(&note);
-    }
     let (colour, columns) = (context.ui.screen.color_talk, context.ui.screen.talk_columns);
     let shown = |found: &[yaml::Diagnostic]| {
         Failure::usage(format!("runbook {name} is invalid"))

@@ -43,6 +43,9 @@ pub struct ActOptions {
     /// The command has another run after this one, so the member list is not final.
     #[arg(skip)]
     pub is_followed: bool,
+    /// The operator has named the runbook, so an override that cannot be used is an error.
+    #[arg(skip)]
+    pub is_named: bool,
 }
 
 impl ActOptions {

@@ -3,6 +3,7 @@
 mod children;
 mod config;
 mod frame;
+mod overrides;
 mod oversized;
 mod runbooks;
 mod watch;

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::findings::{CheckVerdict, Finding, finding, print};
 use super::lines::WrittenHosts;
-use super::{backups, hidden, peers};
+use super::{backups, hidden, overrides, peers};
 use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::base::files::read_private_secret;
@@ -30,6 +30,7 @@ use crate::transport::Transport;
 pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let mut found = check_local_files(&settings, context.now());
+    found.extend(overrides::findings());
     match context.connect(&settings).await {
         Ok(transport) => found.extend(check_hosts(&settings.cluster, &transport, settings.look_timeout()).await),
         // A file that is wrong has been reported already.

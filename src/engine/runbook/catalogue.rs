@@ -1,5 +1,7 @@
 //! The sources of runbooks: the embedded ones, the user's folder, a path. Everything is read once, so that planning needs no files.
 
+mod overrides;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -63,6 +65,10 @@ pub struct Catalogue {
     entries: BTreeMap<String, CatalogueEntry>,
     /// They are found by name, but not listed.
     parts: BTreeMap<String, CatalogueEntry>,
+    /// The built-in runbooks that the user overrides, by [`overrides::fallback_name`].
+    fallbacks: BTreeMap<String, CatalogueEntry>,
+    /// Why an include cannot use an override, by the name of its fallback.
+    misfits: BTreeMap<String, String>,
 }
 
 impl Catalogue {
@@ -74,7 +80,12 @@ impl Catalogue {
             let document = parse(source.clone());
             (name.clone(), CatalogueEntry { name, origin: RunbookOrigin::Embedded, shadows: false, source, document })
         };
-        Self { entries: EMBEDDED.iter().map(entry).collect(), parts: PARTS.iter().map(entry).collect() }
+        Self {
+            entries: EMBEDDED.iter().map(entry).collect(),
+            parts: PARTS.iter().map(entry).collect(),
+            fallbacks: BTreeMap::new(),
+            misfits: BTreeMap::new(),
+        }
     }
 
     /// The embedded runbooks and those of the user's folder, which need not exist. A file there that cannot be read as a runbook is an entry
@@ -94,6 +105,7 @@ impl Catalogue {
                 catalogue.add(&path, RunbookOrigin::User(path.clone()))?;
             }
         }
+        catalogue.resolve_overrides();
         Ok(catalogue)
     }
 
@@ -105,6 +117,8 @@ impl Catalogue {
         }
         if word.contains('/') || is_yaml(&path) {
             let name = self.add(&path, RunbookOrigin::Path(path.clone()))?;
+            self.redirect_misfits(&name);
+            self.redirect_invalid();
             return self.entry(&name);
         }
         self.entry(word)
@@ -126,7 +140,8 @@ impl Catalogue {
 
     /// The entry of a name, also of a broken runbook.
     pub fn entry(&self, name: &str) -> Result<&CatalogueEntry, CatalogueError> {
-        self.entries.get(name).or_else(|| self.parts.get(name)).ok_or_else(|| CatalogueError::Unknown {
+        let found = [&self.entries, &self.parts, &self.fallbacks].into_iter().find_map(|entries| entries.get(name));
+        found.ok_or_else(|| CatalogueError::Unknown {
             name: name.to_owned(),
             near: nearest(name, self.names().chain(self.parts.keys().map(String::as_str))).map(str::to_owned),
         })
@@ -145,19 +160,31 @@ impl Catalogue {
     /// Reads one file; gives its name in the catalogue: of a file of the user's folder its stem, of another its path.
     fn add(&mut self, path: &Path, origin: RunbookOrigin) -> Result<String, CatalogueError> {
         let shown = path.display().to_string();
-        let bytes = SourceFile::read_bytes(path).map_err(|error| unreadable(path, &error))?;
         let name = match origin {
             RunbookOrigin::User(_) => {
                 path.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default()
             }
             _ => shown.clone(),
         };
-        let (source, document) = match SourceFile::from_bytes(&shown, &bytes) {
-            Ok(source) => (source.clone(), parse(source)),
-            Err(found) => (SourceFile::new(shown, String::from_utf8_lossy(&plain(&bytes))), Err(vec![*found])),
+        let (source, document) = match SourceFile::read_bytes(path) {
+            Ok(bytes) => match SourceFile::from_bytes(&shown, &bytes) {
+                Ok(source) => (source.clone(), parse(source)),
+                Err(found) => (SourceFile::new(shown, String::from_utf8_lossy(&plain(&bytes))), Err(vec![*found])),
+            },
+            // One such file must not disable the other runbooks.
+            Err(error) if matches!(origin, RunbookOrigin::User(_)) => {
+                let source = SourceFile::new(shown, "");
+                let found = Diagnostic::at(&source, 0..0, format!("cannot read the file: {error}"));
+                (source, Err(vec![found]))
+            }
+            Err(error) => return Err(unreadable(path, &error)),
         };
         let shadows = EMBEDDED.iter().any(|(embedded, _)| *embedded == name);
-        self.entries.insert(name.clone(), CatalogueEntry { name: name.clone(), origin, shadows, source, document });
+        let entry = CatalogueEntry { name: name.clone(), origin, shadows, source, document };
+        let replaced = self.entries.insert(name.clone(), entry);
+        if let Some(built_in) = replaced.filter(|replaced| replaced.origin == RunbookOrigin::Embedded) {
+            self.fallbacks.insert(overrides::fallback_name(&name), built_in);
+        }
         Ok(name)
     }
 }

@@ -89,6 +89,8 @@ pub(super) struct Included {
     total: usize,
     /// The steps of each runbook, with those of its includes.
     sizes: BTreeMap<String, usize>,
+    /// The first error of each `include` step, by its ID.
+    pub(super) errors: BTreeMap<String, String>,
 }
 
 /// `None`: a runbook includes itself, and `chain` ends with its name.

@@ -25,6 +25,15 @@ use crate::step::Risk;
 
 /// All mistakes, in the order of the file. A document without mistakes can be planned, as far as can be judged without a cluster.
 pub fn check(document: &Document, catalogue: &Catalogue) -> Vec<Diagnostic> {
+    run_checker(document, catalogue).0
+}
+
+/// The first error of each `include` step that has one, by the ID of the step.
+pub(super) fn check_includes(document: &Document, catalogue: &Catalogue) -> BTreeMap<String, String> {
+    run_checker(document, catalogue).1
+}
+
+fn run_checker(document: &Document, catalogue: &Catalogue) -> (Vec<Diagnostic>, BTreeMap<String, String>) {
     let runbook = &document.runbook;
     // Of a doubled ID the first step counts.
     let steps = runbook.all_steps().into_iter().rev();
@@ -43,7 +52,7 @@ pub fn check(document: &Document, catalogue: &Catalogue) -> Vec<Diagnostic> {
     let mut found = checker.found;
     found.sort_by_key(|one| (one.span.start, one.span.end));
     found.dedup();
-    found
+    (found, checker.included.errors)
 }
 
 struct Checker<'a> {

@@ -127,12 +127,14 @@ impl<'a> Checker<'a> {
             self.conditions(step, pointer, seen);
         }
         if let Some(name) = &step.include {
+            let known = self.found.len();
             self.include(
                 name,
                 &serde_json::json!(step.with),
                 (&child(pointer, "include"), &child(pointer, "with")),
                 seen,
             );
+            self.included.errors.extend(self.found.get(known).map(|error| (step.id.clone(), error.message.clone())));
         }
         self.list(&step.steps, &child(pointer, "steps"), seen, known);
     }
