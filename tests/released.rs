@@ -3,6 +3,7 @@
 mod transcript;
 mod v0_2;
 mod v0_3;
+mod v0_4;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -79,6 +80,20 @@ impl Release {
         });
     }
 
+    /// Applies the saved plan of `restore-keys`, undoes the earlier run, and runs the commands of `cluster.txt`.
+    fn restore_keys_and_compare_answers(self, lab: &Lab) {
+        let keys = || lab.etcdctl(&["get", "--prefix", "/app/"]);
+
+        lab.etcdops(&["apply", fixture(&self.file("keys.plan.json")).to_str().unwrap(), "--yes"]).good();
+        assert_eq!(keys(), "/app/a\none\n/app/b\ntwo\n");
+        lab.etcdops(&["restore-keys", "--undo", text(&self.file("restored.txt")).trim(), "--yes"]).good();
+        assert_eq!(keys(), "/app/b\ntwo\n");
+
+        holds(&fixture(&self.file("cluster.txt")), |asked| {
+            lab.bastion().command(program().to_str().unwrap(), &asked.words).output().unwrap().into()
+        });
+    }
+
     /// Resumes the run of `notice.yaml`, and applies the saved plan of `replace-member`.
     fn resume_and_apply(self, lab: &Lab) {
         self.put_run(lab, "maintenance");
@@ -117,7 +132,9 @@ fn every_command_and_flag_is_still_taken() {
     let mut now = etcdops::cli::command();
     now.build();
     let mut wrong = Vec::new();
-    for line in ["commands.txt", "0.2.0/commands.txt", "0.3.0/commands.txt"].map(text).concat().lines() {
+    for line in
+        ["commands.txt", "0.2.0/commands.txt", "0.3.0/commands.txt", "0.4.0/commands.txt"].map(text).concat().lines()
+    {
         let words: Vec<&str> = line.split(' ').skip(1).collect();
         let end = words.iter().position(|word| !word.starts_with(char::is_lowercase));
         let (path, arguments) = words.split_at(end.unwrap_or(words.len()));
@@ -209,11 +226,25 @@ fn lab() -> Lab {
     Lab::up(&["--members", "3", "--etcd", "3.5.35", "--set", token])
 }
 
+/// A cluster with the same history as after `restore_keys` in `common.sh`.
+fn lab_with_keys() -> Lab {
+    let lab = lab();
+    for write in ["put kept yes", "put /app/a one", "put /app/b two", "del /app/a", "put /app/a one", "del /app/b"] {
+        lab.etcdctl(&write.split(' ').collect::<Vec<_>>());
+    }
+    add_freeze_commands(&lab);
+    lab
+}
+
 /// Gives the lab's inventory the `freeze` commands that the fixtures were made with.
 fn add_freeze_commands(lab: &Lab) {
     let freeze = "freeze: {on: touch /run/frozen, off: rm -f /run/frozen, check: test -e /run/frozen}";
+    add_to_inventory(lab, freeze);
+}
+
+fn add_to_inventory(lab: &Lab, line: &str) {
     let inventory = lab.folder().join("etcdops.yaml").display().to_string();
-    let edit = format!("s#^    hosts:#    {freeze}\\n&#");
+    let edit = format!("s#^    hosts:#    {line}\\n&#");
     assert!(lab.bastion().command("sed", &["-i", &edit, &inventory]).status().unwrap().success());
 }
 

@@ -27,6 +27,25 @@ await() {
   done
 }
 
+# Every command with its arguments, one per line. Global flags are listed once.
+list_commands() {
+  local help children arguments flags child
+  help=$("$binary" help "$@")
+  children=$(sed -n '/^Commands:/,/^$/p' <<<"$help")
+  if [ $# = 0 ]; then
+    children=$(grep -v '^  help ' <<<"$help")
+    help=$("$binary" help flags)
+  fi
+  arguments=$(sed -nE '/^Arguments:/,/^$/s/^  ([<[][^ ]+).*/\1/p' <<<"$help")
+  flags=$(sed -nE '/^Examples:/q; s/^  (-[a-zA-Z], |    )?(--[a-z0-9-]+)(\.\.\.)?( \[?<[^ ]+|\[=<[^ ]+)?( .*)?$/\1\2\4/p' <<<"$help" |
+    sed -E 's/^ +//; s/, /|/; s/ ?\[?=?<.*/=VALUE/')
+  # shellcheck disable=SC2086  # one word each
+  (set -f && echo etcdops "$@" $arguments $flags)
+  while read -r child; do
+    list_commands "$@" "$child"
+  done < <(sed -nE 's/^  ([a-z][a-z-]*) .*/\1/p' <<<"$children")
+}
+
 # Starts the cluster and sets up the home directory.
 boot() {
   trap 'lab down; rm -rf "$home"' EXIT
@@ -62,4 +81,18 @@ kill_a_run() {
   done
   # The hosts' copies of the journal are the same as journal.jsonl.
   pack -C "$home/hosts" --exclude=journal -c . >"$here/hosts.tar.gz"
+}
+
+# A history snapshot, an undo record, and a saved plan with its list of keys. `lab_with_keys` repeats these writes.
+restore_keys() {
+  lab etcdctl put /app/a one
+  lab etcdctl put /app/b two
+  lab etcdctl del /app/a
+  etcdops history
+  snapshot=$(basename "$state"/backups/lab/*-history)
+  etcdops restore-keys --prefix /app/a --revision 4 --from "$snapshot" --yes
+  basename "$state"/runs/2* >"$here/restored.txt"
+  lab etcdctl del /app/b
+  etcdops restore-keys --prefix /app/b --from "$snapshot" --plan-out keys.plan
+  cat "$home/keys.plan" >"$here/keys.plan.json"
 }

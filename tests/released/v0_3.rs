@@ -7,10 +7,8 @@ use etcdops::engine::runbook::Catalogue;
 use etcdops::engine::runbook::embedded::{EMBEDDED, PARTS};
 use serde_json::Value;
 
-use super::transcript::{holds, program};
-use super::{HOSTS, Release, add_freeze_commands, fixture, lab, text, unpack};
+use super::{HOSTS, Release, lab_with_keys, unpack};
 use crate::support::cli::Cli;
-use crate::support::lab::Lab;
 use crate::support::s3::entries;
 
 const RELEASE: Release = Release("0.3.0");
@@ -42,16 +40,6 @@ fn a_history_snapshot_still_has_the_deleted_value() {
     assert!(undo.contains(&snapshot.into()), "{history}");
 }
 
-/// A cluster with the same history as the one in `0.3.0/make`.
-fn lab_with_keys() -> Lab {
-    let lab = lab();
-    for write in ["put kept yes", "put /app/a one", "put /app/b two", "del /app/a", "put /app/a one", "del /app/b"] {
-        lab.etcdctl(&write.split(' ').collect::<Vec<_>>());
-    }
-    add_freeze_commands(&lab);
-    lab
-}
-
 #[test]
 fn on_hosts_an_unfinished_run_is_resumed_and_a_saved_plan_is_applied() {
     RELEASE.resume_and_apply(&lab_with_keys());
@@ -63,16 +51,7 @@ fn on_hosts_key_lists_undo_records_and_remembered_services_are_used() {
     let state = lab.bastion().home().join(".local/state/etcdops");
     unpack(&RELEASE.file("state.tar.gz"), &state);
     let services = fs::read(state.join("clusters/lab.services")).unwrap();
-    let keys = || lab.etcdctl(&["get", "--prefix", "/app/"]);
-
-    lab.etcdops(&["apply", fixture(&RELEASE.file("keys.plan.json")).to_str().unwrap(), "--yes"]).good();
-    assert_eq!(keys(), "/app/a\none\n/app/b\ntwo\n");
-    lab.etcdops(&["restore-keys", "--undo", text(&RELEASE.file("restored.txt")).trim(), "--yes"]).good();
-    assert_eq!(keys(), "/app/b\ntwo\n");
-
-    holds(&fixture(&RELEASE.file("cluster.txt")), |asked| {
-        lab.bastion().command(program().to_str().unwrap(), &asked.words).output().unwrap().into()
-    });
+    RELEASE.restore_keys_and_compare_answers(&lab);
 
     // With all members stopped, only the record shows that the inventory names the wrong unit.
     for host in HOSTS {
