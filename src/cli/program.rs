@@ -182,7 +182,7 @@ pub(super) async fn dispatch(context: &Context, command: &ProgramCommand) -> Res
         ProgramCommand::Run(args) => commands::run::run(context, args).await,
         ProgramCommand::Plan(args) => commands::run::plan(context, args).await,
         ProgramCommand::Apply(args) => commands::run::apply(context, args).await,
-        ProgramCommand::Runs(args) => commands::runs::run(context, args).await,
+        ProgramCommand::Runs(args) => Box::pin(commands::runs::run(context, args)).await,
         ProgramCommand::Resume(args) => commands::resume::run(context, args).await,
         ProgramCommand::Config(args) => commands::config::run(context, args).await,
         ProgramCommand::Runbooks(args) => commands::runbooks::run(context, args),

@@ -39,7 +39,7 @@ pub(crate) async fn conclude(
     inventory: Inventory<'_>,
 ) -> Result<(), Failure> {
     let ui = &context.ui;
-    if matches!(ending.outcome, RunOutcome::Done | RunOutcome::Refused) {
+    if ending.is_withdrawn || matches!(ending.outcome, RunOutcome::Done | RunOutcome::Refused) {
         super::pins::remove_ended(context, plan).await;
     }
     let is_checked = plan.locks_hosts() && ending.outcome != RunOutcome::Refused;

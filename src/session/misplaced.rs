@@ -61,8 +61,13 @@ pub(crate) fn refuse_other_cluster(
     }
     let (name, hosts) = (&cluster.name, and_list(&spare_hosts_serving(cluster, observed)));
     Err(Failure::refused(format!("cannot confirm that the cluster on {hosts} is {name}"))
-.cause("None of its members is at an endpoint of the inventory.").cause("nothing was changed")
-.hint(format!("if it is another cluster, remove {hosts} from the inventory\nif {name} has moved there, update `endpoints:`\nthen: etcdops config check")))
+        .cause("None of its members is at an endpoint of the inventory.")
+        .cause("nothing was changed")
+        .hint(format!(
+            "if it is another cluster, remove {hosts} from the inventory\n\
+             if {name} has moved there, update `endpoints:`\n\
+             then: etcdops config check"
+        )))
 }
 
 /// A host on which etcdops does not know what runs etcd.

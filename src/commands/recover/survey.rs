@@ -12,13 +12,12 @@ use crate::etcd_files::Shelf;
 use crate::host::misplaced::{IDENTITY, SERVICE_MOVED, Wrong};
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::record::LastKnown;
-use crate::op::{LibraryAnswer, LibraryOp};
 use crate::procedures::health::leftovers::{self, LeftOnHost};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::full::Goal;
 use crate::procedures::recovery::menu::{self, BackupFound, Findings};
-use crate::session::calls::{library, shelf};
+use crate::session::calls::shelf;
 use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known};
 use crate::session::remembered::{self, last_record};
 use crate::session::shared_runs::{self, OwnRuns};
@@ -70,18 +69,7 @@ impl Survey {
         let all = off_site::with_copies(restorer, stored).await;
         let record = last_record(&cluster.name);
         let mut backups = BackupFound::of(&all, cluster, &found.known(record.as_ref()), context.now());
-        let is_serving =
-            found.evidence.observed.quorum_proved && found.revision_drop(cluster, record.as_ref()).is_none();
-        let assessment = found.assess(cluster, History::default());
-        for backup in backups.iter_mut().filter(|backup| !is_serving && assessment.has_data_up_to(backup.data.revision))
-        {
-            if let Some(kept) = all.find(&backup.name)
-                && let Ok(LibraryAnswer::RecentWrites(writes)) =
-                    library(transport, LibraryOp::RecentWrites(Box::new(kept.clone())), ADDING).await
-            {
-                backup.data.recent_writes = writes;
-            }
-        }
+        found.read_backups((cluster, record.as_ref()), &all, &mut backups, transport).await;
         ui.status(None);
         Ok(Self { found, health, backups, record, left, runs })
     }
@@ -134,8 +122,11 @@ fn identify_hosts(restorer: &Restorer<'_>, found: &mut Findings, runs: &KnownRun
         return Ok(());
     }
     Err(Failure::refused(format!("cannot recover {name}: the etcd on {} belongs to another cluster", and_list(&hosts)))
-.cause("nothing was changed")
-.hint(format!("check `ssh:` and `service:` in the inventory: etcdops config show\nif they are correct, add: --accept {IDENTITY}")))
+        .cause("nothing was changed")
+        .hint(format!(
+            "check `ssh:` and `service:` in the inventory: etcdops config show\n\
+             if they are correct, add: --accept {IDENTITY}"
+        )))
 }
 
 /// Assesses the findings together with the last record and the backup store. An unreadable store counts as empty.

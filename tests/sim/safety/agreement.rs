@@ -50,7 +50,9 @@ impl Case<'_> {
         let mut store = Shelf::default();
         self.world.change_backups(|all| store.backups = all.clone());
         let known = found.evidence.observed.or_remembered(&self.remembered());
-        let backups = BackupFound::of(&store, self.cluster, &known, run().reference_time());
+        let mut backups = BackupFound::of(&store, self.cluster, &known, run().reference_time());
+        let world = self.world.fork();
+        world.drive(found.read_backups((self.cluster, self.record.as_ref()), &store, &mut backups, &world)).unwrap();
         found.choices(self.cluster, &backups, self.record.as_ref()).all
     }
 

@@ -298,7 +298,7 @@ impl Sweep<'_> {
                 let mut ending = live_on(&world, self.consent, &record, Fate::Peace);
                 world.pass(REST);
                 for _ in 0..2 {
-                    if !is_done(ending.as_ref()) {
+                    if !is_done(ending.as_ref()) && !ending.as_ref().is_some_and(|ending| ending.is_withdrawn) {
                         world.revive();
                         ending = live(&world, self.consent, &record, Fate::Peace);
                     }
@@ -336,7 +336,7 @@ impl Sweep<'_> {
                 wrong.push("the dead have served, and the plan did not say that they could".to_owned());
             }
         }
-        if is_done(Some(&ending)) {
+        if is_done(Some(&ending)) || ending.is_withdrawn {
             if world.leader().is_none() {
                 wrong.push("done, and nobody serves".to_owned());
             }

@@ -187,9 +187,9 @@ impl Driver<'_, '_> {
         failures
     }
 
-    async fn start_again(&self, (step, stop): StepCall<'_>, host: &str) -> bool {
+    async fn start_again(&self, (step, fence): StepCall<'_>, host: &str) -> bool {
         let action = Named { name: "service.start".to_owned(), with: json!({ "unfence": true }) };
         self.observe(|seen| why_not_start(host, seen)).await.0.is_none()
-            && give_back(self, step, &PlannedCall { action, ..stop.clone() }).await
+            && give_back(self, step, &PlannedCall { action, ..fence.clone() }).await
     }
 }

@@ -10,10 +10,15 @@ use crate::cluster::member::Member;
 use crate::cluster::member_lookup::restored_hosts;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::Shelf;
-use crate::op::{CopySeen, Fault};
+use crate::observe::READING_BOUND;
+use crate::observe::record::LastKnown;
+use crate::op::{Call, CopySeen, Fault, LibraryAnswer, LibraryOp, Reply, To, Unwatched};
 use crate::procedures::recovery::assess::text::{dead_flags, list};
-use crate::procedures::recovery::assess::{Assessment, BackupCandidate, BackupRevision, Copies, RestoredBackup};
+use crate::procedures::recovery::assess::{
+    Assessment, BackupCandidate, BackupRevision, Copies, History, RestoredBackup,
+};
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
+use crate::transport::Transport;
 
 /// A verified backup, as far as it matters here.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,6 +96,29 @@ impl BackupFound {
 }
 
 impl Findings {
+    /// Reads the last writes of each backup whose revision does not show whether it includes the data on the hosts.
+    pub async fn read_backups(
+        &self,
+        (cluster, record): (&ClusterConfig, Option<&LastKnown>),
+        store: &Shelf,
+        backups: &mut [BackupFound],
+        transport: &dyn Transport,
+    ) {
+        if self.evidence.observed.quorum_proved && self.revision_drop(cluster, record).is_none() {
+            return;
+        }
+        let assessment = self.assess(cluster, History::default());
+        for backup in backups.iter_mut().filter(|backup| assessment.has_data_up_to(backup.data.revision)) {
+            let Some(kept) = store.find(&backup.name) else { continue };
+            let call =
+                Call { to: To::Library(LibraryOp::RecentWrites(Box::new(kept.clone()))), timeout: READING_BOUND };
+            if let Ok(Reply::Library(LibraryAnswer::RecentWrites(writes))) = transport.perform(&call, &Unwatched).await
+            {
+                backup.data.recent_writes = writes;
+            }
+        }
+    }
+
     /// One option for each backup. `known`: the last known state of the cluster.
     pub(super) fn backup_choices(
         &self,

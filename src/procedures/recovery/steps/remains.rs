@@ -110,7 +110,7 @@ impl<'a> Remains<'a> {
         })
     }
 
-    /// The backup's file is read only if its revision says too little. The plan warns of a serving cluster anyway.
+    /// The backup's file is read only if its revision does not show whether it includes the data on the hosts.
     fn data_of(&self, assessment: &Assessment<'_>, kept: &StoredBackup) -> CopySeen {
         let revision = kept.manifest.content.store_revision();
         let is_idle = self.model.has_quorum()
