@@ -18,7 +18,7 @@ fn dead_hosts_rejoin_and_their_writes_are_in_a_backup() {
     let mut names = listed["backups"].as_array().unwrap().iter().map(|backup| backup["name"].as_str().unwrap());
     let saved = names.find(|name| name.contains("old-history")).unwrap();
     assert!(lab.etcdops(&["backups", "keys", saved]).good().contains("write-17-key"));
-    let cleaned = lab.etcdops(&["clean", "--yes"]);
+    let cleaned = lab.etcdops(&["clean", "--all-hosts", "--yes"]);
     assert!(cleaned.stdout.contains("only copy"), "{cleaned:#?}");
     lab.exec("etcd-1", "grep -r -q write-17-key /var/lib/etcd/*.old");
 }

@@ -25,5 +25,5 @@ fn a_client_with_a_certificate_is_warned_even_if_no_data_is_left() {
     lab.exec("etcd-1", "systemctl stop etcd && rm -r /var/lib/etcd/*");
     assert!(warns("--full"));
     let restored = lab.etcdops(&["recover", "--full", "--yes"]);
-    assert!(restored.code == Some(0) && restored.stderr.contains("auth enable"), "{restored:#?}");
+    assert!(restored.code == Some(0) && restored.stdout.contains("auth enable"), "{restored:#?}");
 }

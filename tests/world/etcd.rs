@@ -20,6 +20,18 @@ const CLIENT_WRITE_BYTES: usize = 2048;
 /// The default quota.
 const QUOTA: u64 = 2 << 30;
 
+fn waits_for_a_leader(op: &EtcdOp) -> bool {
+    matches!(
+        op,
+        EtcdOp::MemberRemove { .. }
+            | EtcdOp::MemberUpdate { .. }
+            | EtcdOp::AlarmList
+            | EtcdOp::TestWrite
+            | EtcdOp::AlarmDisarm { .. }
+            | EtcdOp::Compact { .. }
+    )
+}
+
 impl State {
     pub(super) fn rpc(&mut self, endpoint: &str, op: &EtcdOp) -> Result<EtcdAnswer, CallError> {
         let what = op.what();
@@ -33,16 +45,7 @@ impl State {
         if learner && !matches!(op, EtcdOp::Status | EtcdOp::Snapshot { .. }) {
             return fail("etcdserver: rpc not supported for learner");
         }
-        let waits_for_a_leader = matches!(
-            op,
-            EtcdOp::MemberRemove { .. }
-                | EtcdOp::MemberUpdate { .. }
-                | EtcdOp::AlarmList
-                | EtcdOp::TestWrite
-                | EtcdOp::AlarmDisarm { .. }
-                | EtcdOp::Compact { .. }
-        );
-        if waits_for_a_leader && process.leader.is_none() {
+        if waits_for_a_leader(op) && process.leader.is_none() {
             let text = "context deadline exceeded";
             return Err(CallError::new(Fault::Timeout, what, endpoint, text));
         }

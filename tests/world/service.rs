@@ -188,10 +188,7 @@ impl State {
         let installed = |tool: &str| !target.lacks_tools() && (tool == "etcdctl" || target.version.minor >= 5);
         let tools = ["etcdctl", "etcdutl"].into_iter().filter(|tool| installed(tool));
         let tools = tools.map(|tool| (tool.to_owned(), target.version)).collect();
-        let ports_open = match &target.process {
-            Some(_) => vec![2379, 2380],
-            None => Vec::new(),
-        };
+        let ports_open = if target.process.is_some() { vec![2379, 2380] } else { Vec::new() };
         if !target.unit.exists {
             return ServiceSeen {
                 // The process there runs in another unit.

@@ -83,7 +83,7 @@ fn a_restore_says_when_it_turns_authentication_off() {
     }
     assert_eq!(records.map(warns), [false, false, true, true]);
     world.change_backups(|all| {
-        all.iter_mut().find(|one| one.manifest.name == "newer").unwrap().manifest.content.auth = true
+        all.iter_mut().find(|one| one.manifest.name == "newer").unwrap().manifest.content.auth = true;
     });
     assert!(warns(None));
 }

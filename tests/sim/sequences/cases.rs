@@ -52,7 +52,7 @@ fn a_recovery_stops_if_quorum_returns() {
 
 #[test]
 fn a_write_after_any_change_of_a_restore_is_served_afterwards() {
-    play(Setup::THREE, &Vec::from_iter(1..=24), |cluster, change| {
+    play(Setup::THREE, &(1..=24).collect::<Vec<_>>(), |cluster, change| {
         cluster.given(&[On(vec![1, 2], Stop)]);
         let (line, meanwhile) = ("recover --from-backup".to_owned(), vec![On(vec![1, 2], Start), Write(2)]);
         cluster.given(&[Run(Invocation { line, pause_at: Some(change), meanwhile, ..Invocation::default() })]);

@@ -24,6 +24,7 @@ const RECOVERIES: &[&str] = &[
     "recover --from-survivor --then-restore",
     "recover --put-back",
 ];
+const FAILOVERS: &[&str] = &["recover --full", "recover --full", "recover --full", "recover --from-survivor"];
 const MEMBER_COMMANDS: &[&str] = &["replace-member HOST", "remove-member HOST", "add-member HOST", "restart HOST"];
 
 /// The seeds in `SEEDS`, a list such as `1-30` or `4,17`.
@@ -45,7 +46,7 @@ impl Sequence {
             minor: dice.pick(&[4, 5, 6]),
             lists_neighbor: dice.pick(&[true, false, false, false, false, false]),
         };
-        let mut generator = Generator { dice, setup, focus: 1 };
+        let mut generator = Generator { dice, setup, focus: 1, has_lost_site: false };
         let mut events = vec![Write(5)];
         for round in 0..2 + generator.below(2) {
             events.extend(generator.round(round == 0));
@@ -59,11 +60,13 @@ struct Generator {
     setup: Setup,
     /// A host of the last fault. Commands name it.
     focus: usize,
+    /// From then on, failovers are more likely and further faults less, so that two histories often meet.
+    has_lost_site: bool,
 }
 
 impl Generator {
     fn below(&mut self, limit: usize) -> usize {
-        self.dice.pick(&Vec::from_iter(0..limit))
+        self.dice.pick(&(0..limit).collect::<Vec<_>>())
     }
 
     fn one_in(&mut self, odds: usize) -> bool {
@@ -87,6 +90,9 @@ impl Generator {
             events.push(Run(Invocation { account: self.below(2), line: "health".to_owned(), ..Invocation::default() }));
         }
         for _ in 0..self.dice.pick(if is_first { &[1, 1, 2, 3] } else { &[0, 0, 1, 2] }) {
+            if self.has_lost_site && self.one_in(2) {
+                break;
+            }
             events.extend(self.fault());
             events.extend(self.one_in(2).then(|| self.write()));
             events.extend(self.one_in(6).then_some(BackupTimer));
@@ -136,6 +142,7 @@ impl Generator {
 
     /// A majority takes writes that the others miss, and then loses power.
     fn lose_site(&mut self) -> Vec<Event> {
+        self.has_lost_site = true;
         let mut site = self.hosts(self.setup.members);
         let rest = site.split_off(site.len() / 2 + 1);
         let mut events = vec![On(rest.clone(), self.dice.pick(&[Stop, Isolate])), Write(8)];
@@ -146,7 +153,13 @@ impl Generator {
     }
 
     fn command(&mut self) -> Invocation {
-        let lines = if self.one_in(4) { MEMBER_COMMANDS } else { RECOVERIES };
+        let lines = if self.has_lost_site && self.one_in(2) {
+            FAILOVERS
+        } else if self.one_in(4) {
+            MEMBER_COMMANDS
+        } else {
+            RECOVERIES
+        };
         let line = self.dice.pick(lines).replace("HOST", &host(self.focus));
         let mut command = Invocation { account: self.below(2), line, ..Invocation::default() };
         if self.below(5) < 2 {

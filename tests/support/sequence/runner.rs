@@ -158,7 +158,7 @@ impl<T: Testbed> Runner<T> {
             is_restored: self.restored.len() == self.setup.members,
             is_disturbed: invocation.pause_at.is_some(),
         };
-        let verdict = case.judge().and_then(|()| self.check_service(invocation, &after));
+        let verdict = case.judge().and_then(|()| self.check_service(invocation, &before, &after));
         if before.layout != after.layout || invocation.pause_at.is_some() {
             self.restored.clear();
             self.is_simple = false;
@@ -171,7 +171,7 @@ impl<T: Testbed> Runner<T> {
         })
     }
 
-    fn check_service(&mut self, invocation: &Invocation, after: &Truth) -> Result<(), (Rule, String)> {
+    fn check_service(&mut self, invocation: &Invocation, before: &Truth, after: &Truth) -> Result<(), (Rule, String)> {
         let (line, is_done) = (invocation.line.as_str(), self.last.code == Some(0));
         if invocation.pause_at.is_some() {
             return Ok(());
@@ -180,7 +180,9 @@ impl<T: Testbed> Runner<T> {
         if line == "recover --full" && self.is_simple && !(is_done && after.serving.len() == possible) {
             return Err((Rule::NotAtFullStrength, format!("{:?} serve", after.serving)));
         }
-        if is_done && (line.starts_with("recover") || line.starts_with("restart")) {
+        // The restart of one member cannot always bring back a cluster that was down.
+        let is_in_service = !before.serving.is_empty() || self.last.output.contains("is healthy");
+        if is_done && (line.starts_with("recover") || line.starts_with("restart") && is_in_service) {
             let written = self.testbed.write(1);
             if written.is_empty() {
                 return Err((Rule::WriteFails, String::new()));
