@@ -28,6 +28,7 @@ pub struct RealHosts {
     inventory: String,
     /// The hosts that are off, with the writes on their disks.
     off: BTreeMap<usize, Writes>,
+    isolated: BTreeSet<usize>,
     attempted: u64,
     acknowledged: Writes,
     /// `None`: something has happened since the members were asked.
@@ -66,6 +67,7 @@ impl RealHosts {
             setup,
             inventory,
             off: BTreeMap::new(),
+            isolated: BTreeSet::new(),
             attempted: 0,
             acknowledged: Writes::new(),
             serving: None,
@@ -109,9 +111,9 @@ impl RealHosts {
         self.serving.clone().unwrap()
     }
 
-    fn restore_script(&self, name: &str, token: &str) -> String {
-        let members: Vec<String> = (1..=self.setup.members).map(|n| format!("etcd-{n}=http://etcd-{n}:2380")).collect();
-        let tool = if self.setup.minor < 5 { "etcdctl" } else { "etcdutl" };
+    fn restore_script(setup: Setup, name: &str, token: &str) -> String {
+        let members: Vec<String> = (1..=setup.members).map(|n| format!("etcd-{n}=http://etcd-{n}:2380")).collect();
+        let tool = if setup.minor < 5 { "etcdctl" } else { "etcdutl" };
         format!(
             "mv {DATA} {DATA}.bak-$(date +%s); {tool} snapshot restore /root/first.db --data-dir {DATA} --name {name} \
              --initial-cluster {} --initial-cluster-token {token} --initial-advertise-peer-urls http://{name}:2380 \
@@ -144,7 +146,8 @@ impl Testbed for RealHosts {
     fn apply(&mut self, number: usize, change: Change) {
         let (lab, name) = (&self.lab, &host(number));
         let run = |script: &str| drop(lab.try_exec(name, script));
-        let restore = |token: &str| drop(lab.exec(name, &self.restore_script(name, token)));
+        let setup = self.setup;
+        let restore = |token: &str| drop(lab.exec(name, &Self::restore_script(setup, name, token)));
         match change {
             Change::Stop => run(STOP),
             Change::Start => run(START),
@@ -156,9 +159,16 @@ impl Testbed for RealHosts {
             Change::PowerOn => {
                 self.off.remove(&number);
                 lab.start(name);
+                if !self.isolated.contains(&number) {
+                    lab.heal(name);
+                }
             }
-            Change::Isolate => lab.cut(name, &["--port", "2380"]),
-            Change::Heal => lab.heal(name),
+            Change::Isolate => {
+                self.isolated.insert(number);
+                lab.cut(name, &["--port", "2380"]);
+            }
+            Change::Heal if self.isolated.remove(&number) && !self.off.contains_key(&number) => lab.heal(name),
+            Change::Heal => return,
             Change::Wipe => run(&format!("rm -r {DATA}/member")),
             Change::DamageWal => run(&format!(
                 "for wal in {DATA}/member/wal/*.wal; do printf %016d 0 | dd of=$wal bs=1 seek=200 conv=notrunc; done"
