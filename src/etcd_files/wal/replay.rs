@@ -1,6 +1,6 @@
 //! Collects the results of a log's records.
 
-use super::super::proto::{first_bytes, numbers};
+use super::super::proto::numbers;
 use super::leases;
 use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
 use super::v2_keys::V2Names;
@@ -184,5 +184,5 @@ fn is_read_only_transaction(request: &[u8]) -> bool {
         let mut operations = branches.flat_map(|(_, operation)| leases::messages(operation));
         operations.all(|(field, inner)| field == 1 || field == 4 && depth > 0 && only_reads(inner, depth - 1))
     }
-    first_bytes(request, 6).is_some_and(|transaction| only_reads(transaction, leases::MAX_DEPTH))
+    leases::messages(request).any(|(field, transaction)| field == 6 && only_reads(transaction, leases::MAX_DEPTH))
 }
