@@ -158,7 +158,7 @@ mod tests {
         names.sort_unstable();
         assert_eq!(
             names.join(" "),
-            "backup bootstrap certificates clock data_files data_loss defrag_room disk encryption_key listens \
+            "backup bootstrap certificates clock data_files data_loss defrag_room disk encryption_key identity listens \
              members_listen next_boot next_start peers quorum quota room root_role service_address service_moved strangers terminating v2_data version"
         );
     }

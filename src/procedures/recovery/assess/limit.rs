@@ -87,6 +87,7 @@ impl DataMark {
             (_, then, now) if then != now => {
                 format!("{host} is at revision {now}, but the plan was made at revision {then}.")
             }
+            _ if now.up_to == UpTo::Stop => format!("{host} is a member of a serving cluster."),
             _ => format!("{host} may have accepted writes since the plan was made."),
         })
     }

@@ -171,8 +171,13 @@ fn a_way_that_has_just_failed_is_not_recommended_again() {
 /// Two began again with empty data, or their disks were rolled back, while the third was away.
 #[test]
 fn a_majority_that_has_forgotten_is_not_started() {
-    let choices =
-        found(&[Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), Some(copy(3, 6, 7))]).choices(&cluster(), &[], None);
+    let mut copies = [Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), Some(copy(3, 6, 7))];
+    // Unless their writes can be compared, the two may have served a history of their own.
+    assert_eq!(recommended(&found(&copies).choices(&cluster(), &[], None)), None);
+    for data in copies.iter_mut().flatten() {
+        data.recent_writes = (2..=data.revision).map(|revision| (revision, 0, 0)).collect();
+    }
+    let choices = found(&copies).choices(&cluster(), &[], None);
     let refused = choices.all[0].refusal().unwrap();
     assert!(refused.starts_with("etcd-2 and etcd-3 lack entries"), "{refused}");
     let wanted = (Way::FromSurvivor, "etcdops recover --from-survivor etcd-1", "nothing".to_owned());
