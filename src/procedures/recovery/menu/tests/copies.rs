@@ -184,8 +184,8 @@ fn a_majority_that_has_forgotten_is_not_started() {
     assert_eq!(recommended(&choices), Some(wanted));
 
     // One that lags needs the vote of another one that has all.
-    let choices =
-        found(&[Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), Some(copy(3, 90, 106))]).choices(&cluster(), &[], None);
+    let complete = CopySeen { unapplied: 16, ..copy(3, 90, 106) };
+    let choices = found(&[Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), Some(complete)]).choices(&cluster(), &[], None);
     assert_eq!(recommended(&choices).map(|(way, ..)| way), Some(Way::Start));
     let choices = found(&[Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), None]).choices(&cluster(), &[], None);
     assert_eq!(recommended(&choices).map(|(way, ..)| way), Some(Way::Start));
