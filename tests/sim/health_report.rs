@@ -209,5 +209,8 @@ fn a_tried_write_goes_through_every_voter() {
     let prod = Delayed::new("3.5.35", 0, |_| Duration::ZERO);
     prod.world.make_leader("etcd-1");
     prod.world.drop_large_packets("etcd-3");
-    assert!(prod.examine(Request { try_write: true, ..thorough() }).health.has(Code::WriteFailed));
+    let health = prod.examine(Request { try_write: true, ..thorough() }).health;
+    assert!(health.has(Code::WriteFailed));
+    assert_eq!(health.state(), "refuses all writes: the test write failed");
+    assert_eq!(health.alert.unwrap().predicate(), "failed a test write");
 }

@@ -1,5 +1,7 @@
 //! Findings that replace the verdict in the headline, because they matter more than the number of healthy members.
 
+use super::writes::TEST_WRITE_FAILED;
+
 /// Why a cluster with quorum needs attention now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Alert {
@@ -23,6 +25,8 @@ impl Alert {
     /// The words that follow the cluster's name in the headline.
     pub fn predicate(&self) -> String {
         match self {
+            // Smaller writes, and writes through other members, may still succeed.
+            Self::RefusesWrites(reason) if reason == TEST_WRITE_FAILED => "failed a test write".to_owned(),
             Self::RefusesWrites(reason) => format!("refuses all writes ({reason})"),
             Self::SplitInto(clusters) => format!("is split into {clusters} clusters"),
             Self::SplitOff(_) | Self::Forked => "is split".to_owned(),

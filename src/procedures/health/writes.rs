@@ -10,6 +10,8 @@ use crate::findings::{Gap, Outcome};
 use crate::observe::Evidence;
 use crate::observe::test_write::{exceeds_limit, is_conclusive};
 
+pub(super) const TEST_WRITE_FAILED: &str = "the test write failed";
+
 /// Whether the cluster accepts writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Writes {
@@ -52,7 +54,7 @@ pub(super) fn writes(evidence: &Evidence, verdict: ClusterVerdict) -> Writes {
     match &evidence.tried_write {
         None => Writes::unknown("not tried"),
         Some(Ok(())) => Writes { accepted: Some(true), reason: None },
-        Some(Err(error)) if is_conclusive(error) => Writes::refused("the test write failed"),
+        Some(Err(error)) if is_conclusive(error) => Writes::refused(TEST_WRITE_FAILED),
         Some(Err(error)) => Writes::unknown(&error.message),
     }
 }
