@@ -92,3 +92,21 @@ fn a_backup_of_etcdops_from_elsewhere_keeps_what_is_known_of_it() {
     assert_eq!(shown.message, damaged.message, "a plan that is only shown does not trust it either");
     assert_eq!(list(root.path()).unwrap().backups.len(), 2);
 }
+
+#[test]
+fn an_expired_undo_record_stays_while_an_unfinished_undo_needs_it() {
+    let root = tempfile::tempdir().unwrap();
+    let store = library(root.path());
+    for name in ["needed", "unused"] {
+        put(&store.undo_records().folder, name, 1);
+    }
+    let [undo, later] = [1, 2].map(|number| RunId::from_parts(Timestamp::UNIX_EPOCH, number));
+    let list_after_pruning = || {
+        drop(store.begin_undo_record(&later).unwrap());
+        store.undoable().into_iter().map(|record| record.manifest.name).collect::<Vec<_>>()
+    };
+    store.add_pin(&store.new_pin(&undo, &["needed".to_owned()].into())).unwrap();
+    assert_eq!(list_after_pruning(), ["needed"]);
+    store.remove_pin(&undo).unwrap();
+    assert!(list_after_pruning().is_empty());
+}
