@@ -18,7 +18,7 @@ use self::left::Left;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{View, short};
 
-use super::harness::{Fate, Moment, Record, agreed, before, declined, is_done, live, live_on};
+use super::harness::{Fate, Moment, Record, agreed, before, declined, is_done, is_withdrawn, live, live_on};
 use super::{REST, Sweep};
 
 /// The fault at each change. Nothing recovers automatically, except as noted.
@@ -298,7 +298,7 @@ impl Sweep<'_> {
                 let mut ending = live_on(&world, self.consent, &record, Fate::Peace);
                 world.pass(REST);
                 for _ in 0..2 {
-                    if !is_done(ending.as_ref()) && !ending.as_ref().is_some_and(|ending| ending.is_withdrawn) {
+                    if !is_done(ending.as_ref()) && !is_withdrawn(ending.as_ref()) {
                         world.revive();
                         ending = live(&world, self.consent, &record, Fate::Peace);
                     }

@@ -385,3 +385,7 @@ pub fn declined(world: &World, plan: &Plan, record: &Record, after: usize) -> Op
 pub fn is_done(ending: Option<&Ending>) -> bool {
     ending.is_some_and(|ending| ending.outcome == RunOutcome::Done)
 }
+
+pub fn is_withdrawn(ending: Option<&Ending>) -> bool {
+    ending.is_some_and(|ending| ending.is_withdrawn)
+}

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::world::{Mishap, When, World};
+use crate::world::{Ending as End, Mishap, When, World};
 use etcdops::engine::run::driver::Ending;
 
-use super::super::harness::{Deaths, Fate, Record, is_done, live};
+use super::super::harness::{Deaths, Fate, Record, is_done, is_withdrawn, live};
 use super::super::{REST, Sweep};
 use super::beside::{TROUBLES, Trouble};
 use super::{MISHAPS, reboots};
@@ -60,11 +60,12 @@ impl Sweep<'_> {
             (trouble.befall)(&world, &hosts[deaths.count() % hosts.len()].name);
             let ending = next();
             self.tally.more(2);
+            let is_abandoned = !world.is_killed() && is_withdrawn(ending.as_ref());
             seen_to(&world);
             if self.is_stranded(&world) {
                 return;
             }
-            if is_done(ending.as_ref()) {
+            if is_done(ending.as_ref()) || is_abandoned {
                 break ending;
             }
         };
@@ -92,7 +93,7 @@ impl Sweep<'_> {
             if self.is_stranded(&world) {
                 return;
             }
-            if is_done(ending.as_ref()) || world.struck() == before {
+            if is_done(ending.as_ref()) || is_withdrawn(ending.as_ref()) || world.struck() == before {
                 break ending;
             }
             self.tally.case();
@@ -111,8 +112,28 @@ impl Sweep<'_> {
     fn conclude(&self, world: &World, record: &Record, ending: Option<&Ending>, what: &str) {
         if is_done(ending) {
             self.compare(world, record, what);
+        } else if is_withdrawn(ending) && self.scenario.world.leader().is_none() {
+            self.check_withdrawal(world, record, what);
         } else {
             self.tally.fail(self.scenario, what, &format!("{ending:?}"), Some(record));
+        }
+    }
+
+    /// Reboots have started the stopped members. They must keep serving their own data, with nothing left of the run.
+    fn check_withdrawal(&self, world: &World, record: &Record, what: &str) {
+        self.tally.case();
+        world.pass(REST);
+        let rebooted = self.scenario.world.fork();
+        self.scenario.cluster.hosts.iter().for_each(|host| rebooted.power_off(&host.name));
+        rebooted.heal_all();
+        rebooted.pass(REST);
+        let ids = |world: &World| world.members().iter().map(|member| member.id).collect::<Vec<_>>();
+        let mut wrong = world.check_end(End::Done, &[]);
+        if world.leader().is_none() || ids(world) != ids(&rebooted) {
+            wrong.push("the run was withdrawn, but the original members do not serve".to_owned());
+        }
+        if !wrong.is_empty() {
+            self.tally.fail(self.scenario, what, &wrong.join("; "), Some(record));
         }
     }
 }
