@@ -78,15 +78,17 @@ impl State {
         hosts.map(|place| self.hosts[place].name.clone()).collect()
     }
 
-    fn lost_writes(&self) -> Option<String> {
-        let leader = self.hosts.iter().filter_map(|host| host.process.as_ref()).find(|process| process.leads)?;
+    fn find_missing_writes(&self) -> Vec<u64> {
+        let leader = self.hosts.iter().filter_map(|host| host.process.as_ref()).find(|process| process.leads);
+        let Some(leader) = leader else { return Vec::new() };
         let kept = &self.copies[leader.copy].applied.writes;
         // Writes that another cluster acknowledged were given up with it: a restore starts a new one, and its plan says so.
-        let lost = self
-            .acknowledged
-            .iter()
-            .filter(|(number, by)| *by == leader.cluster && kept.binary_search(number).is_err())
-            .count();
+        let own = self.acknowledged.iter().filter(|(_, by)| *by == leader.cluster).map(|(number, _)| *number);
+        own.filter(|number| kept.binary_search(number).is_err()).collect()
+    }
+
+    fn lost_writes(&self) -> Option<String> {
+        let lost = self.find_missing_writes().len();
         if self.dead_served {
             // Some were acknowledged by those that were declared dead.
             return None;
@@ -143,6 +145,12 @@ impl World {
             }
         }
         broken
+    }
+
+    /// Stops expecting the writes that are also lost in `reference`, a fork in which etcdops has not run.
+    pub fn forget_writes_lost_in(&self, reference: &Self) {
+        let lost = reference.state().find_missing_writes();
+        self.state().acknowledged.retain(|(number, _)| !lost.contains(number));
     }
 
     /// The operator takes these hosts for dead.

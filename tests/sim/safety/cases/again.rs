@@ -127,6 +127,7 @@ impl Sweep<'_> {
         self.scenario.cluster.hosts.iter().for_each(|host| rebooted.power_off(&host.name));
         rebooted.heal_all();
         rebooted.pass(REST);
+        world.forget_writes_lost_in(&rebooted);
         let ids = |world: &World| world.members().iter().map(|member| member.id).collect::<Vec<_>>();
         let mut wrong = world.check_end(End::Done, &[]);
         if world.leader().is_none() || ids(world) != ids(&rebooted) {
