@@ -143,9 +143,10 @@ impl Impasse {
             Self::NoHost => {
                 Explanation::new("no reachable host has etcd and enough disk space", "etcdops config check")
             }
-            Self::Disputed => {
-                Explanation::new("it is serving, but it is unknown which data is correct", "etcdops health")
-            }
+            Self::Disputed => Explanation::new(
+                "it is serving, but it is unknown which data is correct",
+                format!("find the cause: etcdops health\n{MENU_HINT}"),
+            ),
             Self::Unsettled => Explanation::new(
                 "it may have a leader, but no read succeeds from here",
                 "wait a few seconds, then run: etcdops health",

@@ -2,7 +2,7 @@
 
 use super::copies::{put_back, restored};
 use super::{BackupFound, Choice, Choices, Findings};
-use crate::base::quote::join;
+use crate::base::quote::{join, quote};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Standing;
 use crate::observe::record::LastKnown;
@@ -31,7 +31,7 @@ impl Findings {
         // After a rollback the cluster writes a log of its own, which may be longer than that of a stopped member.
         let is_ahead = |copy: &CopySeen| copy.committed() > index || !copy.running && copy.revision > now;
         let superseded = self.superseded(cluster);
-        let current = self.not_serving().filter(|(host, _)| superseded.iter().all(|(old, _)| old != host));
+        let current = self.find_unused_copies(None).filter(|(host, _)| superseded.iter().all(|(old, _)| old != host));
         let further = current.filter(|(_, copy)| copy.cluster == observed.cluster_id && is_ahead(copy));
         let in_copies = further.map(|(_, copy)| copy.reaches()).max().unwrap_or_default();
         let highest = recorded.max(in_copies);
@@ -39,10 +39,12 @@ impl Findings {
     }
 
     /// Copies that the cluster does not use: etcd is stopped, or runs without taking part in the cluster.
-    fn not_serving(&self) -> impl Iterator<Item = (&str, &CopySeen)> {
-        let serves = |host: &str| {
-            let seen = self.evidence.observed.on_host(host);
-            seen.is_some_and(|seen| seen.revision.is_some())
+    ///
+    /// After a drop, this includes a follower that still serves the revision that the leader has lost.
+    fn find_unused_copies(&self, fallen: Option<RevisionDrop>) -> impl Iterator<Item = (&str, &CopySeen)> {
+        let serves = move |host: &str| {
+            let revision = self.evidence.observed.on_host(host).and_then(|seen| seen.revision);
+            revision.is_some_and(|revision| fallen.is_none_or(|fallen| revision < fallen.highest))
         };
         let read = self.copies.iter().filter_map(|(host, copy)| Some((host.as_str(), copy.as_ref().ok()?)));
         read.filter(move |(host, copy)| copy.there && !(copy.running && serves(host)))
@@ -54,8 +56,17 @@ impl Findings {
         later.retain(|backup| backup.revision.revision > fallen.now);
         let history = History::summarized(self.evidence.observed.cluster_id, fallen.highest);
         let assessment = self.assess(cluster, history.with_backups(later.iter().map(|backup| backup.revision)));
-        let further = self.not_serving().filter(|(_, copy)| copy.sound_database && copy.revision > fallen.now);
+        let unused = self.find_unused_copies(Some(fallen));
+        let further = unused.filter(|(_, copy)| copy.sound_database && copy.revision > fallen.now);
         let mut all: Vec<Choice> = further.map(|(host, copy)| restored(&assessment, host, copy)).collect();
+        let serves = |host: &&str| self.evidence.observed.on_host(host).is_some_and(|seen| seen.revision.is_some());
+        let stop_first = all.iter().filter_map(|choice| choice.from.as_deref()).find(serves).map(|host| {
+            format!(
+                "{host} has newer data than the leader and may fail to rejoin after a restart. Before you restore \
+                 from its database, run: etcdops stop {}",
+                quote(host)
+            )
+        });
         // An empty database is at revision 1.
         let since = (fallen.now > 1).then(|| OtherLoss::SinceBootstrap { revisions: fallen.now - 1 });
         for choice in &mut all {
@@ -81,7 +92,7 @@ impl Findings {
                     list(&mute),
                     join(&hosts)
                 )
-            }),
+            }).or(stop_first),
         }
     }
 }

@@ -234,6 +234,33 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
     assert_contains(&better, "etcdops stop etcd-2 etcd-3 --accept quorum");
 }
 
+/// A member whose WAL was truncated can vote for one that was rolled back. The followers then keep their newer data.
+#[test]
+fn followers_that_serve_the_old_data_are_offered_as_sources() {
+    let list_sources = |revisions: [u64; 3]| {
+        let members = || (1..).zip(revisions);
+        let running = |(number, revision)| {
+            Some(CopySeen { running: true, revision, sound_database: true, ..copy(number, 29, 29) })
+        };
+        let serving = |(number, revision)| MemberSeen {
+            host: Some(format!("etcd-{number}")),
+            standing: Standing::Healthy,
+            revision: Some(revision),
+            ..MemberSeen::without_answer(&format!("http://etcd-{number}:2379"))
+        };
+        let mut all = found(&members().map(running).collect::<Vec<_>>());
+        all.evidence.observed.cluster_id = Some(Id(9));
+        all.evidence.observed.members = members().map(serving).collect();
+        let choices = all.ways_to_old_data(RevisionDrop { now: 11, highest: 21 }, &cluster(), &[]);
+        assert_eq!(choices.recommended, None);
+        let advises_stop = choices.better.as_ref().is_some_and(|advice| advice.ends_with("etcdops stop etcd-1"));
+        assert_eq!(advises_stop, !choices.all.is_empty());
+        choices.all.iter().map(|choice| choice.way).collect::<Vec<_>>()
+    };
+    assert_eq!(list_sources([21, 11, 21]), [Way::FromCopy; 2]);
+    assert_eq!(list_sources([12, 11, 12]), [], "a write between two queries is not the old data");
+}
+
 /// Its data is in place on all hosts and has never been started.
 #[test]
 fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
