@@ -29,6 +29,7 @@ parameters:
     type: bool
     default: "'NOSPACE' in cluster.alarms"
     help: Compact the key history first. Watches on older revisions must start over.
+  recovering: {type: bool, default: false, help: Earlier steps of the same plan restore the quorum and save the key history.}
 let:
   reached: ${{ facts.etcd.all | selectattr('exists') | map(attribute='host') | list }}
   # Hosts that report how much room there is next to the database.
@@ -50,7 +51,7 @@ facts:
     unreachable: skip
     do: {service.inspect: {by_unit: true}}
 requires:
-  - cluster: {quorum: true}
+  - cluster: {quorum: "${{ not recovering }}"}
   # A compaction makes the used part smaller: then only the guards below can decide.
   - defrag_room: {on: "${{ [] if compact else gaining | select('in', measured) | list }}"}
 steps:
@@ -76,7 +77,7 @@ steps:
     when: voting | length > 0
     do: {plan.warn: {text: "A member does not serve clients while it is being defragmented."}}
   - id: history
-    when: compact
+    when: compact and not recovering
     do:
       plan.warn:
         text: "Compaction discards the key history, which is needed to undo deletions. To save it first: etcdops history"

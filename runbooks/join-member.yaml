@@ -13,6 +13,7 @@ parameters:
     help: "Expect other connections to the peer port, from members or from the checks of other joins."
   several: {type: bool, default: false, help: "Other new members are not running yet, so a refused connection counts as reachable."}
   size: {type: number, default: cluster.db_size, help: "The database size in bytes, for when no member responds."}
+  compacted: {type: bool, default: false, help: Earlier steps bring the database below its quota.}
   like: {type: host, default: none, help: "The host whose settings to copy, for when no member responds."}
 let:
   # A database to receive and one to keep, and some air; two log files of 64 MB.
@@ -47,7 +48,7 @@ requires:
   - listens: {on: "${{ host }}", at: "${{ host.peer_url }}", clients_at: "${{ host.client_url }}"}
   - version: {of: "${{ host }}", may_join: "${{ not recovering }}"}
   - configurable: {of: ["${{ host }}"], at: "${{ host.peer_url }}", beside: "${{ cluster.named_peers }}"}
-  - quota: {of: ["${{ host }}"], above: "${{ size }}", planned: "${{ facts.settings.quota }}"}
+  - quota: {of: ["${{ host }}"], above: "${{ 0 if compacted else size }}", planned: "${{ facts.settings.quota }}"}
   - clock: {of: ["${{ host }}"], within: 60s}
   - disk: {of: ["${{ host }}"], found: "${{ facts.etcd.all }}", free: "${{ room }}", log: 134217728}
   - peers:

@@ -24,6 +24,8 @@ parameters:
     type: bool
     default: none
     help: "Bump the revision by 1000000000, or by twice the highest known revision if that is more (default: with keys under /registry/)."
+  without: {type: text, many: true, default: "${{ [] }}", help: "The abandoned hosts, which are fenced with their data in place."}
+  defragment: {type: bool, default: false, help: Compact and defragment a database that has reached its quota.}
   followed: {type: bool, default: false, help: Later steps of the same plan take a backup and advise on missing members.}
   copy_of: {type: text, default: none, help: The host from whose data directory the backup was just made. `recover --from-copy` sets this.}
   leases:
@@ -31,7 +33,7 @@ parameters:
     default: "'locks'"
     help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
 facts:
-  etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: true}}}
+  etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: "${{ host.name not in without }}"}}}
   plane: {do: {control_plane.inspect: {among: "${{ inventory.alive }}"}}}
   restore:
     do:
@@ -43,6 +45,7 @@ facts:
         old_data_on: ${{ old_data_on }}
         old_data_path: ${{ old_data_path }}
         copy_of: ${{ copy_of }}
+        without: ${{ without }}
         followed: ${{ followed }}
         leases: ${{ leases }}
         known: ${{ cluster.known }}
@@ -78,7 +81,7 @@ requires:
       build: ${{ facts.restore.build }}
   - members_listen: {found: "${{ facts.etcd.all | selectattr('host', 'in', named) | list }}"}
   - configurable: {of: "${{ facts.restore.newcomers }}", begins: "${{ new_cluster }}"}
-  - quota: {of: "${{ members }}", above: "${{ backup.size }}"}
+  - quota: {of: "${{ members }}", above: "${{ 0 if defragment else backup.size }}"}
 steps:
   - {id: impact, do: {plan.impact: {data_loss: "${{ facts.restore.data_loss }}"}}}
   - {id: warnings, do: {plan.warn: {text: "${{ facts.restore.warnings }}"}}}
@@ -125,7 +128,7 @@ steps:
             when: leaving | length > 0
             if_stuck: >-
               nothing is deleted before ${{ old_data_on }} has a complete copy; once ${{ old_data_on }} is reachable and has disk space:
-              etcdops resume ${{ run.id }}; to use another host instead: etcdops runs abandon ${{ run.id }}, then repeat the recovery
+              etcdops resume ${{ run.id }}; to use another host instead: repeat the recovery with another --old-data-to
             steps:
               - id: send
                 hosts: ${{ leaving }}
@@ -202,6 +205,11 @@ steps:
                   revision: ${{ facts.restore.revision }}
                   keys: ${{ backup.keys }}
             within: 5m
+          - id: reclaim
+            when: defragment
+            phase: {title: Defragment the full database, running: Defragmenting the full database, done: Defragmented the full database}
+            include: defrag
+            with: {compact: true, recovering: true}
           - {id: disarm, when: "'NOSPACE' in backup.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
           # The alarm was about the old members. All new ones start from the same database.
           - {id: disarm_corrupt, when: "'CORRUPT' in backup.alarms", do: {etcd.alarm_disarm: {alarm: corrupt}}}

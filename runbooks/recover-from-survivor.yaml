@@ -12,6 +12,8 @@ parameters:
     many: true
     default: ${{ [] }}
     help: Hosts whose data does not count toward a quorum, unless it is newer. Hosts outside `onto` never count.
+  without: {type: text, many: true, default: "${{ [] }}", help: "The abandoned hosts, which are fenced with their data in place."}
+  defragment: {type: bool, default: false, help: Compact and defragment a database that has reached its quota.}
   followed: {type: bool, default: false, help: Later steps of the same plan take a backup and advise on missing members.}
   raise: {type: bool, default: true, help: Raise the revision if the survivor has keys under /registry/ and may lack writes.}
   then: {type: text, default: "''", help: The command that finishes the recovery if this run is only its first part.}
@@ -22,7 +24,7 @@ parameters:
 facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {}}}
   dead: {do: {recovery.dead: {copies_on: "${{ inventory.alive }}", known: "${{ cluster.known }}"}}}
-  etcd: {hosts: "${{ inventory.alive }}", unreachable: skip, do: {service.inspect: {by_unit: true}}}
+  etcd: {hosts: "${{ inventory.alive }}", unreachable: skip, do: {service.inspect: {by_unit: "${{ host.name not in without }}"}}}
   plane: {do: {control_plane.inspect: {among: "${{ inventory.alive }}"}}}
   rebuild:
     do:
@@ -31,6 +33,7 @@ facts:
         grow: ${{ grow }}
         onto: ${{ onto }}
         overrule: ${{ overrule }}
+        without: ${{ without }}
         followed: ${{ followed }}
         raise: ${{ raise }}
         then: ${{ then }}
@@ -54,7 +57,6 @@ let:
   early: ${{ archived and joiners | length > 1 and facts.rebuild.size < 134217728 }}
   late: ${{ archived and not early }}
   archived: ${{ facts.rebuild.has_room }}
-  others: ${{ joiners | reject('eq', joiner) | join(', etcdops add-member ') }}
   stopped: ${{ facts.rebuild.stopped | sort | join(', ') }}
   files: ${{ 'data directory' if archived else 'database' }}
   saved: ${{ 'its ' ~ files if stopped == chosen else 'the ' ~ files ~ ' of ' ~ chosen }}
@@ -73,7 +75,7 @@ requires:
   - service: {on: "${{ chosen }}", exists: true, may_override: force-new-cluster}
   - clock: {of: ["${{ chosen }}"], within: 60s}
   - certificates: {of: "${{ members }}"}
-  - quota: {of: ["${{ chosen }}"], above: "${{ facts.rebuild.size }}"}
+  - quota: {of: ["${{ chosen }}"], above: "${{ 0 if defragment else facts.rebuild.size }}"}
 steps:
   - {id: impact, do: {plan.impact: {data_loss: "${{ facts.rebuild.data_loss }}"}}}
   - {id: second_outage, when: "then != ''", do: {plan.impact: {data_loss: writes between the backup and the restore}}}
@@ -173,6 +175,11 @@ steps:
                   - {id: aside, when: host.name in facts.rebuild.empty, do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
                   - {id: ready, do: {etcd.configure: {initial_cluster: "${{ with_host }}", state: existing}}}
               - {id: back, do: {wait: {}}, expect: [{cluster: {healthy: true}}], within: 5m}
+              - id: reclaim
+                when: defragment
+                phase: {title: Defragment the full database, running: Defragmenting the full database, done: Defragmented the full database}
+                include: defrag
+                with: {compact: true, recovering: true}
               - {id: disarm, when: "'NOSPACE' in facts.copies.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
               - {id: disarm_corrupt, when: "'CORRUPT' in facts.copies.alarms", do: {etcd.alarm_disarm: {alarm: corrupt}}}
               - id: peer_url
@@ -188,19 +195,21 @@ steps:
           done: Added ${{ joiners | join(', ') }} to the cluster
         for_each: joiners
         as: joiner
+        if_stuck: "or plan again from the present state: etcdops recover"
         steps:
           - id: join
             include: join-member
-            with: {host: "${{ joiner }}", like: "${{ chosen }}", recovering: true, dialled: true, size: "${{ facts.rebuild.size }}"}
-            if_stuck: >-
-              to continue without ${{ joiner }}: etcdops runs abandon ${{ run.id }}, then etcdops remove-member
-              ${{ joiner }}${{ ', then for each host that has not joined yet: etcdops add-member ' ~ others if others else '' }}
+            with:
+              host: ${{ joiner }}
+              like: ${{ chosen }}
+              recovering: true
+              dialled: true
+              size: ${{ facts.rebuild.size }}
+              compacted: ${{ defragment }}
           # etcd takes the next member only when this one has been connected for 5 s: time to prepare it, and, as a second host has the data by
           # now, to fetch the copy.
           - id: next
             when: joiner != joiners | last
-            if_stuck: >-
-              to continue without this host: etcdops runs abandon ${{ run.id }}, then etcdops add-member for each host that has not joined yet
             hosts: ${{ facts.rebuild.next[joiner] }}
             steps:
               - {id: next_aside, do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}

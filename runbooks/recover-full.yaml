@@ -16,6 +16,13 @@ parameters:
   promote: {type: text, many: true, default: "${{ [] }}", help: The learners to promote.}
   join: {type: host, many: true, default: "${{ [] }}", help: The hosts that get a new member.}
   replace: {type: host, many: true, default: "${{ [] }}", help: The hosts whose member still serves and is replaced last.}
+  retire: {type: host, many: true, default: "${{ [] }}", help: The hosts whose member serves until the new ones have joined.}
+  unforce: {type: host, many: true, default: "${{ [] }}", help: The hosts on which an earlier recovery has left force-new-cluster.}
+  thaw: {type: host, many: true, default: "${{ [] }}", help: The hosts that an earlier recovery has left frozen.}
+  control_planes: {type: host, many: true, default: "${{ [] }}", help: The hosts whose control plane an earlier recovery has left stopped.}
+  start_clients: {type: bool, default: false, help: An earlier recovery has left the clients stopped.}
+  without: {type: text, many: true, default: "${{ [] }}", help: "The abandoned hosts, which are fenced with their data in place."}
+  defragment: {type: bool, default: false, help: Compact and defragment a database that has reached its quota.}
   departed: {type: host, many: true, default: "${{ [] }}", help: The hosts that lose their member.}
   spares: {type: host, many: true, default: "${{ [] }}", help: The hosts that had no member before.}
   warnings: {type: text, many: true, default: "${{ [] }}", help: Warnings for the plan.}
@@ -36,6 +43,19 @@ requires:
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ inventory.alive }}", members: "${{ facts.dead.members }}"}
 steps:
   - {id: warnings, do: {plan.warn: {text: "${{ warnings }}"}}}
+  - id: unforce
+    phase:
+      title: Remove force-new-cluster from ${{ item.name }}
+      running: Removing force-new-cluster from ${{ item.name }}
+      done: Removed force-new-cluster from ${{ item.name }}
+    for_each: unforce
+    steps:
+      - {id: drop, hosts: "${{ item }}", do: {service.override: {name: force-new-cluster, "off": true}}}
+      - id: running
+        when: quorum == 'kept' and item.up
+        steps:
+          - {id: unforced, include: parts/restart-unforced, with: {host: "${{ item }}"}}
+          - {id: elected, do: {wait: {}}, expect: [{cluster: {quorum: true}}], within: 5m}
   - id: returned
     phase:
       title: Fence ${{ save | map(attribute='name') | join(', ') }} and save the old data as a backup
@@ -78,6 +98,8 @@ steps:
       survivor: ${{ source }}
       onto: ${{ voters }}
       overrule: ${{ overrule }}
+      without: ${{ without }}
+      defragment: ${{ defragment }}
       raise: ${{ raise != false }}
       leases: ${{ leases }}
       followed: true
@@ -88,6 +110,8 @@ steps:
       backup: ${{ backup }}
       members: ${{ voters }}
       copy_of: ${{ copy_of }}
+      without: ${{ without }}
+      defragment: ${{ defragment }}
       bump: ${{ bump }}
       raise: ${{ raise }}
       leases: ${{ leases }}
@@ -103,7 +127,19 @@ steps:
       - id: each
         for_each: remove
         steps:
-          - {id: out, include: remove-member, with: {member: "${{ item }}", take_backup: false, tell: false, recovering: "${{ was_down }}"}}
+          - id: out
+            include: remove-member
+            with: {member: "${{ item }}", take_backup: false, tell: false, recovering: "${{ was_down }}", abandon: "${{ item in without }}"}
+  - id: history
+    when: defragment and quorum in ['kept', 'start'] and remove | length == 0
+    phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
+    include: backup
+    with: {copies: false, prune: false, purpose: before-recovery}
+  - id: reclaim
+    when: defragment and quorum in ['kept', 'start']
+    phase: {title: Defragment the full database, running: Defragmenting the full database, done: Defragmented the full database}
+    include: defrag
+    with: {compact: true, recovering: true}
   - id: promote
     for_each: promote
     steps:
@@ -124,6 +160,13 @@ steps:
           size: ${{ facts.newest.size if was_down else cluster.db_size }}
           dialled: true
           several: true
+          compacted: ${{ defragment }}
+  - id: retire
+    phase: {title: "Remove and fence ${{ item.name }}", running: "Removing ${{ item.name }}", done: "Removed and fenced ${{ item.name }}"}
+    for_each: retire
+    steps:
+      - {id: keep, include: backup, with: {copies: false, prune: false, purpose: "before-remove-${{ item.name }}"}}
+      - {id: depart, include: remove-member, with: {member: "${{ item.name }}", take_backup: false, tell: false, abandon: true}}
   - id: replace
     phase:
       title: Replace ${{ item.name }}, which could not start again
@@ -134,6 +177,15 @@ steps:
       - {id: save, include: backup, with: {copies: false, prune: false, purpose: "before-replace-${{ item.name }}"}}
       - {id: leave, include: remove-member, with: {member: "${{ item.name }}", take_backup: false, tell: false}}
       - {id: rejoin, include: join-member, with: {host: "${{ item }}", dialled: true, several: true}}
+  - id: release
+    phase:
+      title: Resume what the earlier recovery has paused
+      running: Resuming what the earlier recovery has paused
+      done: Resumed what the earlier recovery had paused
+    steps:
+      - {id: planes, when: control_planes | length > 0, hosts: "${{ control_planes }}", do: {control_plane.start: {}}}
+      - {id: start_clients, when: "start_clients and quorum in ['kept', 'start']", do: {clients.start: {}}}
+      - {id: thaw, when: thaw | length > 0, hosts: "${{ thaw }}", do: {config.thaw: {}}}
   - id: final
     phase: {title: Take a backup, running: Taking a backup, done: Took a backup}
     include: backup

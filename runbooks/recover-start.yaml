@@ -16,6 +16,7 @@ facts:
   plane: {do: {control_plane.inspect: {among: "${{ [] if cluster.has_quorum else hosts }}"}}}
 let:
   hung: ${{ (facts.hosts.hung + restart) | unique | list }}
+  named: ${{ ((facts.hosts.stopped + hung) or facts.hosts.started) | unique | sort | join(', ') }}
 requires:
   - startable: {hosts: "${{ facts.hosts.current }}", seen: "${{ facts.hosts.seen }}", of_cluster: "${{ cluster.known_id }}"}
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ hosts }}", quorum: "${{ facts.dead.quorum }}", members: "${{ facts.dead.members }}"}
@@ -26,9 +27,9 @@ steps:
     do: {plan.warn: {text: "etcd on ${{ item }} does not respond, and is restarted."}}
   - id: hung
     phase: &start
-      title: Start etcd on ${{ facts.hosts.started | sort | join(', ') }}
-      running: Starting etcd on ${{ facts.hosts.started | sort | join(', ') }}
-      done: Started etcd on ${{ facts.hosts.started | sort | join(', ') }}
+      title: Start etcd on ${{ named }}
+      running: Starting etcd on ${{ named }}
+      done: Started etcd on ${{ named }}
     when: hung | length > 0
     hosts: ${{ hung }}
     allow: [quorum_loss]

@@ -9,12 +9,13 @@ parameters:
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
   tell: {type: bool, default: true, help: List what to update in clients and load balancers.}
   recovering: {type: bool, default: false, help: Earlier steps of the same plan restore the quorum.}
+  abandon: {type: bool, default: false, help: "The host is faulty, so its data stays in place."}
 facts:
   left:
     hosts: "${{ [member.host] if member.host is not none else [] }}"
     unreachable: skip
     # A host that could not be stopped afterwards is reported while it is still a member.
-    do: {service.inspect: {by_unit: "${{ member.is_member }}"}}
+    do: {service.inspect: {by_unit: "${{ member.is_member and not abandon }}"}}
   plane:
     do:
       control_plane.inspect:
@@ -77,10 +78,10 @@ steps:
     steps:
       - {id: stop, do: {service.stop: {fence: true, disable: true}}, within: 2m}
       - id: aside
-        when: facts.left.data_dir_doubt is none
+        when: facts.left.data_dir_doubt is none and not abandon
         do: {file.move_aside: {path: "${{ facts.left.data_dir }}"}}
       - id: wal_aside
-        when: facts.left.wal_dir is not none and facts.left.data_dir_doubt is none
+        when: facts.left.wal_dir is not none and facts.left.data_dir_doubt is none and not abandon
         do: {file.move_aside: {path: "${{ facts.left.wal_dir }}"}}
       - id: uncertain
         when: facts.left.data_dir_doubt is not none

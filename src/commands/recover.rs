@@ -10,16 +10,17 @@ mod full;
 mod guided;
 mod kubeadm_backup;
 mod off_site;
-mod recent_failures;
+mod reassess;
 mod salvage;
 mod survey;
 mod survivor_then_restore;
 
 use serde_json::json;
 
+use self::survey::Survey;
 use crate::base::duration::Span;
 use crate::connect::RealTransport;
-use crate::procedures::recovery::method::Method;
+use crate::procedures::recovery::method::{Flag, Method};
 use crate::session::act::{act_on, given};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
@@ -107,6 +108,9 @@ pub struct RecoverArgs {
     #[arg(long)]
     #[arg(help_heading = "Leases")]
     pub keep_leases: bool,
+    /// Abandon and fence a host that responds but cannot run etcd (repeatable). Its data can still be the source
+    #[arg(long, value_name = "HOST", value_delimiter = ',')]
+    pub without: Vec<String>,
     /// Update the endpoints in the inventory without asking
     #[arg(long)]
     pub write_inventory: bool,
@@ -119,16 +123,21 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
     if matches!(method, Method::Guided | Method::Full) && context.ui.manner.format == Format::Nagios {
         return Err(Failure::usage("`recover` has no nagios output").hint("etcdops health -o nagios"));
     }
-    let options = &ActOptions { write_inventory: args.write_inventory, ..args.act.clone() };
+    // `apply` runs a saved plan like any other.
+    let takes_over = args.act.plan_out.is_none() && !args.act.manual;
+    let options = &ActOptions { write_inventory: args.write_inventory, takes_over, ..args.act.clone() };
     let without_password = args.disable_auth.then(|| context.without_password());
     let context = without_password.as_ref().unwrap_or(context);
     loop {
         let (settings, transport) = &context.connected().await?;
-        match carry_out(&Restorer { context, options, settings, transport }, args, method.clone()).await {
+        args.check_without(&settings.cluster)?;
+        let restorer = &Restorer { context, options, settings, transport, without: &args.without };
+        match carry_out(restorer, args, method.clone(), None).await {
             Err(failure) if failure.needs_new_plan && !options.yes && !options.only_shows() && can_ask() => {
                 context.ui.warn(&format!("{}. {}", failure.what, failure.causes.join(" ")));
                 context.ui.talk("\nPlanning again from the present state.\n");
             }
+            Err(failure) => return Err(Box::pin(reassess::advise(restorer, &method, failure)).await),
             ended => return ended,
         }
     }
@@ -141,6 +150,7 @@ struct Restorer<'a> {
     options: &'a ActOptions,
     settings: &'a Settings,
     transport: &'a RealTransport,
+    without: &'a [String],
 }
 
 impl Restorer<'_> {
@@ -150,11 +160,27 @@ impl Restorer<'_> {
     }
 }
 
-async fn carry_out(restorer: &Restorer<'_>, args: &RecoverArgs, method: Method) -> Result<Exit, Failure> {
-    let mut parameters = args.client_parameters();
+/// `survey`: the one from which the menu has offered this method.
+async fn carry_out(
+    restorer: &Restorer<'_>,
+    args: &RecoverArgs,
+    method: Method,
+    mut survey: Option<Survey>,
+) -> Result<Exit, Failure> {
+    let args = &mut args.clone();
+    if method.accepts(Flag::Members) && !args.without.is_empty() && args.members.is_empty() && args.host_map.is_empty()
+    {
+        args.members = Survey::reuse(restorer, survey.take()).await?.planner(restorer).list_voter_hosts();
+        if args.members.is_empty() {
+            return Err(
+                Failure::usage("--without leaves no host of a member").hint("name the new hosts with --members")
+            );
+        }
+    }
+    let mut parameters = args.shared_parameters();
     match method {
         Method::Guided => Box::pin(guided::run(restorer)).await,
-        Method::Full => Box::pin(full::run(restorer, args)).await,
+        Method::Full => Box::pin(full::run(restorer, args, survey)).await,
         Method::Start => restorer.act("recover-start", &Parameters::new()).await,
         Method::PutBack { hosts, of_cluster } => {
             let hosts = (!hosts.is_empty()).then(|| hosts.join(","));

@@ -3,7 +3,6 @@
 pub(super) mod abandon;
 mod changed_settings;
 mod follow;
-mod markers;
 mod unrecorded;
 
 use std::path::{Path, PathBuf};

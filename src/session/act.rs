@@ -14,6 +14,7 @@ use super::manual::{manual, units};
 use super::refusal::{check_names, refusals_failure};
 use super::remembered::last_known;
 use super::settings::Settings;
+use super::takeover::Takeover;
 use super::{Context, Exit, Failure, catch_up, folders, marked_runs, run_retention, secrets, shared_runs};
 use crate::base::files::write_private;
 use crate::base::id::RunId;
@@ -74,7 +75,8 @@ pub(crate) async fn act_on(
     let plan = make_plan(context, options, settings, transport, what).await?;
     // With `--yes`, the lock itself refuses at once.
     let is_asked = options.only_shows() || !options.yes && !options.is_confirmed;
-    let lock = if is_asked { marked_runs::check_lock(context, &plan, transport).await } else { Ok(()) };
+    let lock =
+        if is_asked { marked_runs::check_lock(context, &plan, options.takes_over, transport).await } else { Ok(()) };
     context.ui.status(None);
     if !options.only_shows() {
         lock.clone()?;
@@ -98,10 +100,28 @@ pub(crate) async fn run_plan(
     plan: &Plan,
 ) -> Result<(), Failure> {
     let update = if options.is_followed { Update::Later } else { Update::of(options.write_inventory, options.yes) };
-    let answer = if options.is_confirmed && !options.yes { Answer::Earlier } else { Answer::of(options.yes) };
+    let mut is_confirmed = options.is_confirmed;
+    if !find_takeover(context, options, plan, transport).await?.is_empty() {
+        check_store(plan)?;
+        confirm(context, options.yes || is_confirmed, plan).await?;
+        is_confirmed = true;
+        // Somebody may have resumed the run while the operator was reading the plan.
+        marked_runs::check_lock(context, plan, true, transport).await?;
+        Box::pin(find_takeover(context, options, plan, transport).await?.complete(context, plan, transport)).await?;
+    }
+    let answer = if is_confirmed && !options.yes { Answer::Earlier } else { Answer::of(options.yes) };
     let ended = carry_out(context, answer, plan, transport, begin, Inventory { settings, update }).await;
     run_retention::prune(context, settings);
     ended
+}
+
+async fn find_takeover(
+    context: &Context,
+    options: &ActOptions,
+    plan: &Plan,
+    transport: &dyn Transport,
+) -> Result<Takeover, Failure> {
+    if options.takes_over { Box::pin(Takeover::find(context, plan, transport)).await } else { Ok(Takeover::default()) }
 }
 
 /// Asks the questions of a plan that is run later, in another form.
@@ -191,7 +211,8 @@ pub(crate) async fn make_plan(
             if !overrides.is_empty() && !plan.changes_anything() && !options.only_shows() {
                 context.ui.say(&overrides.join("\n"));
             }
-            plan.summary.warnings.extend(overrides);
+            let takeover = find_takeover(context, options, &plan, transport).await?.list_warnings(&plan);
+            plan.summary.warnings.extend(takeover.into_iter().chain(overrides));
             return Ok(plan);
         }
         Err(refusals) => refusals,

@@ -43,6 +43,9 @@ pub struct ActOptions {
     /// The command has another run after this one, so the member list is not final.
     #[arg(skip)]
     pub is_followed: bool,
+    /// The run takes the place of recoveries that have failed or were interrupted.
+    #[arg(skip)]
+    pub takes_over: bool,
     /// The operator has named the runbook, so an override that cannot be used is an error.
     #[arg(skip)]
     pub is_named: bool,

@@ -12,9 +12,9 @@ use crate::observe::known_runs::KnownRuns;
 use crate::procedures::health::verdict::Health;
 
 /// Runbooks that do no more than start etcd.
-const STARTS: [&str; 3] = ["start", "restart", "recover-start"];
+pub(super) const STARTS: [&str; 3] = ["start", "restart", "recover-start"];
 /// After this time another attempt may succeed.
-const RECENT: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
+pub(super) const RECENT: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
 
 /// Replaces the advice to start members whose start has just failed.
 pub(crate) fn replace_advice(runs: &KnownRuns, now: Timestamp, health: &mut Health) {

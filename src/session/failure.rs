@@ -1,6 +1,7 @@
 //! Why a command did not do what was asked, and the exit code that says whether the cluster was touched.
 
 use crate::op::CallError;
+use crate::procedures::recovery::planner::HostFault;
 
 /// The documented exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,6 +100,8 @@ pub struct Failure {
     pub no_cluster: Option<NoCluster>,
     /// The data has changed since the confirmation. Nothing was replaced, so a new plan can follow.
     pub needs_new_plan: bool,
+    /// The hosts that the checks of a plan have found unfit for etcd.
+    pub unfit_hosts: Box<[HostFault]>,
 }
 
 impl Failure {
@@ -111,6 +114,7 @@ impl Failure {
             exhibit: None,
             no_cluster: None,
             needs_new_plan: false,
+            unfit_hosts: Box::default(),
         }
     }
 

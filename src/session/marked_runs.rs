@@ -1,7 +1,7 @@
 //! Runs whose markers are on hosts. While one of them is unfinished every change is refused, so it comes before all other cures.
 
 use super::shared_runs::{self, OwnRuns};
-use super::{Context, Failure};
+use super::{Context, Failure, takeover};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::observed::{Observed, Standing};
@@ -58,6 +58,8 @@ pub(crate) struct MarkedRun {
     other: OtherRun,
     /// The run cannot be resumed while one of these hosts is down.
     needed_hosts: Vec<String>,
+    /// `recover` can take it over.
+    is_failed_recovery: bool,
 }
 
 /// The runs that have a marker on one of these hosts.
@@ -79,14 +81,21 @@ pub(crate) async fn find(
             OtherRun::find(marker, context.runs().load(&marker.run).ok(), &asked, transport).await
         };
         let needed_hosts = known.map(|run| run.summary.needed_hosts.clone()).unwrap_or_default();
+        let has_ended = !matches!(other.progress, RunProgress::UnderWay | RunProgress::Elsewhere);
+        let is_failed_recovery = has_ended && known.is_some_and(takeover::is_possible);
         let hosts = hosts.into_iter().map(str::to_owned).collect();
-        found.push(MarkedRun { marker: marker.clone(), hosts, other, needed_hosts });
+        found.push(MarkedRun { marker: marker.clone(), hosts, other, needed_hosts, is_failed_recovery });
     }
     found
 }
 
 /// Refuses a plan that could not lock the hosts now, so that the operator is not asked in vain.
-pub(super) async fn check_lock(context: &Context, plan: &Plan, transport: &dyn Transport) -> Result<(), Failure> {
+pub(super) async fn check_lock(
+    context: &Context,
+    plan: &Plan,
+    takes_over: bool,
+    transport: &dyn Transport,
+) -> Result<(), Failure> {
     if !plan.locks_hosts() {
         return Ok(());
     }
@@ -95,7 +104,7 @@ pub(super) async fn check_lock(context: &Context, plan: &Plan, transport: &dyn T
         return Ok(());
     }
     let runs = OwnRuns::read(context).of(&plan.cluster).with_answers(&plan.cluster, &Observed::default(), &left);
-    refuse_if_unfinished(&find(context, &left, &runs, transport).await)
+    refuse_if_unfinished(&find(context, &left, &runs, transport).await, takes_over)
 }
 
 /// The commands for this run, in one line.
@@ -146,6 +155,9 @@ pub(crate) fn put_first(health: &mut Health, evidence: &Evidence, runs: &[Marked
         if unfinished(&marked) && !missing.is_empty() {
             problem.hint = Hint::text(format!("Bring {} back first.", and_list(&missing))).line(problem.hint);
         }
+        if marked.is_failed_recovery {
+            problem.hint = problem.hint.line(Hint::when("or plan again from the present state", etcdops("recover")));
+        }
         CheckResult::failed(marked.hosts.clone(), problem)
     });
     health
@@ -162,9 +174,10 @@ fn is_missing(evidence: &Evidence, host: &str) -> bool {
         && matches!(evidence.services.get(host), Some(Err(error)) if error.is_unreachable())
 }
 
-/// Refuses what cannot begin before such a run has ended.
-pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun]) -> Result<(), Failure> {
-    let Some(MarkedRun { marker, other, .. }) = runs.iter().find(|marked| !marked.other.is_over_here()) else {
+/// Refuses what cannot begin before such a run has ended. `takes_over`: a failed recovery is no obstacle.
+pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun], takes_over: bool) -> Result<(), Failure> {
+    let is_ignored = |marked: &MarkedRun| marked.other.is_over_here() || takes_over && marked.is_failed_recovery;
+    let Some(MarkedRun { marker, other, .. }) = runs.iter().find(|marked| !is_ignored(marked)) else {
         return Ok(());
     };
     let text = format!("the cluster is locked by the unfinished run {}", marker.run);
@@ -198,6 +211,7 @@ mod tests {
             hosts: vec!["etcd-3".to_owned()],
             other: OtherRun { run, progress, from: None },
             needed_hosts: Vec::new(),
+            is_failed_recovery: false,
         }
     }
 
@@ -258,7 +272,7 @@ mod tests {
         let hints = self::hints(Severity::Warning, RunProgress::Resumable);
         assert_eq!(hints[..2], ["etcdops stop etcd-1", "etcdops logs etcd-1"]);
         assert!(hints[2].starts_with("etcdops resume 2026-11-20-1304-k3f9\n"), "resume comes first: {hints:?}");
-        assert_eq!(refuse_if_unfinished(&[marked(RunProgress::Over)]), Ok(()));
-        assert!(refuse_if_unfinished(&[marked(RunProgress::Unfinished(Vec::new()))]).is_err());
+        assert_eq!(refuse_if_unfinished(&[marked(RunProgress::Over)], false), Ok(()));
+        assert!(refuse_if_unfinished(&[marked(RunProgress::Unfinished(Vec::new()))], true).is_err());
     }
 }

@@ -1,5 +1,6 @@
 //! What all commands share: settings, credentials, the flow from plan to run, and the state kept on this machine.
 
+pub(crate) mod abandon;
 pub(crate) mod accepted;
 pub mod act;
 pub mod act_options;
@@ -32,6 +33,7 @@ pub mod settings;
 pub(crate) mod shared_runs;
 pub(crate) mod signals;
 pub(crate) mod stopped_run;
+pub(crate) mod takeover;
 pub mod timer;
 
 pub use context::Context;

@@ -10,12 +10,7 @@ use crate::engine::runbook::embedded::is_built_in;
 
 /// Refuses hosts and guards that do not exist.
 pub(crate) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {
-    let hosts: Vec<&str> = cluster.hosts.iter().map(|host| host.name.as_str()).collect();
-    if let Some(unknown) = options.dead.iter().find(|name| !hosts.contains(&name.as_str())) {
-        return Err(Failure::usage(format!("cannot use --dead {unknown}: host not found in the inventory"))
-            .cause(format!("hosts: {}", hosts.join(", ")))
-            .maybe_hint(nearest_host(unknown, hosts).map(|near| format!("did you mean `--dead {near}`?"))));
-    }
+    check_hosts("--dead", &options.dead, cluster)?;
     let checks: Vec<&str> = acceptable().map(|(name, _)| name).collect();
     if let Some(unknown) = options.accept.iter().find(|name| !checks.contains(&name.as_str())) {
         return Err(Failure::usage(format!("cannot use --accept {unknown}: no such check can be overridden"))
@@ -23,6 +18,15 @@ pub(crate) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Resu
             .maybe_hint(nearest(unknown, checks).map(|near| format!("did you mean `--accept {near}`?"))));
     }
     Ok(())
+}
+
+/// Refuses the values of a flag that are not hosts of the inventory.
+pub(crate) fn check_hosts(flag: &str, names: &[String], cluster: &ClusterConfig) -> Result<(), Failure> {
+    let hosts: Vec<&str> = cluster.hosts.iter().map(|host| host.name.as_str()).collect();
+    let Some(unknown) = names.iter().find(|name| !hosts.contains(&name.as_str())) else { return Ok(()) };
+    Err(Failure::usage(format!("cannot use {flag} {unknown}: host not found in the inventory"))
+        .cause(format!("hosts: {}", hosts.join(", ")))
+        .maybe_hint(nearest_host(unknown, hosts).map(|near| format!("did you mean `{flag} {near}`?"))))
 }
 
 /// The error for a runbook that cannot be planned, with all reasons at once.
@@ -45,6 +49,7 @@ pub fn refusals_failure(runbook: &str, refusals: &[Refusal]) -> Failure {
     if exit == Exit::Refused {
         failure = failure.cause("nothing was changed");
     }
+    failure.unfit_hosts = refusals.iter().flat_map(|refusal| refusal.detail.unfit_hosts.clone()).collect();
     let hints = refusals.iter().filter_map(|refusal| refusal.hint.as_deref());
     let mut hints = distinct(hints.flat_map(str::lines).map(str::to_owned));
     let flags = distinct(refusals.iter().filter_map(|refusal| Some(format!("--accept {}", refusal.accept.as_ref()?))));

@@ -32,7 +32,8 @@ use crate::procedures::backup::retention::BackupDecision;
 use crate::procedures::health::verdict::{ClusterVerdict, Health, Quorum};
 use crate::procedures::health::writes::Writes;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
-use crate::procedures::recovery::menu::{Choice, Choices, Findings, Obstacle, Way};
+use crate::procedures::recovery::method::Method;
+use crate::procedures::recovery::planner::{Choice, Choices, Findings, Obstacle};
 use crate::procedures::recovery::rehearsal::{self, Rehearsal};
 
 /// Clears the screen, blinks, returns to the start of the line, reverses what follows, and begins a line of its own.
@@ -155,7 +156,7 @@ fn backups_and_recovery() {
         loss: Loss { other: vec![OtherLoss::OnlyOnVoters(vec![NAME.to_owned()])], ..Loss::default() },
         refused: refused.map(|host| Obstacle::NothingStopped(vec![host.to_owned()])),
         anyway: refused.map(str::to_owned),
-        ..Choice::new(Way::Start, format!("start {NAME}"), format!("etcdops start {NAME}"))
+        ..Choice::new(Method::Start, format!("start {NAME}"), format!("etcdops start {NAME}"))
     };
     let choices =
         Choices { full: None, all: vec![choice(None), choice(Some(NAME))], recommended: Some(0), better: None };

@@ -11,7 +11,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::op::CallError;
 use crate::op::copy::CopySeen;
 use crate::procedures::health::verdict::{ClusterVerdict, Quorum};
-use crate::procedures::recovery::menu::{Choices, Findings};
+use crate::procedures::recovery::planner::{Choices, Findings};
 
 fn state(copy: &CopySeen) -> &'static str {
     if !copy.there {
@@ -67,7 +67,8 @@ pub fn json(
         "quorum": quorum,
         "copies": found.copies.iter().map(copy_document).collect::<Vec<_>>(),
         "choices": choices.all,
-        "recommended": choices.recommended.map(|at| choices.all[at].way),
+        "recommended": choices.recommended.map(|at| &choices.all[at].method),
+    "recommended_command": choices.preferred().map(|choice| &choice.command),
         "full": choices.full,
         "better": choices.better,
     }));

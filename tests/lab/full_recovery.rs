@@ -9,13 +9,13 @@ use crate::support::terminal::{MENU, PROCEED, TYPE_NAME};
 use crate::support::wait_until;
 
 const DATA: &str = "/var/lib/etcd/default";
-const THREE: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
+pub(super) const THREE: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 /// The names of the same hosts in a lab with a layout.
 const ADDRESSES: [&str; 3] = ["10.77.0.11", "10.77.0.12", "10.77.0.13"];
-const FULL: [&str; 3] = ["recover", "--full", "--yes"];
+pub(super) const FULL: [&str; 3] = ["recover", "--full", "--yes"];
 
 /// A lab with ten keys, which `health` has seen.
-fn with_keys(options: &[&str]) -> (Lab, BTreeSet<String>) {
+pub(super) fn with_keys(options: &[&str]) -> (Lab, BTreeSet<String>) {
     let lab = Lab::up(options);
     let keys: BTreeSet<String> = (0..10).map(|number| format!("key-{number}")).collect();
     for key in &keys {
@@ -25,11 +25,11 @@ fn with_keys(options: &[&str]) -> (Lab, BTreeSet<String>) {
     (lab, keys)
 }
 
-fn wait_for_lost_quorum(lab: &Lab) {
+pub(super) fn wait_for_lost_quorum(lab: &Lab) {
     wait_until("quorum is lost", || lab.etcdops(&["health"]).code == Some(11));
 }
 
-fn flat(text: &str) -> String {
+pub(super) fn flat(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -121,7 +121,9 @@ fn an_interrupted_full_recovery_is_resumed() {
     lab.exec("etcd-3", &format!("systemctl stop etcd; rm -r {DATA}/member"));
     killed(begun(lab.bastion(), &FULL, "joined/add"));
     let run = run_id(lab.bastion());
-    assert!(ends(&lab, &FULL, 3).contains(&format!("etcdops resume {run}")));
+    assert!(
+        flat(&ends(&lab, &["recover", "--full", "--plan"], 0)).contains(&format!("replaces the unfinished run {run}"))
+    );
     ends(&lab, &["resume", &run, "--yes"], 0);
     assert_eq!(lab.keys_of_voters(&THREE), keys);
 }

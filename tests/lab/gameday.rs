@@ -1,6 +1,7 @@
 //! Seeded tests on real hosts. `make gameday` sets `SEEDS`.
 
-mod faults;
+pub mod catalog;
+pub mod faults;
 mod sequences;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

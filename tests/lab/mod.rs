@@ -14,6 +14,7 @@ mod create;
 mod daily;
 mod diagnose;
 mod examples;
+mod faulty_hosts;
 mod freeze;
 mod full_recovery;
 mod gameday;

@@ -123,7 +123,7 @@ fn each_kind_of_violation_is_found() {
         ("step/checks/a", "observe/Evidence", Some("is not pure")),
         ("commands/a", "procedures", Some("is not in a layer")),
         ("procedures/recovery/checks/a", "procedures/recovery/assess/Assessment", None),
-        ("procedures/recovery/menu", "transport/Transport", None),
+        ("procedures/recovery/planner", "transport/Transport", None),
         ("step/actions/a", "op/Call", None),
     ] {
         assert_eq!(violation(module, path), expected, "{module} names {path}");

@@ -5,8 +5,7 @@ use etcdops::cluster::host::ClusterConfig;
 use etcdops::etcd_files::Shelf;
 use etcdops::procedures::health::summary::predicate;
 use etcdops::procedures::health::verdict::{Circumstances, ClusterVerdict, verdict};
-use etcdops::procedures::recovery::full::Goal;
-use etcdops::procedures::recovery::menu::{self, BackupFound};
+use etcdops::procedures::recovery::planner::{self, BackupFound, Goal, Planner};
 use etcdops::ui::recover_view::{self, Listing};
 use etcdops::ui::screen::Screen;
 use etcdops::ui::{OutputOptions, Ui};
@@ -30,7 +29,7 @@ fn backed_up() -> (World, ClusterConfig) {
 
 /// What `recover` prints until it waits for a choice, 14 hours after the backup.
 fn screen(world: &World, cluster: &ClusterConfig, listing: Listing) -> String {
-    let found = world.drive(menu::find(cluster, world, Span::seconds(10))).unwrap();
+    let found = world.drive(planner::find(cluster, world, Span::seconds(10))).unwrap();
     let taken: Timestamp = "2026-11-20T02:00:00Z".parse().unwrap();
     let now = taken + SignedDuration::from_hours(14);
     let state = verdict(&found.evidence, cluster, Circumstances { now, inventory: true, voters: Some(3) }).verdict;
@@ -43,8 +42,8 @@ fn screen(world: &World, cluster: &ClusterConfig, listing: Listing) -> String {
     world.change_backups(|all| store.backups = all.clone());
     store.backups[0].manifest.taken = taken;
     let backups = BackupFound::of(&store, cluster, &found.known(None), now);
-    let mut choices = found.choices(cluster, &backups, None);
-    found.offer_full(&mut choices, cluster, (&backups, None), &Goal::default());
+    let choices =
+        Planner { cluster, found: &found, backups: &backups, record: None, goal: &Goal::default() }.list_choices();
     let (ui, _) = Ui::captured(OutputOptions::default(), Screen::plain(COLUMNS));
     lines.push(format!("{} {}.\n", cluster.name, predicate(state)));
     lines.push(recover_view::render(&ui, &found, &choices, listing));

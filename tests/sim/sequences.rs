@@ -24,7 +24,7 @@ fn no_command_breaks_a_rule() {
                 Ok(transcript) if seeds.len() == 1 => println!("{transcript}"),
                 Ok(_) => {}
                 Err(found) => {
-                    println!("=== seed {seed}: {:?} by `{}`", found.rule, found.line);
+                    println!("=== seed {seed}: {:?} by `{}`: {}", found.rule, found.line, found.evidence);
                     failed.push(seed);
                     let kind = (found.rule, found.line.clone());
                     if !kinds.contains(&kind) {

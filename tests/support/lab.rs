@@ -28,7 +28,7 @@ const ETCDOPS: &str = env!("CARGO_BIN_EXE_etcdops");
 const COMMAND_BOUND: &str = "300";
 
 /// A command's end, its output as text.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Finished {
     /// The exit code; `None` after a signal.
     pub code: Option<i32>,

@@ -76,11 +76,14 @@ pub enum Change {
     ForceNewCluster,
     /// `etcdctl member remove`.
     RemoveMember,
+    /// From then on etcd exits at each start, which no check predicts.
+    Break,
 }
 
 impl Change {
     fn needs_stop(self) -> bool {
-        self.restores() || matches!(self, Self::Wipe | Self::DamageWal | Self::RollBack | Self::ForceNewCluster)
+        self.restores()
+            || matches!(self, Self::Break | Self::Wipe | Self::DamageWal | Self::RollBack | Self::ForceNewCluster)
     }
 
     fn restores(self) -> bool {
@@ -97,6 +100,8 @@ pub enum Event {
     Mistype(Option<usize>),
     BackupTimer,
     Run(Invocation),
+    /// Power and network return, and this account follows the recommendations of `recover`.
+    FollowAdvice(usize),
 }
 
 /// One command. The runner adds `--yes`, and `--dead` for the hosts that are off.

@@ -72,7 +72,7 @@ impl<'a> Restore<'a> {
 
     /// Plans the restore with the backup that will be taken, so that it is refused before anything changes.
     pub(super) async fn preview(&self, mut expected: StoredBackup) -> Result<Box<Plan>, Failure> {
-        let Restorer { context, options, settings, transport } = *self.restorer;
+        let Restorer { context, options, settings, transport, .. } = *self.restorer;
         for conversion in self.conversions().into_iter().flatten().skip(1) {
             expected = conversion.preview(&expected);
         }
@@ -87,7 +87,7 @@ impl<'a> Restore<'a> {
 
     /// Shows the first run, asks, and runs it. With a `preview` of the restore, the question is about that plan.
     pub(super) async fn begin(&self, first: (&str, &Parameters), preview: Option<&Plan>) -> Result<Box<Plan>, Failure> {
-        let Restorer { context, options, settings, transport } = *self.restorer;
+        let Restorer { context, options, settings, transport, .. } = *self.restorer;
         let options = &ActOptions { is_followed: true, ..options.clone() };
         let Some(preview) = preview.filter(|_| !self.is_left_out()) else {
             return act_on(context, options, settings, transport, first).await;
@@ -109,7 +109,7 @@ impl<'a> Restore<'a> {
 
     /// Runs a runbook between the first run and the restore.
     pub(super) async fn proceed(&self, next: (&str, &Parameters)) -> Result<Box<Plan>, Failure> {
-        let Restorer { context, options, settings, transport } = *self.restorer;
+        let Restorer { context, options, settings, transport, .. } = *self.restorer;
         act_on(context, &ActOptions { is_followed: true, ..options.confirmed() }, settings, transport, next).await
     }
 

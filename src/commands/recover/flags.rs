@@ -9,6 +9,7 @@ use crate::procedures::recovery::source::RestoreSource;
 use crate::session::Failure;
 use crate::session::act::given;
 use crate::session::act_options::Parameters;
+use crate::session::refusal::check_hosts;
 
 impl RecoverArgs {
     /// The selected method. A flag that it would ignore is an error.
@@ -36,12 +37,26 @@ impl RecoverArgs {
         }))
     }
 
+    pub(super) fn check_without(&self, cluster: &ClusterConfig) -> Result<(), Failure> {
+        check_hosts(Flag::Without.name(), &self.without, cluster)?;
+        let survivor = self.from_survivor.as_slice();
+        for (flag, hosts) in
+            [("--dead", &self.act.dead[..]), ("--members", &self.members), ("--from-survivor", survivor)]
+        {
+            if let Some(host) = hosts.iter().find(|host| self.without.contains(host)) {
+                return Err(Failure::usage(format!("{host} cannot be in both --without and {flag}")));
+            }
+        }
+        Ok(())
+    }
+
     /// The given flags that modify a method.
     pub(super) fn flags(&self) -> impl Iterator<Item = Flag> {
         let all = [
             (Flag::Revision, self.revision.is_some()),
             (Flag::Logical, self.logical),
             (Flag::Members, !self.members.is_empty()),
+            (Flag::Without, !self.without.is_empty()),
             (Flag::HostMap, !self.host_map.is_empty()),
             (Flag::OldDataTo, self.old_data_to.is_some()),
             (Flag::BumpRevision, self.bump_revision.is_some()),
@@ -64,6 +79,7 @@ impl RecoverArgs {
         for flag in self.flags() {
             match flag {
                 Flag::Revision | Flag::Members | Flag::HostMap | Flag::ThenRestore => {}
+                Flag::Without => add(flag.name(), Some(self.without.join(","))),
                 Flag::OldDataTo => add(flag.name(), self.old_data_to.clone()),
                 Flag::BumpRevision => {
                     add(flag.name(), self.bump_revision.filter(|by| *by > 0).map(|by| by.to_string()));
@@ -90,13 +106,13 @@ impl RecoverArgs {
             ([], moves) => mapped_hosts(cluster, usual, moves)?,
             (members, _) => members.to_vec(),
         };
-        hosts.retain(|host| !dead.contains(host));
+        hosts.retain(|host| !dead.contains(host) && !self.without.contains(host));
         Ok(hosts)
     }
 
     /// The parameters of `recover-from-backup`, except for the backup.
     pub(super) fn restore_parameters(&self, hosts: &[String]) -> Result<Parameters, Failure> {
-        let mut parameters = self.client_parameters();
+        let mut parameters = self.shared_parameters();
         parameters.extend(given([("members", json!((!hosts.is_empty()).then(|| hosts.join(","))))]));
         if let Some(text) = &self.old_data_to {
             let place = text.split_once(':').filter(|(host, path)| !host.is_empty() && path.starts_with('/'));
@@ -116,21 +132,23 @@ impl RecoverArgs {
             return Err(Failure::usage("cannot disable authentication in a backup with v2 data")
                 .hint("to restore only the v3 data: etcdops backups extract NAME, then name the new backup"));
         }
-        let is_unsupported = |flag| matches!(flag, Flag::BumpRevision | Flag::HostMap | Flag::OldDataTo);
+        let is_unsupported =
+            |flag| matches!(flag, Flag::BumpRevision | Flag::HostMap | Flag::OldDataTo | Flag::Without);
         if self.flags().any(is_unsupported) || self.members.len() > 1 {
             return Err(Failure::usage(
                 "unsupported flag: a backup with v2 data is restored on one host, and the others join it",
             )
-            .hint("omit --host-map, --bump-revision and --old-data-to, and name at most one host with --members"));
+            .hint("omit --host-map, --without, --bump-revision and --old-data-to, and name at most one host with --members"));
         }
         let mut parameters = self.lease_parameters();
         parameters.extend(given([("host", json!(self.members.first()))]));
         Ok(parameters)
     }
 
-    /// The parameters that decide what clients find after a recovery. Without them the runbook decides.
-    pub(super) fn client_parameters(&self) -> Parameters {
+    /// The parameters that the methods share. Without them the runbook decides.
+    pub(super) fn shared_parameters(&self) -> Parameters {
         let mut parameters = self.lease_parameters();
+        parameters.extend(given([("without", json!(self.without))]));
         parameters.extend(given(match self.bump_revision {
             None => self.no_bump_revision.then_some(("raise", json!(false))),
             Some(0) => Some(("raise", json!(true))),

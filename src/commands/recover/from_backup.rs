@@ -183,7 +183,7 @@ impl Restorer<'_> {
         runbook: &str,
         mut parameters: Parameters,
     ) -> Result<Exit, Failure> {
-        let Self { context, options, settings, transport } = *self;
+        let Self { context, options, settings, transport, .. } = *self;
         if !options.only_shows() {
             context.ensure_key(settings, transport, self.find(&chosen, &shelf_of(&settings.cluster)?)).await?;
         }

@@ -7,10 +7,11 @@ use super::disable_auth::STOPPED;
 use super::{RecoverArgs, Restorer, survey};
 use crate::commands::logs::select_hosts;
 use crate::engine::plan::types::Plan;
+use crate::etcd_files::StoredBackup;
 use crate::op::copy::CopySeen;
 use crate::procedures::recovery::assess::text::MENU_HINT;
 use crate::procedures::recovery::assess::{Loss, LossLimit};
-use crate::procedures::recovery::menu::Findings;
+use crate::procedures::recovery::planner::Findings;
 use crate::session::act::given;
 use crate::session::act_options::Parameters;
 use crate::session::{Exit, Failure};
@@ -101,7 +102,12 @@ impl ChosenCopy {
     }
 
     pub(super) async fn preview(&self, restore: &Restore<'_>) -> Result<Box<Plan>, Failure> {
-        restore.preview(restore.restorer.library()?.expected_database(&self.host, &self.copy)).await
+        restore.preview(self.forecast(restore.restorer)?).await
+    }
+
+    /// The backup that this copy is expected to give.
+    pub(super) fn forecast(&self, restorer: &Restorer<'_>) -> Result<StoredBackup, Failure> {
+        Ok(restorer.library()?.expected_database(&self.host, &self.copy))
     }
 
     /// The runbook that backs up this copy, and its parameters.

@@ -7,74 +7,142 @@ use super::from_copy::ChosenCopy;
 use super::survey::{self, Survey};
 use super::{RecoverArgs, Restorer};
 use crate::base::counted::counted;
-use crate::procedures::health::verdict::ClusterVerdict;
+use crate::observe::{Depth, observe_with_evidence};
+use crate::procedures::backup::store::PreviewTransport;
+use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, verdict};
 use crate::procedures::recovery::assess::text::list;
-use crate::procedures::recovery::full::{Gap, RUNBOOK, Sequence, command};
-use crate::procedures::recovery::method::Method;
+use crate::procedures::recovery::method::{Flag, Method};
+use crate::procedures::recovery::planner::{Gap, RUNBOOK, Sequence};
 use crate::procedures::recovery::source::Conversion;
-use crate::session::act::given;
-use crate::session::act_options::ActOptions;
+use crate::session::act::{given, make_plan};
+use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::refusal::check_names;
 use crate::session::{Exit, Failure, new_host, other_stores};
+use crate::transport::Transport;
 use crate::ui::recover_view;
 
-pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs) -> Result<Exit, Failure> {
+/// `earlier`: the survey of the menu.
+pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Option<Survey>) -> Result<Exit, Failure> {
     let Restorer { context, options, settings, .. } = *restorer;
     check_names(options, &settings.cluster)?;
-    let mut survey = Survey::take(restorer, &options.dead).await?;
+    let mut survey = Survey::reuse(restorer, earlier).await?;
     survey::refuse_wrong_services(restorer, &survey.found)?;
     survey.refuse_unfinished_run(restorer).await?;
-    let fenced = fence_old_history(restorer, &survey).await?;
+    let Sequence { fence_first: fenced, save, .. } = plan(restorer, &survey)?;
     if !fenced.is_empty() {
+        fence(restorer, &survey, &fenced, save == fenced).await?;
         if options.only_shows() {
             context.ui.say("The rest of the recovery is planned once these hosts are fenced.");
             return Ok(Exit::Done);
         }
-        survey = Survey::take(restorer, &options.dead).await?;
+        survey = Survey::reuse(restorer, None).await?;
     }
+    let again = survey.goal.command();
     let halfway = |failure| {
         if fenced.is_empty() {
             return failure;
         }
-        stopped_between_runs(failure, &format!("etcd is fenced on {}", list(&fenced)), (&command(&options.dead), None))
+        stopped_between_runs(failure, &format!("etcd is fenced on {}", list(&fenced)), (&again, None))
     };
-    let planned = survey.found.sequence(&settings.cluster, survey.past(), &survey::goal(restorer));
-    let mut sequence = planned.map_err(|impasse| {
-        let why = impasse.explain(&options.dead);
-        let failure = Failure::refused(format!("cannot recover {}: {}", settings.cluster.name, why.saw));
-        halfway(failure.cause("nothing was changed").hint(why.hint))
-    })?;
-    sequence.save.retain(|host| !fenced.contains(host));
-    sequence.save.extend(fenced.iter().cloned());
-    if !add_hosts(restorer, &survey, &sequence).await? {
-        let options = &ActOptions { agreed_loss: Some(survey.found.loss_limit()), ..options.clone() };
-        return carry_out(&Restorer { options, ..*restorer }, args, &survey, &sequence).await.map_err(halfway);
+    let limited = &ActOptions { agreed_loss: Some(survey.found.loss_limit()), ..options.clone() };
+    loop {
+        let mut sequence = plan(restorer, &survey).map_err(halfway)?;
+        sequence.save.retain(|host| !save.contains(host));
+        sequence.save.extend(save.iter().cloned());
+        if add_hosts(restorer, &survey, &sequence).await? {
+            let (settings, transport) = &context.connected().await?;
+            return Box::pin(run(&Restorer { settings, transport, ..*restorer }, args, None)).await;
+        }
+        match carry_out(&Restorer { options: limited, ..*restorer }, args, &survey, &sequence).await {
+            Err(refusal) if refusal.exit == Exit::Refused && survey.found.add_refused_hosts(&refusal.unfit_hosts) => {
+                if !plan(restorer, &survey).is_ok_and(|other| other.gaps.is_empty()) {
+                    return Err(halfway(add_alternative(restorer, &survey, refusal)));
+                }
+            }
+            ended => return ended.map_err(halfway),
+        }
     }
-    let (settings, transport) = &context.connected().await?;
-    Box::pin(run(&Restorer { settings, transport, ..*restorer }, args)).await
 }
 
-/// Fences the members that run with data from before a recorded recovery, and returns their hosts. This is a run of its
-/// own, because they may respond in place of the cluster that the next plan is about.
-async fn fence_old_history(restorer: &Restorer<'_>, survey: &Survey) -> Result<Vec<String>, Failure> {
-    let superseded = survey.found.superseded(&restorer.settings.cluster).into_iter();
-    let hosts: Vec<String> = superseded.filter(|(_, copy)| copy.running).map(|(host, _)| host).collect();
-    if hosts.is_empty() {
-        return Ok(hosts);
+fn plan(restorer: &Restorer<'_>, survey: &Survey) -> Result<Sequence, Failure> {
+    survey.planner(restorer).plan_full().map_err(|impasse| {
+        let why = impasse.explain(&survey.goal);
+        let failure = Failure::refused(format!("cannot recover {}: {}", restorer.settings.cluster.name, why.saw));
+        add_alternative(restorer, survey, failure.cause("nothing was changed").hint(why.hint))
+    })
+}
+
+/// Adds the command that abandons faulty hosts to a refusal, if that makes a recovery possible.
+fn add_alternative(restorer: &Restorer<'_>, survey: &Survey, refusal: Failure) -> Failure {
+    let full = survey.planner(restorer).list_choices().full.filter(|full| full.without != survey.goal.without);
+    let Some(full) = full else { return refusal };
+    let line = format!("or abandon {}: {}", list(&full.without), full.command);
+    let lines: Vec<String> = refusal.hint.iter().cloned().chain([line]).collect();
+    refusal.hint(lines.join("\n"))
+}
+
+/// Has the guards check the full recovery, and plans around the hosts that they refuse. Nothing is stored or changed.
+pub(super) async fn check(restorer: &Restorer<'_>, survey: &mut Survey) -> Result<(), Failure> {
+    let Restorer { context, options, settings, transport, .. } = *restorer;
+    let is_due = |sequence: &Sequence| sequence.fence_first.is_empty() && !sequence.is_empty();
+    while let Some(sequence) = survey.planner(restorer).plan_full().ok().filter(is_due) {
+        let mut parameters = collect_parameters(&RecoverArgs::default(), survey, &sequence);
+        let backup = match &sequence.method {
+            Some(Method::Copy(Some(host))) => {
+                parameters.insert("copy_of".to_owned(), json!(host));
+                Some(ChosenCopy::of(restorer, &survey.found, Some(host), &[])?.forecast(restorer)?)
+            }
+            Some(method @ Method::Backup(_)) => method.source().and_then(|name| survey.store.find(name)).map(|kept| {
+                if Conversion::Extract.is_needed(&kept.manifest) {
+                    Conversion::Extract.preview(kept)
+                } else {
+                    kept.clone()
+                }
+            }),
+            _ => None,
+        };
+        parameters.extend(given([("backup", json!(backup.as_ref().map(|kept| &kept.manifest.name)))]));
+        let preview = backup.map(|kept| PreviewTransport::new(transport, kept));
+        let transport = preview.as_ref().map_or(transport as &dyn Transport, |preview| preview);
+        match make_plan(context, options, settings, transport, (RUNBOOK, &parameters)).await {
+            Err(refusal) if survey.found.add_refused_hosts(&refusal.unfit_hosts) => {}
+            checked => return checked.map(drop),
+        }
     }
-    restorer.context.ui.warn(&format!("etcd on {} runs with data from before the last recovery", list(&hosts)));
+    Ok(())
+}
+
+fn collect_parameters(args: &RecoverArgs, survey: &Survey, sequence: &Sequence) -> Parameters {
+    let is_reachable = |host: &String| survey.found.services.contains_key(host) && !survey.goal.dead.contains(host);
+    let mut parameters = args.shared_parameters();
+    parameters.extend(given([sequence.parameters(&survey.goal), survey.attempts.list_releases(is_reachable)].concat()));
+    parameters
+}
+
+/// Fences these hosts in a run of its own, because they respond in place of the cluster that the next plan is about.
+async fn fence(
+    restorer: &Restorer<'_>,
+    survey: &Survey,
+    hosts: &[String],
+    is_superseded: bool,
+) -> Result<Exit, Failure> {
+    let (state, notice) = if is_superseded {
+        (
+            "runs with data from before the last recovery",
+            "The next plan saves this data as a backup, and recovers the newer cluster.",
+        )
+    } else {
+        ("serves a cluster that lacks the newest data", "The next plan recovers the newest data.")
+    };
+    restorer.context.ui.warn(&format!("etcd on {} {state}", list(hosts)));
     let mut sides = survey.found.evidence.observed.sides.iter();
     let (runbook, parameter) = if sides.any(|side| side.places.iter().all(|place| !hosts.contains(place))) {
         ("stop", ("fence", json!(true)))
     } else {
-        (
-            "fence-members",
-            ("notice", json!("The next plan saves this data as a backup, and recovers the newer cluster.")),
-        )
+        ("fence-members", ("notice", json!(notice)))
     };
     let options = &ActOptions { is_followed: true, ..restorer.options.clone() };
-    Restorer { options, ..*restorer }.act(runbook, &given([("hosts", json!(hosts)), parameter])).await?;
-    Ok(hosts)
+    Restorer { options, ..*restorer }.act(runbook, &given([("hosts", json!(hosts)), parameter])).await
 }
 
 /// Asks for the hosts that are missing, and adds them to the inventory. Returns whether there are new ones.
@@ -106,15 +174,14 @@ async fn carry_out(
     sequence: &Sequence,
 ) -> Result<Exit, Failure> {
     let Restorer { context, options, settings, .. } = *restorer;
-    let method = Method::from(&sequence.quorum);
-    for flag in args.flags().filter(|flag| !method.accepts(*flag)) {
+    let method = sequence.method.clone().unwrap_or(Method::Start);
+    for flag in args.flags().filter(|flag| *flag != Flag::Without && !method.accepts(*flag)) {
         context.ui.warn(&format!("{} has no effect, because this recovery restores no backup", flag.name()));
     }
     if sequence.is_empty() {
         return report_no_work(restorer, survey, sequence);
     }
-    let mut parameters = given(sequence.parameters(&options.dead));
-    parameters.extend(args.client_parameters());
+    let parameters = collect_parameters(args, survey, sequence);
     match method {
         Method::Backup(source) => {
             other_stores::refuse_if_newer(context, settings).await?;
@@ -127,6 +194,24 @@ async fn carry_out(
             ChosenCopy::of(restorer, &survey.found, host.as_deref(), &[])?.recover(restore).await
         }
         _ => restorer.act(RUNBOOK, &parameters).await,
+    }?;
+    if options.only_shows() { Ok(Exit::Done) } else { check_writes(restorer, sequence).await }
+}
+
+/// A cluster that refuses writes is not at full strength.
+async fn check_writes(restorer: &Restorer<'_>, sequence: &Sequence) -> Result<Exit, Failure> {
+    let Restorer { context, settings, transport, .. } = *restorer;
+    // Each rebuild ends with a test write.
+    if sequence.replaces_cluster() {
+        return Ok(Exit::Done);
+    }
+    let cluster = &settings.cluster;
+    let evidence = observe_with_evidence(cluster, transport, cluster.call_timeout, Depth::Thorough).await;
+    let health = verdict(&evidence, cluster, Circumstances { now: context.now(), inventory: true, voters: None });
+    match health.writes.refusal() {
+        Some(why) => Err(Failure::new(Exit::Degraded, format!("{} still refuses writes: {why}", cluster.name))
+            .hint("etcdops health")),
+        None => Ok(Exit::Done),
     }
 }
 
@@ -134,11 +219,12 @@ async fn carry_out(
 fn report_no_work(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence) -> Result<Exit, Failure> {
     let (ui, name) = (&restorer.context.ui, &restorer.settings.cluster.name);
     if let Some(gap) = sequence.gaps.first() {
-        let (advice, command) = gap.advice(sequence.size, &restorer.options.dead);
+        let (advice, command) = gap.advice(sequence.size, &survey.goal);
         let failure =
             Failure::refused(format!("cannot bring {name} to {}", counted(sequence.size as u64, "member", "members")));
         let failure = sequence.gaps.iter().map(Gap::describe).fold(failure, Failure::cause);
-        return Err(failure.cause("nothing was changed").hint(format!("{advice}: {command}")));
+        let failure = failure.cause("nothing was changed").hint(format!("{advice}: {command}"));
+        return Err(add_alternative(restorer, survey, failure));
     }
     ui.say(&recover_view::nothing_to_recover(name, survey.health.verdict));
     if survey.health.verdict == ClusterVerdict::Healthy {

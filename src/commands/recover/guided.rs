@@ -1,16 +1,16 @@
 //! `etcdops recover` without an option for the way: examines everything, shows what can be done and what it loses, asks.
 
-use super::recent_failures::recent_failures;
 use super::survey::{self, Survey};
-use super::{RecoverArgs, Restorer, carry_out};
+use super::{RecoverArgs, Restorer, carry_out, full};
 use crate::commands::backups::shelf_of;
 use crate::findings::login::lost_password_hint;
 use crate::findings::problem::Severity;
 use crate::procedures::health::summary::predicate;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
-use crate::procedures::recovery::menu::{Choice, Choices, Findings, RevisionDrop, Way};
 use crate::procedures::recovery::method::Method;
+use crate::procedures::recovery::planner::{Choice, Choices, Findings, RevisionDrop};
 use crate::session::act_options::ActOptions;
+use crate::session::refusal::check_names;
 use crate::session::{Context, Exit, Failure, other_stores};
 use crate::ui::can_ask;
 use crate::ui::prompt::Prompt;
@@ -19,10 +19,11 @@ use crate::ui::recover_view::{self, Listing};
 pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
     let Restorer { context, options, settings, .. } = *restorer;
     let (ui, cluster) = (&context.ui, &settings.cluster);
+    check_names(options, cluster)?;
     let mut survey = Survey::take(restorer, &[]).await?;
     let is_down = needs_recovery(&survey.health, &survey.found);
     let fallen = survey.found.revision_drop(cluster, survey.record.as_ref()).filter(|_| !is_down);
-    let choices = offer(restorer, &survey, is_down, fallen).await?;
+    let choices = offer(restorer, &mut survey, is_down, fallen).await?;
     if ui.is_json() {
         recover_view::json(ui, cluster, (survey.health.verdict, survey.health.quorum), &survey.found, &choices);
     }
@@ -32,7 +33,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
         && !options.manual
         && !(options.yes && choices.without_loss().is_some());
     let listing = if can_ask() && !options.yes && !only_lists { Listing::Menu } else { Listing::Commands };
-    let offers_repair = listing == Listing::Menu && !ui.is_json() && survey.health.verdict == ClusterVerdict::Degraded;
+    let offers_repair = listing == Listing::Menu && !ui.is_json();
     if let Some(fallen) = fallen {
         ui.warn(&format!(
             "{} is serving, but its revision fell from {} to {}. It was wiped or restored from a backup.",
@@ -40,7 +41,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
         ));
     } else if !(is_down || offers_repair && choices.full.is_some()) {
         survey.health.with_library(&survey.found.evidence, &shelf_of(cluster).unwrap_or_default());
-        return Ok(report_no_recovery(context, &cluster.name, &survey, choices.full.as_ref()));
+        return Ok(report_no_recovery(context, &cluster.name, &survey, &choices));
     } else if !ui.is_json() {
         ui.say(&format!("{} {}.", cluster.name, predicate(survey.health.verdict)));
     }
@@ -48,8 +49,11 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
         return Ok(Exit::Refused);
     }
     // A cluster that serves its own data needs none of the methods that regain quorum.
-    let choices =
-        if is_down || fallen.is_some() { choices } else { Choices { full: choices.full, ..Choices::default() } };
+    let choices = if is_down || fallen.is_some() {
+        choices
+    } else {
+        Choices { full: choices.full, better: choices.better, ..Choices::default() }
+    };
     ui.say("");
     ui.data(&recover_view::render(ui, &survey.found, &choices, listing));
     survey.refuse_unfinished_run(restorer).await?;
@@ -60,42 +64,54 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let Some(choice) = choose(context, options, &choices).await? else { return Ok(Exit::Refused) };
-    if options.yes && matches!(Method::from(choice), Method::Backup(_)) {
+    if options.yes && matches!(choice.method, Method::Backup(_)) {
         other_stores::refuse_if_newer(context, settings).await?;
     }
     let mut act = ActOptions { agreed_loss: options.yes.then(|| survey.found.loss_limit()), ..options.clone() };
     act.dead.extend(choice.dead.iter().filter(|host| !options.dead.contains(host)).cloned());
     act.accept.extend(choice.accept.iter().filter(|check| !options.accept.contains(check)).cloned());
-    let args = RecoverArgs { act, ..RecoverArgs::default() };
-    carry_out(&Restorer { options: &args.act, ..*restorer }, &args, choice.into()).await
+    let args = RecoverArgs { act, without: choice.without.clone(), ..RecoverArgs::default() };
+    carry_out(
+        &Restorer { options: &args.act, without: &args.without, ..*restorer },
+        &args,
+        choice.method.clone(),
+        Some(survey),
+    )
+    .await
 }
 
 /// The options of the menu.
 async fn offer(
     restorer: &Restorer<'_>,
-    survey: &Survey,
+    survey: &mut Survey,
     is_down: bool,
     fallen: Option<RevisionDrop>,
 ) -> Result<Choices, Failure> {
+    let mut refusal = None;
+    if survey.planner(restorer).list_choices().full.is_some_and(|full| full.sound) {
+        restorer.context.ui.status(Some("Checking the recommended recovery"));
+        refusal = Box::pin(full::check(restorer, survey)).await.err();
+        restorer.context.ui.status(None);
+    }
     let (context, cluster, found) = (restorer.context, &restorer.settings.cluster, &survey.found);
-    let (backups, record) = survey.past();
-    let mut choices = match fallen {
-        Some(fallen) => found.ways_to_old_data(fallen, cluster, backups),
-        None => found.choices(cluster, backups, record),
-    };
+    let mut choices = survey.planner(restorer).list_choices();
+    if let Some(refusal) = refusal {
+        let causes = refusal.causes.iter().filter(|cause| cause.starts_with("- ")).cloned();
+        let lines = [format!("The checks refuse a full recovery: {}", refusal.what)]
+            .into_iter()
+            .chain(causes)
+            .chain(refusal.hint);
+        choices.withdraw_full(&lines.collect::<Vec<_>>().join("\n"));
+    }
     if is_down || fallen.is_some() {
         survey::refuse_wrong_services(restorer, found)?;
         let least = fallen.map_or(0, |fallen| fallen.now);
         if let Some(backup) =
             found.upgrade_backup(restorer.transport).await.filter(|(_, backup)| backup.copy.revision > least)
         {
-            let (known, store) = (found.known(record), shelf_of(cluster).unwrap_or_default());
+            let (known, store) = (found.known(survey.record.as_ref()), shelf_of(cluster).unwrap_or_default());
             found.offer_upgrade_backup(&mut choices, &backup, cluster, (&known, &store), context.now());
         }
-    }
-    choices.leave_out(&recent_failures(context, &cluster.name));
-    if found.wrong_services.is_empty() {
-        found.offer_full(&mut choices, cluster, survey.past(), &survey::goal(restorer));
     }
     add_cluster_flags(context, &mut choices);
     Ok(choices)
@@ -112,19 +128,28 @@ fn add_cluster_flags(context: &Context, choices: &mut Choices) {
 /// A rejected login hides the leader, which is no sign that the quorum is lost.
 fn needs_recovery(health: &Health, found: &Findings) -> bool {
     let is_locked_out = found.evidence.login_failure.is_some() && health.verdict == ClusterVerdict::Unknown;
-    health.may_need_recovery() && !is_locked_out
+    health.may_need_recovery() && !is_locked_out || !found.empty_clusters.is_empty()
 }
 
-/// `repair`: the full recovery, if it would change something.
-fn report_no_recovery(context: &Context, cluster: &str, survey: &Survey, repair: Option<&Choice>) -> Exit {
+fn report_no_recovery(context: &Context, cluster: &str, survey: &Survey, choices: &Choices) -> Exit {
+    let repair = choices.full.as_ref();
     let (ui, health, found) = (&context.ui, &survey.health, &survey.found);
     let mut grave = health.report.problems().filter(|problem| problem.severity == Severity::Critical);
     if let Some(problem) = grave.next() {
         ui.warn(&problem.text);
         ui.hint(&problem.hint);
+        if let Some(repair) = repair.filter(|repair| repair.sound) {
+            ui.hint(&format!("recommended: {}", repair.command));
+        }
         return if health.verdict == ClusterVerdict::Unknown { Exit::Unknown } else { Exit::Degraded };
     }
-    ui.say(&recover_view::nothing_to_recover(cluster, health.verdict));
+    ui.say(&match repair {
+        Some(_) => format!("{cluster} has quorum, but needs a repair."),
+        None => recover_view::nothing_to_recover(cluster, health.verdict),
+    });
+    if let Some(advice) = &choices.better {
+        ui.say(advice);
+    }
     // Without credentials no login fails, so a lost password does not show in the verdict.
     if found.copies.iter().any(|(_, copy)| copy.as_ref().is_ok_and(|copy| copy.auth)) {
         ui.hint(&lost_password_hint());
@@ -158,7 +183,9 @@ async fn choose<'a>(
         .or_else(|| {
             choices.better.as_ref().map(|_| "follow the advice above, or run one of the listed commands".to_owned())
         })
-        .or_else(|| open.iter().find(|choice| choice.way == Way::Salvage).map(|choice| choice.command.clone()))
+        .or_else(|| {
+            open.iter().find(|choice| matches!(choice.method, Method::Salvage(_))).map(|choice| choice.command.clone())
+        })
         .unwrap_or_else(|| "run one of the listed commands".to_owned());
     if options.yes {
         if let Some(choice) = choices.without_loss() {

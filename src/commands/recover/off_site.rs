@@ -13,7 +13,7 @@ use crate::session::{Exit, Failure};
 
 /// Fetches the backup with this name or URL, or else the newest. `None`: no off-site copy is involved.
 pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Result<Option<Chosen>, Failure> {
-    let Restorer { context, options, settings, transport } = *restorer;
+    let Restorer { context, options, settings, transport, .. } = *restorer;
     let (ui, cluster, is_by_url) = (&context.ui, &settings.cluster, wanted.is_some_and(is_url));
     if cluster.backups.copies.is_empty() && !is_by_url {
         return Ok(None);

@@ -15,12 +15,12 @@ use crate::observe::record::LastKnown;
 use crate::procedures::health::leftovers::{self, LeftOnHost};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
-use crate::procedures::recovery::full::Goal;
-use crate::procedures::recovery::menu::{self, BackupFound, Findings};
+use crate::procedures::recovery::planner::{self, BackupFound, Findings, Goal, Planner};
 use crate::session::calls::shelf;
 use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known};
 use crate::session::remembered::{self, last_record};
 use crate::session::shared_runs::{self, OwnRuns};
+use crate::session::takeover::{self, Attempts};
 use crate::session::{Failure, marked_runs, other_stores};
 use crate::ui::recover_view;
 
@@ -30,6 +30,10 @@ pub(super) struct Survey {
     /// The newest verified backups that a recovery can use.
     pub(super) backups: Vec<BackupFound>,
     pub(super) record: Option<LastKnown>,
+    pub(super) goal: Goal,
+    /// The backup store with the off-site copies.
+    pub(super) store: Shelf,
+    pub(super) attempts: Attempts,
     left: Vec<LeftOnHost>,
     runs: KnownRuns,
 }
@@ -37,20 +41,38 @@ pub(super) struct Survey {
 impl Survey {
     /// Examines all hosts but those in `dead`.
     pub(super) async fn take(restorer: &Restorer<'_>, dead: &[String]) -> Result<Self, Failure> {
+        let Restorer { context, settings, .. } = *restorer;
+        // On a terminal, the status line says this.
+        if !context.ui.screen.live && !context.ui.is_json() {
+            context.ui.say(&recover_view::checking(&settings.cluster.name));
+        }
+        let survey = Self::take_quietly(restorer, dead).await?;
+        other_stores::warn_of_newer(context, settings).await;
+        Ok(survey)
+    }
+
+    /// The menu's survey with the goal that was chosen there, or else a new one.
+    pub(super) async fn reuse(restorer: &Restorer<'_>, earlier: Option<Self>) -> Result<Self, Failure> {
+        match earlier {
+            Some(survey) => Ok(Self { goal: goal(restorer), ..survey }),
+            None => Box::pin(Self::take(restorer, &restorer.options.dead)).await,
+        }
+    }
+
+    pub(super) async fn take_quietly(restorer: &Restorer<'_>, dead: &[String]) -> Result<Self, Failure> {
         let Restorer { context, settings, transport, .. } = *restorer;
         let (ui, cluster, bound) = (&context.ui, &settings.cluster, settings.look_timeout());
-        // On a terminal the state of the cluster replaces this line.
         if ui.screen.live {
             ui.status(Some(&recover_view::checking(&cluster.name)));
-        } else if !ui.is_json() {
-            ui.say(&recover_view::checking(&cluster.name));
         }
         let hosts: Vec<&Host> = cluster.hosts.iter().filter(|host| !dead.contains(&host.name)).collect();
         let (mut found, left) =
-            join(menu::find_without(cluster, dead, transport, bound), leftovers::ask(&hosts, transport, bound)).await;
+            join(planner::find_without(cluster, dead, transport, bound), leftovers::ask(&hosts, transport, bound))
+                .await;
         if let Some(proxy) = found.evidence.observed.hidden_by_proxy() {
             return Err(Failure::refused(format!("cannot recover {}: {proxy}", cluster.name)).hint(USE_MEMBERS));
         }
+        found.ignore_empty_cluster(cluster, last_record(&cluster.name).as_ref());
         let runs = OwnRuns::read(context).of(cluster).with_answers(cluster, &found.evidence.observed, &left);
         remembered::catch_up(context, settings, &found.evidence.look_result(cluster, context.now()), &runs);
         identify_hosts(restorer, &mut found, &runs)?;
@@ -65,43 +87,51 @@ impl Survey {
             ui.warn(&error.to_string());
             Shelf::default()
         });
-        other_stores::warn_of_newer(context, settings).await;
         let all = off_site::with_copies(restorer, stored).await;
         let record = last_record(&cluster.name);
         let mut backups = BackupFound::of(&all, cluster, &found.known(record.as_ref()), context.now());
         found.read_backups((cluster, record.as_ref()), &all, &mut backups, transport).await;
+        let attempts = Attempts::read(context, cluster, &runs, transport).await;
+        found.failed_attempts = attempts.list_failures();
+        found.has_unfinished_recovery = takeover::list_unfinished(&runs).next().is_some();
         ui.status(None);
-        Ok(Self { found, health, backups, record, left, runs })
+        Ok(Self { found, health, backups, record, goal: goal(restorer), store: all, attempts, left, runs })
     }
 
-    pub(super) fn past(&self) -> (&[BackupFound], Option<&LastKnown>) {
-        (&self.backups, self.record.as_ref())
+    pub(super) fn planner<'a>(&'a self, restorer: &Restorer<'a>) -> Planner<'a> {
+        let Self { found, backups, goal, record, .. } = self;
+        Planner { cluster: &restorer.settings.cluster, found, backups, goal, record: record.as_ref() }
     }
 
-    /// A run that has not ended blocks every other one.
+    /// A run that has not ended blocks the recovery, unless it is a recovery that can be taken over.
     pub(super) async fn refuse_unfinished_run(&self, restorer: &Restorer<'_>) -> Result<(), Failure> {
         marked_runs::refuse_if_unfinished(
             &marked_runs::find(restorer.context, &self.left, &self.runs, restorer.transport).await,
+            restorer.options.takes_over,
         )
     }
 }
 
 /// The goal of a full recovery. Without `want`, the inventory declares one member for each host under `endpoints`.
-pub(super) fn goal(restorer: &Restorer<'_>) -> Goal {
+fn goal(restorer: &Restorer<'_>) -> Goal {
     let (settings, cluster) = (restorer.settings, &restorer.settings.cluster);
     let is_listed = |host: &&Host| host.client_url.as_ref().is_some_and(|url| cluster.endpoints.contains(url));
     // Endpoints that are derived from the hosts include those of spare hosts.
     let is_derived = cluster.discovery.is_none() && matches!(settings.origins.of("endpoints"), Origin::Discovered(_));
     let listed = if is_derived { 0 } else { cluster.hosts.iter().filter(is_listed).count() };
-    Goal { dead: restorer.options.dead.clone(), declared: settings.want_members.map_or(listed, |count| count as usize) }
+    Goal {
+        dead: restorer.options.dead.clone(),
+        without: restorer.without.to_vec(),
+        declared: settings.want_members.map_or(listed, |count| count as usize),
+    }
 }
 
 /// Examines only the members and their data.
 pub(super) async fn copies(restorer: &Restorer<'_>) -> Result<Findings, Failure> {
-    let Restorer { context, options, settings, transport } = *restorer;
+    let Restorer { context, options, settings, transport, .. } = *restorer;
     let cluster = &settings.cluster;
     let (mut found, left) = join(
-        menu::find(cluster, transport, settings.look_timeout()),
+        planner::find(cluster, transport, settings.look_timeout()),
         shared_runs::ask(cluster, &options.dead, transport),
     )
     .await;

@@ -7,23 +7,20 @@ mod restart;
 use futures_util::future::join_all;
 
 use self::restart::Restarts;
-use super::markers::clear_markers;
 use super::{changed_settings, find};
 use crate::base::quote::quote;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::commands::clean;
 use crate::connect::RealTransport;
-use crate::engine::event::{Event, EventKind};
 use crate::engine::plan::types::CALL_BOUND;
 use crate::engine::run::consent::{Question, QuestionKind};
-use crate::engine::run::journal::{FileJournal, Journal, Record};
-use crate::engine::run::state::State;
+use crate::engine::run::journal::FileJournal;
 use crate::engine::run::store::Stored;
-use crate::engine::run::{left, lock, operator, summary};
+use crate::engine::run::{left, lock};
 use crate::observe::{Depth, observe};
-use crate::op;
 use crate::procedures::health::leftovers;
+use crate::session::abandon::{clear_markers, record};
 use crate::session::adopt::{self, AdoptedRun};
 use crate::session::confirm::confirm;
 use crate::session::manual::{Units, manual};
@@ -156,22 +153,11 @@ async fn give_up(
     let _gone = stored.plan.cluster.take_commands(&settings.cluster);
     let stored = &stored;
     if !stored.state.abandoned {
-        let event = Event {
-            seq: stored.state.last_seq + 1,
-            at: context.now(),
-            kind: EventKind::Abandoned { operator: operator::here() },
-        };
-        let wrong = |error| Failure::of(Exit::Refused, &error);
-        let record = Record::of(event).map_err(wrong)?;
-        journal.append(&record).map_err(wrong)?;
-        let state = State::of(&stored.plan, stored.events.iter().chain([&*record]));
-        let (run, text, summary) =
-            (stored.id.clone(), format!("{}\n", record.line()), summary::of(&stored.plan, &state));
-        let op =
-            op::AppendJournal { run, life: None, held: false, from_seq: record.seq, text, summary: summary.into() };
-        shared_runs::copy_to_hosts(&stored.plan, op, &[], transport).await;
+        record(context, stored, &mut journal, &stored.plan.dead, transport).await?;
     }
-    let cluster = &stored.plan.cluster;
+    let cluster = &mut stored.plan.cluster.clone();
+    // The run has never locked the hosts that it declared dead.
+    cluster.hosts.retain(|host| !stored.plan.dead.contains(&host.name));
     let all: Vec<&Host> = cluster.hosts.iter().collect();
     let (cleared, left) =
         tokio::join!(clear_markers(cluster, &stored.id, transport, ""), leftovers::ask(&all, transport, CALL_BOUND));

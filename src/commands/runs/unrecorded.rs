@@ -2,12 +2,12 @@
 
 use futures_util::future::join_all;
 
-use super::markers::clear_markers;
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::run::consent::{Question, QuestionKind};
 use crate::engine::run::lock;
 use crate::op::host::Marker;
+use crate::session::abandon::clear_markers;
 use crate::session::confirm::confirm;
 use crate::session::{Context, Exit, Failure, pins};
 use crate::transport::Transport;

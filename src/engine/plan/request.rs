@@ -8,6 +8,7 @@ use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Remembered;
 use crate::engine::runbook::types::Runbook;
+use crate::procedures::recovery::planner::HostFault;
 
 pub struct Request<'a> {
     pub name: &'a str,
@@ -70,6 +71,8 @@ pub struct Detail {
     pub lacks_backup: bool,
     /// A condition was not checked because these hosts did not respond.
     pub silent_hosts: Vec<String>,
+    /// The hosts that fail the condition on their own, if it is about their fitness for etcd.
+    pub unfit_hosts: Vec<HostFault>,
     /// The title that the plan would have had. It is empty if the parameters are invalid.
     pub title: String,
 }

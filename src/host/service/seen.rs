@@ -253,9 +253,18 @@ impl ServiceSeen {
         self.why_masked().or_else(missing)
     }
 
-    /// Inactive, no process uses the directories, both ports closed.
+    /// One of etcd's ports is open, although a search of all processes has found no etcd server.
+    pub fn has_foreign_listener(&self) -> bool {
+        let has_no_server =
+            self.identity.units.is_some() && self.identity.servers.is_empty() && self.holders.is_empty();
+        let is_down = self.main_pid.is_none() && (!self.is_active() || self.is_restarting());
+        self.kind == ServiceKind::Systemd && is_down && has_no_server && !self.ports_open.is_empty()
+    }
+
+    /// Inactive, no process uses the directories, and no etcd has the ports.
     pub fn proved_stopped(&self) -> bool {
-        !self.is_active() && self.main_pid.is_none() && self.holders.is_empty() && self.ports_open.is_empty()
+        let is_silent = self.ports_open.is_empty() || self.has_foreign_listener();
+        !self.is_active() && self.main_pid.is_none() && self.holders.is_empty() && is_silent
     }
 
     /// The evidence against a stop; `None`: etcd is proved stopped.

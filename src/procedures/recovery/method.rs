@@ -1,7 +1,7 @@
 //! The recovery methods, and the flags that each of them accepts.
 
-use super::full::Quorum;
-use super::menu::{Choice, Way};
+use serde::{Serialize, Serializer};
+
 use super::source::RestoreSource;
 use crate::cluster::member::Id;
 
@@ -31,6 +31,7 @@ pub enum Flag {
     Revision,
     Logical,
     Members,
+    Without,
     HostMap,
     OldDataTo,
     BumpRevision,
@@ -47,6 +48,7 @@ impl Flag {
             Self::Revision => "--revision",
             Self::Logical => "--logical",
             Self::Members => "--members",
+            Self::Without => "--without",
             Self::HostMap => "--host-map",
             Self::OldDataTo => "--old-data-to",
             Self::BumpRevision => "--bump-revision",
@@ -79,6 +81,29 @@ impl Flag {
 }
 
 impl Method {
+    /// The name in JSON.
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Guided => "guided",
+            Self::Full => "full",
+            Self::Start => "start",
+            Self::PutBack { .. } => "put-back",
+            Self::Survivor(_) | Self::SurvivorThenRestore(_) => "from-survivor",
+            Self::Backup(_) => "from-backup",
+            Self::Copy(_) => "from-copy",
+            Self::Salvage(_) => "salvage",
+        }
+    }
+
+    /// The one host or stored backup that the data comes from, if it is named.
+    pub fn source(&self) -> Option<&str> {
+        match self {
+            Self::Survivor(host) | Self::SurvivorThenRestore(host) | Self::Copy(host) => host.as_deref(),
+            Self::Backup(RestoreSource::Named(name)) => Some(name),
+            _ => None,
+        }
+    }
+
     pub fn accepts(&self, flag: Flag) -> bool {
         let restores =
             matches!(self, Self::Backup(_) | Self::Copy(_) | Self::Salvage(_) | Self::SurvivorThenRestore(_));
@@ -88,36 +113,15 @@ impl Method {
             Flag::ThenRestore => matches!(self, Self::Survivor(_) | Self::SurvivorThenRestore(_)),
             Flag::Logical | Flag::HostMap | Flag::OldDataTo => restores,
             Flag::Members => restores || matches!(self, Self::Survivor(_)),
+            Flag::Without => !matches!(self, Self::Start | Self::PutBack { .. } | Self::SurvivorThenRestore(_)),
             Flag::BumpRevision => restores || *self == Self::Full,
             Flag::NoBumpRevision | Flag::RevokeLeases | Flag::KeepLeases => !matches!(self, Self::Guided | Self::Start),
         }
     }
 }
 
-impl From<&Choice> for Method {
-    fn from(choice: &Choice) -> Self {
-        let from = choice.from.clone();
-        let hosts = || from.iter().flat_map(|hosts| hosts.split(',')).map(str::to_owned).collect();
-        match choice.way {
-            Way::Full => Self::Full,
-            Way::Start => Self::Start,
-            Way::PutBack => Self::PutBack { hosts: hosts(), of_cluster: choice.of_cluster },
-            Way::Salvage => Self::Salvage(hosts()),
-            Way::FromSurvivor => Self::Survivor(from),
-            Way::FromCopy => Self::Copy(from),
-            Way::FromBackup => Self::Backup(RestoreSource::parse(&from.unwrap_or_default())),
-        }
-    }
-}
-
-impl From<&Quorum> for Method {
-    /// The method by which a full recovery regains quorum.
-    fn from(quorum: &Quorum) -> Self {
-        match quorum {
-            Quorum::Kept | Quorum::Start { .. } => Self::Start,
-            Quorum::Survivor(host) => Self::Survivor(Some(host.clone())),
-            Quorum::Database(host) => Self::Copy(Some(host.clone())),
-            Quorum::Backup(name) => Self::Backup(RestoreSource::Named(name.clone())),
-        }
+impl Serialize for Method {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
     }
 }

@@ -1,5 +1,5 @@
-//! Recovery from quorum loss or data loss. `assess` judges the cluster, and `menu`, the plan and the guards all use
-//! that judgment. `full` plans the whole way back to full strength. `method` and `source` are what the operator asks for.
+//! Recovery from quorum loss or data loss. `assess` judges the data, and `planner`, the plan and the guards all use
+//! that judgment. `method` and `source` are what the operator asks for.
 //!
 //! - Commands: `recover`, `rehearse`
 //! - Runbooks: `recover-start`, `recover-put-back`, `recover-from-backup`, `recover-from-v2-backup`,
@@ -15,9 +15,8 @@
 
 pub mod assess;
 pub mod checks;
-pub mod full;
-pub mod menu;
 pub mod method;
+pub mod planner;
 pub mod rehearsal;
 pub mod source;
 pub mod steps;

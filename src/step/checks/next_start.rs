@@ -3,9 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::observed::{MemberSeen, Observed};
+use crate::findings::Check;
 use crate::findings::problem::Code;
 use crate::host::service::{DirectoryObstacle, ServiceSeen};
 use crate::host::settings::Place;
+use crate::host::settings::next_start::needs::PathFault;
 use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
 use crate::op::{self, Observations};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -69,11 +71,13 @@ pub fn refused(service: &ServiceSeen, around: &KnownCluster, prepared: bool) -> 
         let mut names = service.overrides.keys();
         names.any(|name| is_by(name, trouble.place.as_ref()))
     };
+    let is_read_only = service.ground.needs.unusable.iter().any(|path| path.fault == PathFault::ReadOnly);
     // Without data and without a running etcd, `bootstrap` decides: it may be a new member.
     let counts = |trouble: &StartTrouble| match trouble.outcome {
         StartOutcome::Forces => !prepared || !ours(trouble),
         StartOutcome::Founds | StartOutcome::Joins => !prepared && service.main_pid.is_some(),
-        _ => !prepared,
+        // New data needs a writable disk too.
+        _ => !prepared || trouble.check == Check::DataFiles && is_read_only,
     };
     troubles.find(counts)
 }

@@ -2,7 +2,7 @@
 
 use crate::op::CallError;
 use crate::op::copy::{CopySeen, MemberRole};
-use crate::procedures::recovery::menu::Findings;
+use crate::procedures::recovery::planner::Findings;
 use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
 use crate::ui::{Ui, text};

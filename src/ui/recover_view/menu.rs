@@ -4,7 +4,7 @@ use super::hosts;
 use crate::procedures::health::summary::predicate;
 use crate::procedures::health::verdict::ClusterVerdict;
 use crate::procedures::recovery::assess::StartObstacle;
-use crate::procedures::recovery::menu::{Choice, Choices, Findings, Obstacle};
+use crate::procedures::recovery::planner::{Choice, Choices, Findings, Obstacle};
 use crate::ui::{Ui, text};
 
 /// How the possible options are presented.
@@ -57,7 +57,7 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
             None => {}
         }
     }
-    lines.extend(choices.better.as_deref().map(wrap));
+    lines.extend(choices.better.iter().flat_map(|advice| advice.lines()).map(wrap));
     if choices.all.is_empty() && choices.full.is_none() {
         lines.push(wrap("No reachable host and no backup has the old data."));
     }

@@ -1,63 +1,20 @@
-//! Each member draws its own fault. One `recover --full` must then restore full strength, as judged by etcdctl.
+//! Each member draws its own fault. At most two recommended commands must then restore full strength, as judged by etcdctl.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use super::catalog::{self, Fault, MEMBER, host};
 use super::for_each_seed;
 use crate::support::dice::Dice;
 use crate::support::lab::{Finished, Lab};
 use crate::support::wait_until;
 
-const MEMBER: &str = "/var/lib/etcd/default/member";
-
 /// Problems that remain because of dead hosts, the cluster's size, or its etcd version.
 const EXPECTED: [&str; 3] = ["dead-host-unfenced", "even-voter-count", "alarms-unknown"];
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fault {
-    None,
-    Hung,
-    Gone,
-    Stopped,
-    Wiped,
-    DatabaseDamaged,
-    WalDamaged,
-    RolledBack,
-}
-
-impl Fault {
-    const ALL: [Self; 8] = [
-        Self::None,
-        Self::Hung,
-        Self::Gone,
-        Self::Stopped,
-        Self::Wiped,
-        Self::DatabaseDamaged,
-        Self::WalDamaged,
-        Self::RolledBack,
-    ];
-
-    /// Whether the host still has a readable database with the writes since the backup.
-    fn keeps_writes(self) -> bool {
-        matches!(self, Self::None | Self::Hung | Self::Stopped | Self::WalDamaged)
-    }
-
-    /// The shell command that damages the data of a stopped member.
-    fn damage(self) -> Option<String> {
-        let overwrite = "conv=notrunc status=none";
-        Some(match self {
-            Self::Wiped => format!("rm -r {MEMBER}"),
-            Self::DatabaseDamaged => format!("dd if=/dev/zero of={MEMBER}/snap/db bs=32K count=1 {overwrite}"),
-            Self::WalDamaged => format!("printf %016d 0 | dd of=$(ls {MEMBER}/wal/*.wal) bs=1 seek=1500 {overwrite}"),
-            Self::RolledBack => format!("rm -r {MEMBER} && cp -a /root/image {MEMBER}"),
-            Self::None | Self::Hung | Self::Gone | Self::Stopped => return None,
-        })
-    }
-}
-
 #[derive(Debug)]
-struct Trial {
+pub struct Trial {
     version: &'static str,
     tls: bool,
     faults: Vec<Fault>,
@@ -65,16 +22,17 @@ struct Trial {
     reaction: u64,
 }
 
-fn host(index: usize) -> String {
-    format!("etcd-{}", index + 1)
-}
-
 impl Trial {
+    pub fn of(version: &'static str, faults: &[Fault]) -> Self {
+        Self { version, tls: false, faults: faults.to_vec(), reaction: 5 }
+    }
+
     fn draw(seed: u64) -> Self {
         let mut dice = Dice(seed);
         let members = dice.pick(&[3, 3, 3, 3, 3, 3, 5, 2]);
+        let all = [&Fault::OF_MEMBER[..], &Fault::OF_HOST, &[Fault::None; 4]].concat();
         Self {
-            faults: (0..members).map(|_| dice.pick(&Fault::ALL)).collect(),
+            faults: (0..members).map(|_| dice.pick(&all)).collect(),
             version: dice.pick(&["3.4", "3.5", "3.6"]),
             tls: dice.pick(&[false, false, true]),
             reaction: dice.pick(&[3, 8, 15]),
@@ -85,13 +43,14 @@ impl Trial {
         self.faults.iter().enumerate().filter(|(_, fault)| wanted(**fault)).map(|(index, _)| host(index)).collect()
     }
 
-    fn run(&self) {
+    /// Returns the number of commands.
+    pub fn run(&self) -> usize {
         let (size, gone) = (self.faults.len(), self.hosts(|fault| fault == Fault::Gone));
-        let (members, spares) = (size.to_string(), gone.len().to_string());
-        let options = ["--members", &members, "--spare", &spares, "--etcd", self.version];
+        let spares = self.hosts(Fault::needs_spare).len();
+        let options = ["--members", &size.to_string(), "--spare", &spares.to_string(), "--etcd", self.version];
         let lab = Lab::up(&[&options[..], if self.tls { &["--tls"] } else { &[] }].concat());
         let mut required = self.prepare(&lab);
-        self.cause_faults(&lab);
+        catalog::cause(&lab, &self.faults);
         std::thread::sleep(Duration::from_secs(self.reaction));
         // A majority without faults keeps serving, so every write that it acknowledges counts.
         let sound = Some(self.hosts(|fault| fault == Fault::None)).filter(|hosts| hosts.len() * 2 > size);
@@ -103,15 +62,19 @@ impl Trial {
             required.extend(writer.into_iter().flat_map(|writer| writer.join().unwrap()));
             recovered
         });
-        let output = format!("{}{}", recovered.stdout, recovered.stderr);
-        assert_eq!(recovered.code, Some(0), "{output}");
+        let output: String = recovered.iter().map(|ran| format!("{}{}", ran.stdout, ran.stderr)).collect();
+        let output = format!("{self:?}\n{output}");
+        assert_eq!(recovered.last().unwrap().code, Some(0), "{output}");
 
-        let voters: Vec<String> = (0..size + gone.len()).map(host).filter(|host| !gone.contains(host)).collect();
+        let mut voters: Vec<String> = (0..size + spares).map(host).collect();
+        voters.retain(|host| !gone.contains(host) && lab.try_exec(host, "systemctl is-active etcd").code == Some(0));
+        assert_eq!(voters.len(), size, "{voters:?}\n{output}");
         let keys = lab.keys_of_voters(&voters);
         assert!(keys.is_superset(&required), "lost: {:?}\n{output}", required.difference(&keys));
         let mut problems = lab.problem_codes();
         problems.retain(|code| !EXPECTED.contains(&code.as_str()));
         assert!(problems.is_empty(), "{:#?}\n{output}", lab.etcdops(&["health"]));
+        recovered.len()
     }
 
     /// Writes keys before and after a backup, and returns those that must survive.
@@ -129,7 +92,7 @@ impl Trial {
         let granted = lab.etcdctl(&["lease", "grant", "3600"]);
         let mut required = write("early", &["--lease", granted.split(' ').nth(1).unwrap()]);
         lab.etcdops(&["backup", "--yes"]).good();
-        for host in self.hosts(|fault| fault == Fault::RolledBack) {
+        for host in self.hosts(Fault::needs_image) {
             lab.freeze(&host);
             lab.exec(&host, &format!("cp -a {MEMBER} /root/image"));
             lab.thaw(&host);
@@ -142,34 +105,29 @@ impl Trial {
         }
         required.into_iter().collect()
     }
-
-    fn cause_faults(&self, lab: &Lab) {
-        let faults = || self.faults.iter().enumerate().map(|(index, fault)| (host(index), *fault));
-        for (host, fault) in faults() {
-            match fault {
-                Fault::None => {}
-                Fault::Hung => lab.freeze(&host),
-                Fault::Gone => lab.kill(&host),
-                _ => drop(lab.exec(&host, "systemctl kill -s KILL etcd; systemctl stop etcd")),
-            }
-        }
-        for (host, damage) in faults().filter_map(|(host, fault)| Some((host, fault.damage()?))) {
-            lab.exec(&host, &format!("{damage} && systemctl start --no-block etcd"));
-        }
-    }
 }
 
-/// Runs the command. It is repeated only after a refusal that asks the operator to wait for an election.
-fn recover(lab: &Lab, dead: &[String]) -> Finished {
-    let mut words = vec!["recover", "--full", "--yes", "--write-inventory"];
-    words.extend(dead.iter().flat_map(|host| ["--dead", host]));
-    let mut ran = lab.etcdops(&words);
-    for _ in 0..2 {
-        if ran.code == Some(3) && ran.stderr.contains("wait a few seconds") {
-            ran = lab.etcdops(&words);
+/// Follows the recommendation of `recover`, and once more if that run fails. Returns the commands with their results.
+fn recover(lab: &Lab, dead: &[String]) -> Vec<Finished> {
+    let dead: Vec<&str> = dead.iter().flat_map(|host| ["--dead", host]).collect();
+    let mut results: Vec<Finished> = Vec::new();
+    // Nothing is recommended during an election.
+    for _ in 0..4 {
+        let listed = lab.etcdops(&[&["recover", "-o", "json"], &dead[..]].concat());
+        let document: serde_json::Value = serde_json::from_str(&listed.stdout).unwrap_or_default();
+        if let Some(command) = document["recommended_command"].as_str() {
+            let words = command.split(' ').skip(1).chain(["--yes", "--write-inventory"]);
+            results.push(lab.etcdops(&words.collect::<Vec<_>>()));
+            if results.len() == 2 || command.contains("--full") && results[0].code == Some(0) {
+                return results;
+            }
+        } else if listed.code == Some(0) {
+            return [results, vec![listed]].concat();
         }
     }
-    ran
+    let plans = [&["recover", "--plan"][..], &["recover", "--full", "--plan"]]
+        .map(|words| lab.etcdops(&[words, &dead].concat()));
+    [results, plans.map(|plan| Finished { code: None, ..plan }).into()].concat()
 }
 
 /// Returns the keys whose write was acknowledged.
@@ -183,10 +141,10 @@ fn keep_writing(lab: &Lab, hosts: &[String], is_over: &AtomicBool) -> Vec<String
 }
 
 #[test]
-fn one_command_restores_full_strength() {
+fn the_recommendation_restores_full_strength() {
     for_each_seed(|seed| {
         let trial = Trial::draw(seed);
         println!("seed {seed}: {trial:?}");
-        trial.run();
+        println!("seed {seed}: {} commands", trial.run());
     });
 }

@@ -13,7 +13,8 @@ use etcdops::engine::run::prepare::prepare;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::etcd_files::Shelf;
 use etcdops::observe::record::LastKnown;
-use etcdops::procedures::recovery::menu::{self, BackupFound, Choice, Findings, Way};
+use etcdops::procedures::recovery::method::Method;
+use etcdops::procedures::recovery::planner::{self, BackupFound, Choice, Findings, Goal, Planner};
 use serde_json::{Value, json};
 
 use super::scenarios::{self, Clusters};
@@ -39,7 +40,7 @@ struct Case<'a> {
 impl Case<'_> {
     fn find(&self) -> Findings {
         let world = self.world.fork();
-        world.drive(menu::find(self.cluster, &world, Span::seconds(10))).unwrap()
+        world.drive(planner::find(self.cluster, &world, Span::seconds(10))).unwrap()
     }
 
     fn remembered(&self) -> Remembered {
@@ -53,7 +54,8 @@ impl Case<'_> {
         let mut backups = BackupFound::of(&store, self.cluster, &known, run().reference_time());
         let world = self.world.fork();
         world.drive(found.read_backups((self.cluster, self.record.as_ref()), &store, &mut backups, &world)).unwrap();
-        found.choices(self.cluster, &backups, self.record.as_ref()).all
+        let (cluster, record) = (self.cluster, self.record.as_ref());
+        Planner { cluster, found, backups: &backups, record, goal: &Goal::default() }.list_choices().all
     }
 
     /// Plans an option with the flags that the menu shows for it.
@@ -82,25 +84,25 @@ impl Case<'_> {
         let found = self.find();
         let mut planned = Vec::new();
         for choice in self.menu(&found) {
-            let from = choice.from.clone().unwrap_or_default();
-            let (runbook, parameters, guard) = match choice.way {
-                Way::Start => ("recover-start", json!({}), "startable"),
+            let from = name_source(&choice);
+            let (runbook, parameters, guard) = match choice.method.name() {
+                "start" => ("recover-start", json!({}), "startable"),
                 // Without a name the plan chooses the survivor itself.
-                Way::FromSurvivor => ("recover-from-survivor", json!({}), "newest"),
-                Way::PutBack => ("recover-put-back", json!({ "hosts": from }), "old_copies"),
-                Way::FromBackup if choice.v2 => ("recover-from-v2-backup", json!({ "backup": from }), "strangers"),
-                Way::FromBackup => ("recover-from-backup", json!({ "backup": from }), "strangers"),
+                "from-survivor" => ("recover-from-survivor", json!({}), "newest"),
+                "put-back" => ("recover-put-back", json!({ "hosts": from }), "old_copies"),
+                "from-backup" if choice.v2 => ("recover-from-v2-backup", json!({ "backup": from }), "strangers"),
+                "from-backup" => ("recover-from-backup", json!({ "backup": from }), "strangers"),
                 // These take a backup first, and then continue as `FromBackup`.
-                Way::FromCopy | Way::Salvage => continue,
-                Way::Full => unreachable!("the full recovery is not among the single methods"),
+                "from-copy" | "salvage" => continue,
+                _ => unreachable!("the full recovery is not among the single methods"),
             };
             let plan = self.plan(&choice, runbook, parameters);
             let refusals = plan.as_ref().err().map(Vec::as_slice).unwrap_or_default();
             let context = format!("{}\n{choice:#?}\n{refusals:#?}", self.name);
             // The menu does not offer a start that would do nothing, but the guard allows it.
-            let does_nothing = choice.way == Way::Start && from.is_empty() && plan.is_ok();
+            let does_nothing = choice.method.name() == "start" && from.is_empty() && plan.is_ok();
             let guard_refuses = refusals.iter().any(|refusal| refusal.at.ends_with(&format!("requires {guard}")));
-            if choice.way == Way::FromBackup && choice.refused.is_some() {
+            if choice.method.name() == "from-backup" && choice.refused.is_some() {
                 assert!(plan.is_err(), "{context}");
             } else if !does_nothing {
                 assert_eq!(guard_refuses, choice.refused.is_some(), "{context}");
@@ -114,18 +116,26 @@ impl Case<'_> {
     }
 }
 
+fn name_source(choice: &Choice) -> String {
+    match &choice.method {
+        Method::Start => choice.starts.join(","),
+        Method::PutBack { hosts, .. } => hosts.join(","),
+        other => other.source().unwrap_or_default().to_owned(),
+    }
+}
+
 fn assert_same_result(choice: &Choice, plan: &Plan, found: &Findings, context: &str) {
-    let from = choice.from.as_deref().unwrap_or_default();
+    let from = &name_source(choice);
     assert_eq!(plan.summary.data_loss.clone().unwrap_or_default(), choice.loss.summary(), "{context}");
-    match choice.way {
-        Way::Start => {
+    match choice.method.name() {
+        "start" => {
             let runs = |host: &&str| {
                 found.copies.iter().any(|(name, copy)| name == host && copy.as_ref().is_ok_and(|copy| copy.running))
             };
             let started: BTreeSet<&str> = hosts_of(plan, "service.start").filter(|host| !runs(host)).collect();
             assert_eq!(started, from.split_terminator(',').collect(), "{context}");
         }
-        Way::FromSurvivor => {
+        "from-survivor" => {
             assert_eq!(hosts_of(plan, "etcd.force_new_cluster").collect::<Vec<_>>(), [from], "{context}");
         }
         _ => {}
@@ -162,8 +172,8 @@ fn menu_plan_and_guards_agree_in_every_recovery_scenario() {
         let name = scenario.to_string();
         planned.extend(compare_with_each_record(&name, &catalogue, &scenario.world, &scenario.cluster));
     }
-    for way in [Way::Start, Way::FromSurvivor, Way::FromBackup, Way::PutBack] {
-        assert!(planned.iter().any(|choice| choice.way == way), "{way:?} was never planned");
+    for way in ["start", "from-survivor", "from-backup", "put-back"] {
+        assert!(planned.iter().any(|choice| choice.method.name() == way), "{way:?} was never planned");
     }
     assert!(planned.iter().any(|choice| choice.loss.revisions > 0));
 }
@@ -184,8 +194,8 @@ fn menu_and_plan_choose_the_same_of_two_equal_survivors() {
         world.wipe_data(host);
     }
     let planned = compare_with_each_record("two equal survivors", &catalogue(), &world, &cluster);
-    let survivors: Vec<_> = planned.iter().map(|choice| (choice.way, choice.from.as_deref())).collect();
-    assert_eq!(survivors, [(Way::FromSurvivor, Some("etcd-1")); 3]);
+    let survivors: Vec<_> = planned.iter().map(|choice| (choice.method.name(), choice.method.source())).collect();
+    assert_eq!(survivors, [("from-survivor", Some("etcd-1")); 3]);
 }
 
 #[test]
@@ -197,5 +207,5 @@ fn menu_and_guard_refuse_to_start_data_that_is_older_than_the_backup() {
     stop_all(&world, &cluster);
     let planned = compare_with_each_record("rolled back", &catalogue(), &world, &cluster);
     // A start is refused only for the cluster that was seen last, so it is planned in the case without a record.
-    assert_eq!(planned.iter().filter(|choice| choice.way == Way::Start).count(), 1);
+    assert_eq!(planned.iter().filter(|choice| choice.method.name() == "start").count(), 1);
 }

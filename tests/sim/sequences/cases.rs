@@ -2,9 +2,9 @@
 
 use super::testbed::Simulation;
 use crate::sim::hints::in_child;
-use crate::support::sequence::Change::{PowerOn, Start, Stop};
-use crate::support::sequence::Event::{On, Run, Write};
-use crate::support::sequence::{Invocation, Runner, Setup, Writes};
+use crate::support::sequence::Change::{Break, PowerOff, PowerOn, RollBack, Start, Stop, Wipe};
+use crate::support::sequence::Event::{FollowAdvice, On, Run, Write};
+use crate::support::sequence::{Invocation, Runner, Setup, Testbed, Writes};
 
 /// Plays the case once for each variant.
 fn play<V: Copy>(setup: Setup, variants: &[V], case: impl Fn(&mut Runner<Simulation>, V)) {
@@ -80,4 +80,113 @@ fn a_manual_restore_stays() {
 #[test]
 fn a_mistyped_ssh_line_changes_nothing() {
     play(Setup::THREE, &[()], |cluster, ()| cluster.a_mistyped_ssh_line_changes_nothing());
+}
+
+#[test]
+fn rolled_back_disks_are_recommended_before_an_older_backup() {
+    play(Setup::THREE, &["recover --full", "recover --from-survivor"], |cluster, line| {
+        cluster.given(&[Write(5)]);
+        cluster.testbed.image = cluster.testbed.world.fork();
+        let lost = cluster.given(&[Write(5)]);
+        cluster.expect(0, "health", 0, "");
+        cluster.given(&[On(vec![1, 2, 3], RollBack)]);
+        cluster.expect(0, "recover", 3, "then take a backup. (recommended) loses: at least 5 revisions");
+        cluster.expect(0, "recover --start", 3, "recommended now: etcdops recover --full");
+        cluster.expect(0, line, 0, "5 revisions");
+        cluster.serves_all_but(3, &lost);
+    });
+}
+
+#[test]
+fn a_host_on_which_a_recovery_has_failed_is_the_source_of_the_next_one() {
+    play(Setup::THREE, &[0, 1], |cluster, account| {
+        cluster.given(&[Write(5), On(vec![2, 3], Wipe), On(vec![1], Break)]);
+        cluster.expect(0, "recover --full", 1, "recommended now: etcdops recover --full");
+        cluster.expect(account, "recover --full", 0, "abandons and fences etcd-1");
+        cluster.serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
+fn a_host_that_a_guard_refuses_is_replaced() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[Write(5), On(vec![2, 3], Wipe)]);
+        cluster.testbed.world.skew_clock("etcd-2", 3_600_000);
+        cluster.expect(0, "recover", 3, "add etcd-3 and etcd-4, then take a backup. (recommended)");
+        cluster.expect(0, "recover --full", 0, "abandons and fences etcd-2");
+        cluster.serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
+fn an_abandoned_member_that_serves_leaves_after_its_successor_has_joined() {
+    play(Setup { members: 1, ..Setup::THREE }, &[()], |cluster, ()| {
+        cluster.expect(0, "recover --full --without etcd-9", 2, "not found in the inventory");
+        cluster.expect(0, "recover --full --without etcd-1,etcd-2", 3, "nothing was changed");
+        cluster.expect(0, "recover --full --without etcd-1", 0, "");
+        cluster.given(&[On(vec![1], Start)]);
+        assert_eq!(cluster.testbed.truth().serving, [2].into());
+        cluster.serves_all_but(1, &Writes::new());
+    });
+}
+
+#[test]
+fn single_methods_leave_out_an_abandoned_host() {
+    play(Setup::THREE, &["--from-survivor", "--from-copy etcd-1", "--from-backup"], |cluster, method| {
+        cluster.given(&[On(vec![2], Wipe), On(vec![1], Break)]);
+        cluster.expect(0, &format!("recover {method} --without etcd-1"), 0, "");
+        cluster.serves_all_but(2, &Writes::new());
+    });
+}
+
+/// `wiped` decides between a rebuild and a restore.
+fn take_over_after_each_change(wiped: &[usize]) {
+    let cases: Vec<(usize, bool)> = (1..=30).flat_map(|change| [(change, false), (change, true)]).collect();
+    play(Setup::THREE, &cases, |cluster, (change, is_killed)| {
+        let (line, meanwhile) = ("recover --full".to_owned(), vec![On(vec![2], PowerOff)]);
+        let first = Invocation { line, pause_at: Some(change), meanwhile, is_killed, ..Invocation::default() };
+        cluster.given(&[On(wiped.to_vec(), Wipe), Run(first)]);
+        if matches!(cluster.last.code, Some(1 | 6)) {
+            cluster.ended_with(cluster.last.code.unwrap(), "etcdops recover --full --dead etcd-2");
+            assert!(!cluster.last.output.contains("remove-member"), "{}", cluster.transcript);
+        }
+        cluster.expect(change % 2, "recover --full", 0, "");
+        cluster.serves_all_but(3, &Writes::new());
+        cluster.given(&[FollowAdvice(0)]);
+    });
+}
+
+#[test]
+fn a_rebuild_is_taken_over_after_any_change() {
+    take_over_after_each_change(&[2, 3]);
+}
+
+#[test]
+fn a_restore_is_taken_over_after_any_change() {
+    take_over_after_each_change(&[1, 2, 3]);
+}
+
+#[test]
+fn a_refused_takeover_leaves_the_run_resumable() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        let first = Invocation {
+            line: "recover --full".to_owned(),
+            pause_at: Some(4),
+            is_killed: true,
+            ..Invocation::default()
+        };
+        cluster.given(&[On(vec![2, 3], Wipe), Run(first)]);
+        cluster.expect(0, "recover --full --dead etcd-1", 3, "--without");
+        cluster.expect(0, "resume", 0, "");
+        cluster.serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
+fn a_recovery_after_which_writes_are_refused_does_not_succeed() {
+    play(Setup::THREE, &[("NOSPACE", 0), ("CORRUPT", 10)], |cluster, (alarm, code)| {
+        cluster.testbed.world.raise_alarm("etcd-1", alarm);
+        cluster.given(&[On(vec![3], Stop)]);
+        cluster.expect(0, "recover --full", code, "");
+    });
 }

@@ -20,7 +20,7 @@ use crate::world::World;
 pub struct Simulation {
     pub world: World,
     /// The world at the time of the first backup.
-    image: World,
+    pub image: World,
     bastion: Bastion,
     home: PathBuf,
     setup: Setup,
@@ -114,6 +114,10 @@ impl Testbed for Simulation {
             Change::Wipe => world.wipe_data(name),
             Change::Restore => restore("etcd-cluster"),
             Change::RestoreWithNewToken => restore("by-hand"),
+            Change::Break => {
+                let file = "/etc/default/etcd";
+                world.write_file(name, file, &(world.read_file(name, file).unwrap() + "ETCD_AUTH_TOKEN=broken\n"));
+            }
             Change::RemoveMember => world.try_remove_member(name),
             _ if world.writes_on(name).is_none() => {}
             Change::DamageWal => world.damage_wal(name),

@@ -180,6 +180,7 @@ impl Testbed for RealHosts {
                 "[ -d {DATA}/member ] || exit; echo ETCD_FORCE_NEW_CLUSTER=true >>/etc/default/etcd
                  systemctl reset-failed etcd; timeout 20 systemctl start etcd; sed -i '$d' /etc/default/etcd"
             )),
+            Change::Break => run("echo ETCD_AUTH_TOKEN=broken >>/etc/default/etcd"),
             Change::RemoveMember => self.remove_member(name),
         }
         self.serving = None;

@@ -1,10 +1,10 @@
 //! Draws a sequence from a seed. A sequence has two or three rounds of repairs, faults and a command.
 
 use super::Change::{
-    DamageWal, Disable, ForceNewCluster, Heal, Isolate, PowerOff, PowerOn, RemoveMember, Restore, RestoreWithNewToken,
-    RollBack, Start, Stop, Wipe,
+    Break, DamageWal, Disable, ForceNewCluster, Heal, Isolate, PowerOff, PowerOn, RemoveMember, Restore,
+    RestoreWithNewToken, RollBack, Start, Stop, Wipe,
 };
-use super::Event::{BackupTimer, Mistype, On, Run, Write};
+use super::Event::{BackupTimer, FollowAdvice, Mistype, On, Run, Write};
 use super::{Event, Hosts, Invocation, Sequence, Setup, host};
 use crate::support::dice::Dice;
 
@@ -51,6 +51,10 @@ impl Sequence {
         for round in 0..2 + generator.below(2) {
             events.extend(generator.round(round == 0));
         }
+        events.extend(generator.one_in(2).then(|| generator.fault()).into_iter().flatten());
+        // The spare host can replace one host.
+        events.extend(generator.one_in(3).then(|| On(generator.hosts(1), Break)));
+        events.push(FollowAdvice(generator.below(2)));
         Self { setup, events }
     }
 }
@@ -99,13 +103,14 @@ impl Generator {
         }
         let command = self.command();
         let (account, is_killed) = (command.account, command.is_killed);
-        let is_disturbed = command.pause_at.is_some();
+        // Half of the disturbed recoveries are left for the next one to take over.
+        let is_closed = command.pause_at.is_some_and(|at| at % 2 == 0 || !command.line.starts_with("recover"));
         events.push(Run(command));
-        if is_killed {
+        if is_killed && is_closed {
             events.extend(self.disturbance());
             events.push(Run(Invocation { account: self.below(2), line: "resume".to_owned(), ..Invocation::default() }));
         }
-        if is_disturbed {
+        if is_closed {
             events.push(Run(Invocation { account, line: "runs abandon".to_owned(), ..Invocation::default() }));
         }
         events.push(self.write());

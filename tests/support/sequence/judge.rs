@@ -18,6 +18,8 @@ pub enum Rule {
     WriteFails,
     /// After simple faults, `recover --full` did not bring back all members.
     NotAtFullStrength,
+    /// After the last fault, two recommended commands did not bring back all members.
+    AdviceFails,
     Crashed,
 }
 

@@ -6,11 +6,15 @@ use std::fmt;
 use super::judge::{Case, Rule};
 use super::{Change, Event, Invocation, Outcome, Setup, Testbed, Truth, Writes, host};
 
+/// The refusals after which only a person can continue: by choosing a history, or by closing a run that is no recovery.
+const DECISIONS: [&str; 4] =
+    ["several histories", "several clusters", "which data is correct", "locked by the unfinished run"];
+
 pub struct Violation {
     pub rule: Rule,
     /// The command that broke the rule.
     pub line: String,
-    evidence: String,
+    pub evidence: String,
     transcript: String,
 }
 
@@ -74,10 +78,51 @@ impl<T: Testbed> Runner<T> {
                     self.is_simple &= !self.has_lost_data;
                     self.testbed.run(1, &["backup", "--yes"]);
                 }
+                Event::FollowAdvice(account) => self.follow_advice(*account)?,
                 Event::Run(invocation) => self.run(invocation)?,
             }
         }
         Ok(())
+    }
+
+    /// No recommended command may be refused, and two must be enough for full strength.
+    fn follow_advice(&mut self, account: usize) -> Result<(), Violation> {
+        let all = self.setup.own_hosts();
+        self.play(&[Event::Mistype(None), Event::On(all.clone(), Change::Heal), Event::On(all, Change::PowerOn)])?;
+        let mut evidence = "two commands were not enough".to_owned();
+        for followed in 0..=2 {
+            self.testbed.settle();
+            let listed = self.testbed.run(account, &["recover", "-o", "json"]).output;
+            let command =
+                listed.split_once("\"recommended_command\": \"etcdops ").and_then(|(_, rest)| rest.split('"').next());
+            let Some(line) = command else {
+                let refusal = self.testbed.run(account, &["recover", "--full", "--plan"]).output;
+                evidence = refusal.split_whitespace().collect::<Vec<_>>().join(" ");
+                if self.testbed.truth().serving.len() >= self.setup.members {
+                    return Ok(());
+                }
+                break;
+            };
+            if followed == 2 {
+                break;
+            }
+            self.run(&Invocation { account, line: line.to_owned(), ..Invocation::default() })?;
+            if matches!(self.last.code, Some(2..=4)) {
+                evidence = format!("refused: {}", self.last.output.split_whitespace().collect::<Vec<_>>().join(" "));
+                break;
+            }
+        }
+        if DECISIONS.iter().any(|words| evidence.contains(words)) {
+            self.transcript += "The operator must decide.\n";
+            return Ok(());
+        }
+        self.transcript += &self.testbed.run(account, &["recover", "--plan"]).output;
+        Err(Violation {
+            rule: Rule::AdviceFails,
+            line: "recover".to_owned(),
+            evidence,
+            transcript: self.transcript.clone(),
+        })
     }
 
     fn apply(&mut self, hosts: &[usize], change: Change) {
@@ -98,8 +143,8 @@ impl<T: Testbed> Runner<T> {
             Change::Restore | Change::RestoreWithNewToken => self.restored.extend(hosts),
             _ => {}
         }
-        self.is_simple &=
-            !change.restores() && !matches!(change, Change::Isolate | Change::ForceNewCluster | Change::RemoveMember);
+        self.is_simple &= !change.restores()
+            && !matches!(change, Change::Break | Change::Isolate | Change::ForceNewCluster | Change::RemoveMember);
     }
 
     /// `None`: there is no run to abandon.

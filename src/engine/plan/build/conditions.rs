@@ -14,6 +14,22 @@ use crate::step::condition::Unmet;
 
 use super::Builder;
 use crate::engine::plan::request::{Detail, FailedCheck, Refusal};
+use crate::procedures::recovery::planner::{Basis, HostFault};
+
+/// The conditions on the fitness of hosts for etcd, each with the parameter that names the hosts.
+const HOST_CONDITIONS: [(&str, &str); 11] = [
+    ("certificates", "of"),
+    ("clock", "of"),
+    ("configurable", "of"),
+    ("disk", "of"),
+    ("listens", "on"),
+    ("next_start", "on"),
+    ("peers", "and"),
+    ("quota", "of"),
+    ("restorable", "on"),
+    ("service", "on"),
+    ("version", "of"),
+];
 
 impl Builder<'_> {
     /// The entry of a map `{name: {parameters}}`, which must have exactly one, with its expressions evaluated.
@@ -76,8 +92,25 @@ impl Builder<'_> {
         }
         let why = self.in_names(&format!("needed: {}; found: {}", found.text, found.saw));
         let check = Some(FailedCheck { required: self.in_names(&found.text), found: self.in_names(&found.saw) });
-        let detail = Box::new(Detail { check, ..Detail::default() });
+        let detail =
+            Box::new(Detail { check, unfit_hosts: self.find_unfit_hosts(at, &found.condition), ..Detail::default() });
         self.refusals.push(Refusal { hint, detail, accept: may_accept.then_some(name), ..Refusal::at(at, why) });
+    }
+
+    /// Evaluates a failed condition for each of its hosts alone.
+    fn find_unfit_hosts(&self, at: &str, failed: &Named) -> Vec<HostFault> {
+        let Some((_, field)) = HOST_CONDITIONS.iter().find(|(name, _)| *name == failed.name) else { return Vec::new() };
+        let named = &failed.with[field];
+        let judge = |host: &Value| {
+            let mut alone = failed.clone();
+            alone.with[field] = if named.is_array() { Value::Array(vec![host.clone()]) } else { host.clone() };
+            let (host, alone) = (host.as_str()?, condition(&alone).ok()?);
+            match self.known.decide(|seen| alone.judge(&self.site(None, at), seen, None))? {
+                Err(Unmet::No { saw, hint }) => Some(HostFault::new(host, Basis::Guard, saw, hint.unwrap_or_default())),
+                _ => None,
+            }
+        };
+        named.as_array().map_or(std::slice::from_ref(named), Vec::as_slice).iter().filter_map(judge).collect()
     }
 
     /// Checks what a runbook requires; `place` is the path of the include, empty at the top.

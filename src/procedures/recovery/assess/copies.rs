@@ -128,6 +128,11 @@ impl<'a> Copies<'a> {
         self.blind.iter().map(|(host, _)| *host).collect()
     }
 
+    /// The hosts that do not respond at all.
+    pub fn silent_hosts(&self) -> Vec<String> {
+        self.unread().into_iter().filter(Unread::is_silent).map(|unread| unread.host).collect()
+    }
+
     /// The copy on a host.
     pub fn on(&self, host: &str) -> Option<&'a CopySeen> {
         let found = self.read.iter().find(|(name, _)| *name == host);

@@ -105,7 +105,10 @@ impl Loss {
     }
 
     /// The key that orders losses from the smallest. What is known to be lost counts before what may be lost.
-    pub fn size(&self) -> (u64, u64, bool) {
-        (self.revisions, self.entries, !self.other.is_empty())
+    pub fn size(&self) -> (u64, bool) {
+        // Every option loses what an earlier recovery has given up.
+        let is_uncertain =
+            self.entries > 0 || self.other.iter().any(|other| !matches!(other, OtherLoss::Superseded(_)));
+        (self.revisions, is_uncertain)
     }
 }

@@ -98,6 +98,11 @@ impl Assessment<'_> {
         }
     }
 
+    /// Whether an intact quorum exists, but has less data than the cluster had. It is then no reason against a rebuild.
+    pub fn is_rolled_back(&self) -> bool {
+        matches!(self.start().outcome, Err(StartObstacle::RolledBack { .. }))
+    }
+
     /// Whether a quorum of intact copies runs. Nothing need be lost then, whatever keeps the members from electing a leader.
     pub fn quorum_runs(&self) -> bool {
         let copies = self.copies();

@@ -57,7 +57,14 @@ impl Assessment<'_> {
     pub fn survivor_loss(&self, chosen: &CopySeen) -> Loss {
         let copies = self.copies();
         let highest = self.highest_revision_for(chosen.cluster);
-        let mut loss = chosen.revision_after_start().map(|kept| Loss::down_to(kept, highest)).unwrap_or_default();
+        // Requests in the WAL need not be writes. A database that has applied them all shows how many can be.
+        let later = copies.read.iter().filter(|(_, copy)| {
+            copy.cluster == chosen.cluster
+                && copy.consistent_index >= chosen.committed()
+                && copy.revision > chosen.revision
+        });
+        let kept = chosen.revision_after_start().map(|kept| later.map(|(_, copy)| copy.revision).fold(kept, u64::min));
+        let mut loss = kept.map(|kept| Loss::down_to(kept, highest)).unwrap_or_default();
         loss.entries = chosen.uncommitted();
         let damaged = copies.most_advanced(|_, copy| copy.there && copy.cluster == chosen.cluster && !copy.eligible());
         if let Some((host, copy)) = damaged.filter(|(_, copy)| copy.committed() > chosen.committed()) {
@@ -101,7 +108,7 @@ impl Assessment<'_> {
         if let Some((host, _)) = newest.filter(|(_, copy)| copy.rank() > chosen.rank()) {
             return Some(SurvivorObstacle::NewerCopy(host.to_owned()));
         }
-        self.unread_voters(&copies, chosen, request.dead)
+        self.unread_voters(&copies, chosen, &[request.dead, request.discarded].concat())
     }
 
     /// The voters of this copy whose own copies were not read.

@@ -110,7 +110,7 @@ fn a_loss_of_unknown_size_is_not_nothing() {
     assert_eq!(Loss::default().to_string(), "nothing");
     assert!(unverified.summary().contains("not verified"));
     assert!(Loss::default().size() < unverified.size());
-    assert!(unverified.size() < Loss { entries: 1, ..Loss::default() }.size());
+    assert!(unverified.size() < Loss { revisions: 1, ..Loss::default() }.size());
 }
 
 #[test]

@@ -184,3 +184,8 @@ pub fn hosts_of(unread: &[Unread]) -> Vec<&str> {
 pub fn dead_flags(hosts: &[String]) -> String {
     hosts.iter().map(|host| format!(" --dead {}", quote(host))).collect()
 }
+
+/// ` --without etcd-1 --without etcd-2`.
+pub fn without_flags(hosts: &[String]) -> String {
+    hosts.iter().map(|host| format!(" --without {}", quote(host))).collect()
+}

@@ -60,8 +60,8 @@ impl Condition for Dead {
 }
 
 /// The advice if a host declared dead is alive.
-pub(super) const LEAVE_OUT: &str =
-    "leave it out of --dead, so that its data is checked and its etcd is stopped and fenced";
+pub(super) const LEAVE_OUT: &str = "leave it out of --dead, so that its data is checked and its etcd is stopped and fenced\n\
+     to abandon a host that responds: etcdops recover --without HOST";
 
 impl Dead {
     /// What answers on a host that was declared dead, asked from the bastion and from each of the other hosts: `its peer port, asked from etcd-1,`.

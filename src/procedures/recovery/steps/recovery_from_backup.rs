@@ -46,6 +46,9 @@ pub struct RecoveryFromBackup {
     /// The host from whose data directory the backup was just made.
     #[serde(default)]
     pub copy_of: Option<String>,
+    /// The abandoned hosts, whose data stays in place.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without: Vec<String>,
     /// Leave out the next steps that grow the cluster and take a backup.
     #[serde(default)]
     pub followed: bool,
@@ -137,7 +140,8 @@ impl Restoration<'_> {
 
     fn output(&self, seen: &Observations) -> Probe {
         let others_with = |path: fn(&ServiceSeen) -> bool| {
-            self.remains.names(|host| self.is_other(host) && host.service.is_some_and(path))
+            self.remains
+                .names(|host| self.is_other(host) && !self.is_abandoned(host.name) && host.service.is_some_and(path))
         };
         let entries = self.units().map(|(service, site)| as_member(service, &site));
         let loss = self.loss();
@@ -181,7 +185,11 @@ impl Restoration<'_> {
 
     /// Whether the host is left out of the new cluster, and must be stopped and fenced.
     fn is_other(&self, host: &HostRemains<'_>) -> bool {
-        self.remains.may_serve(host) && !self.is_member(host) && !host.lacks_unit()
+        (self.remains.may_serve(host) || self.is_abandoned(host.name)) && !self.is_member(host) && !host.lacks_unit()
+    }
+
+    fn is_abandoned(&self, host: &str) -> bool {
+        self.wanted.without.iter().any(|name| name == host)
     }
 
     fn others(&self) -> Vec<&str> {
@@ -333,7 +341,11 @@ impl Restoration<'_> {
                 "tar -C DATA_DIR -xpf FILE",
             );
         }
-        let staying: Vec<&str> = members.into_iter().chain(others).filter(|host| !leaving.contains(host)).collect();
+        let staying: Vec<&str> = members
+            .into_iter()
+            .chain(others)
+            .filter(|host| !leaving.contains(host) && !self.is_abandoned(host))
+            .collect();
         briefing.old_data(&staying);
     }
 }

@@ -36,6 +36,9 @@ pub struct RecoveryFromSurvivor {
     #[serde(default)]
     #[schemars(extend("x-host" = true))]
     pub overrule: Vec<String>,
+    /// Hosts that are abandoned, even if their data cannot be read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without: Vec<String>,
     /// Leave out the next steps that grow the cluster and take a backup.
     #[serde(default)]
     pub followed: bool,
@@ -135,10 +138,10 @@ impl RecoveryFromSurvivor {
     }
 
     /// Whether the data on this host is given up in favor of the survivor's.
-    fn discards(&self, host: &HostRemains<'_>, survivor: &CopySeen) -> bool {
+    fn discards(&self, host: &HostRemains<'_>, survivor: &CopySeen, is_rolled_back: bool) -> bool {
         let is_in = |hosts: &[String]| hosts.iter().any(|listed| listed == host.name);
-        let is_overruled = is_in(&self.overrule) || !self.onto.is_empty() && !is_in(&self.onto);
-        host.copy.is_ok_and(|copy| {
+        let is_overruled = is_rolled_back || is_in(&self.overrule) || !self.onto.is_empty() && !is_in(&self.onto);
+        host.copy.map_or(is_in(&self.without), |copy| {
             let has_no_more = copy.committed() <= survivor.committed() || copy.reaches() < survivor.revision;
             !copy.damage.is_empty() || is_overruled && has_no_more
         })
@@ -180,8 +183,10 @@ impl<'a> Rebuild<'a> {
         let stopped = remains.names(|host| is_listed(host.name) || !host.lacks_unit() && !is_idle(host));
         let is_member = |name: &str| if wanted.onto.is_empty() { homes.contains(&name) } else { is_listed(name) };
         let members = stopped.iter().copied().filter(|host| is_member(host) && *host != survivor.name).collect();
+        let is_rolled_back = assessment.is_rolled_back();
         let discarded = remains.names(|host| {
-            host.name != survivor.name && (assessment.is_superseded_on(host.name) || wanted.discards(host, copy))
+            host.name != survivor.name
+                && (assessment.is_superseded_on(host.name) || wanted.discards(host, copy, is_rolled_back))
         });
         let (highest, mut loss) = (assessment.highest_revision_for(copy.cluster), assessment.survivor_loss(copy));
         let serves =

@@ -28,6 +28,7 @@ pub const KIND: ActionKind = ActionKind::of::<RecoveryStart>("recovery.start").g
 
 const OUTPUT: &[Output] = &[
     Output::list("started", "The hosts with intact data."),
+    Output::list("stopped", "Those of them on which etcd is stopped."),
     Output::list("hung", "Those of them on which etcd runs, but does not respond."),
     Output::list("current", "All hosts but those with data from before a recorded recovery."),
     Output::list("unfenced", "The hosts whose fence will be lifted."),
@@ -55,6 +56,7 @@ impl Action for RecoveryStart {
         };
         Ok(json!({
             "hung": start.running.iter().filter(is_hung).collect::<Vec<_>>(),
+            "stopped": start.stopped,
             "started": start.running,
             "current": self.among.iter().filter(|host| !assessment.is_superseded_on(host)).collect::<Vec<_>>(),
             "unfenced": start.unfenced,

@@ -1,13 +1,36 @@
 //! The sentences about a [`Sequence`] and an [`Impasse`]. No code reads them.
 
-use super::sequence::{Gap, Impasse, Quorum, Sequence};
+use super::{Basis, Gap, Goal, HostFault, Impasse, Sequence};
 use crate::base::counted::counted;
 use crate::base::quote::join;
-use crate::procedures::recovery::assess::text::{Explanation, MENU_HINT, dead_flags, list};
+use crate::procedures::recovery::assess::text::{Explanation, MENU_HINT, dead_flags, list, without_flags};
+use crate::procedures::recovery::method::Method;
 
-/// The command line that declares these hosts dead.
-pub fn command(dead: &[String]) -> String {
-    format!("etcdops recover --full{}", dead_flags(dead))
+impl Goal {
+    /// The command line of the full recovery.
+    pub fn command(&self) -> String {
+        format!("etcdops recover --full{}{}", dead_flags(&self.dead), without_flags(&self.without))
+    }
+}
+
+impl HostFault {
+    pub fn summarize(&self) -> String {
+        let Self { host, cause, .. } = self;
+        match self.basis {
+            Basis::Operator => format!("--without excludes {host}"),
+            Basis::StartCheck | Basis::Guard => format!("etcd cannot run on {host}: {cause}"),
+            Basis::Log | Basis::FailedRun => format!("etcd has failed on {host}: {cause}"),
+        }
+    }
+
+    /// The cause and the cure.
+    pub fn describe(&self) -> String {
+        format!("{}. {}", self.summarize().trim_end_matches('.'), self.cure).trim_end().to_owned()
+    }
+}
+
+fn list_hosts(faults: &[HostFault]) -> String {
+    list(&faults.iter().map(|fault| &fault.host).collect::<Vec<_>>())
 }
 
 /// `etcd-1 is`, or `etcd-1 and etcd-2 are`.
@@ -19,7 +42,7 @@ impl Sequence {
     /// The row of the menu.
     pub fn label(&self) -> String {
         match (self.voters.len(), self.size) {
-            (1, 1) => "Recover fully and take a backup".to_owned(),
+            (0, 0) | (1, 1) => "Recover fully and take a backup".to_owned(),
             (voters, size) if voters == size => format!("Recover fully, to {size} members"),
             (voters, size) => format!("Recover {voters} of {size} members"),
         }
@@ -34,24 +57,29 @@ impl Sequence {
         let without = |hosts: &[String], left_out: &[String]| -> Vec<String> {
             hosts.iter().filter(|host| !left_out.contains(host)).cloned().collect()
         };
+        add("fence", &self.fence_first);
         add("save the old data of", &self.save);
-        match &self.quorum {
-            Quorum::Kept | Quorum::Start { .. } => {
+        match &self.method {
+            None | Some(Method::Start) => {
                 let removed = without(&self.remove, &self.join);
                 let added = without(&self.join, &self.remove);
                 add("restart", &self.restart);
                 add("start", &without(&self.start, &self.restart));
-                add("remove", &removed);
+                add("remove", &[removed, self.retire.clone()].concat());
                 add("promote", &self.promote);
                 add("replace", &[without(&self.join, &added), self.replace.clone()].concat());
                 add("add", &added);
             }
-            Quorum::Survivor(host) => {
+            Some(Method::Survivor(Some(host))) => {
                 add("rebuild from", std::slice::from_ref(host));
                 add("add", &without(&self.voters, std::slice::from_ref(host)));
             }
-            Quorum::Database(host) => add(&format!("restore the database of {host} on"), &self.voters),
-            Quorum::Backup(_) => add(&format!("restore {backup} on"), &self.voters),
+            Some(Method::Copy(Some(host))) => add(&format!("restore the data of {host} on"), &self.voters),
+            Some(_) => add(&format!("restore {backup} on"), &self.voters),
+        }
+        parts.extend(self.defragment.then(|| "defragment the full database".to_owned()));
+        if parts.is_empty() {
+            parts.push("finish the interrupted recovery".to_owned());
         }
         format!("A full recovery will {}, then take a backup.", parts.join(", "))
     }
@@ -75,7 +103,11 @@ impl Sequence {
                 hosts.join(",")
             )
         });
-        salvage.into_iter().chain(spares).chain(short).collect()
+        let faults = self.abandoned.iter().chain(&self.retried).filter(|fault| fault.basis != Basis::Operator);
+        let abandoned = (!self.abandoned.is_empty()).then(|| {
+            format!("This plan abandons and fences {}. The data there stays in place.", list_hosts(&self.abandoned))
+        });
+        faults.map(HostFault::describe).chain(abandoned).chain(salvage).chain(spares).chain(short).collect()
     }
 }
 
@@ -87,13 +119,15 @@ impl Gap {
             Self::CutOff(hosts) => format!("{} cut off from the other members.", subject(hosts)),
             Self::DiskFull(hosts) => format!("The disk of {} is full.", list(hosts)),
             Self::Unhealthy(hosts) => format!("{} running, but unhealthy.", subject(hosts)),
+            Self::Faulty(faults) => faults.iter().map(HostFault::describe).collect::<Vec<_>>().join(". "),
             Self::Hosts(1) => "1 more host is needed.".to_owned(),
             Self::Hosts(count) => format!("{count} more hosts are needed."),
         }
     }
 
-    /// What closes the gap, and the command for it. `size`: the full strength. `dead`: the hosts that are declared dead already.
-    pub fn advice(&self, size: usize, dead: &[String]) -> (String, String) {
+    /// What closes the gap, and the command for it. `size`: the full strength.
+    pub fn advice(&self, size: usize, goal: &Goal) -> (String, String) {
+        let again = Goal { dead: Vec::new(), ..goal.clone() }.command();
         match self {
             Self::Unreachable(hosts) => (
                 format!(
@@ -101,12 +135,13 @@ impl Gap {
                     list(hosts),
                     if hosts.len() == 1 { "it" } else { "them" }
                 ),
-                command(&[dead, hosts].concat()),
+                goal.with_dead(hosts).command(),
             ),
             Self::Unmanaged(hosts) => (format!("Restore access to {}", list(hosts)), "etcdops config check".to_owned()),
-            Self::CutOff(hosts) => (format!("Repair the peer connections of {}, then run", list(hosts)), command(&[])),
-            Self::DiskFull(hosts) => (format!("Free disk space on {}, then run", list(hosts)), command(&[])),
+            Self::CutOff(hosts) => (format!("Repair the peer connections of {}, then run", list(hosts)), again),
+            Self::DiskFull(hosts) => (format!("Free disk space on {}, then run", list(hosts)), again),
             Self::Unhealthy(hosts) => (format!("Find the fault on {}", list(hosts)), "etcdops health".to_owned()),
+            Self::Faulty(faults) => (format!("Repair {}, then run", list_hosts(faults)), again),
             Self::Hosts(count) => {
                 let hosts = counted(*count as u64, "host", "hosts");
                 (
@@ -119,25 +154,37 @@ impl Gap {
 }
 
 impl Impasse {
-    /// The reason, and what to do instead. `dead`: the hosts that are declared dead already.
-    pub fn explain(&self, dead: &[String]) -> Explanation {
+    /// The reason, and what to do instead.
+    pub fn explain(&self, goal: &Goal) -> Explanation {
         match self {
             Self::Unreachable(hosts) => Explanation::new(
                 format!("{} unreachable and may have the newest data", subject(hosts)),
                 format!(
                     "start {} if you can, then run: {}\nif gone for good: {}",
                     list(hosts),
-                    command(dead),
-                    command(&[dead, hosts].concat())
+                    goal.command(),
+                    goal.with_dead(hosts).command()
                 ),
             ),
             Self::Unmanaged(hosts) => Explanation::new(
                 format!("etcdops cannot inspect or control etcd on {}, which may have the newest data", list(hosts)),
                 format!("test the connection: etcdops config check\n{MENU_HINT}"),
             ),
+            Self::Faulty(faults) => Explanation::new(
+                faults.iter().map(HostFault::summarize).collect::<Vec<_>>().join("; "),
+                format!(
+                    "{}\nthen run: {}",
+                    faults.iter().map(|fault| fault.cure.as_str()).collect::<Vec<_>>().join("\n"),
+                    goal.command()
+                ),
+            ),
             Self::NoLeader(hosts) => Explanation::new(
                 format!("{} running with intact data, but no leader is elected", subject(hosts)),
-                format!("find the cause: etcdops health\nread the logs: etcdops logs {}", join(hosts)),
+                format!(
+                    "Check that the members can reach each other's peer ports: etcdops logs {}\nTo continue with one of them: {}",
+                    join(hosts),
+                    goal.without_hosts(hosts.iter().skip(1)).command()
+                ),
             ),
             Self::NoData => Explanation::new("no data directory is usable, and there is no verified backup", MENU_HINT),
             Self::NoHost => {
@@ -145,7 +192,7 @@ impl Impasse {
             }
             Self::Disputed => Explanation::new(
                 "it is serving, but it is unknown which data is correct",
-                format!("find the cause: etcdops health\n{MENU_HINT}"),
+                format!("{MENU_HINT}\nto keep the data that it serves: etcdops health --accept-state"),
             ),
             Self::Unsettled => Explanation::new(
                 "it may have a leader, but no read succeeds from here",
@@ -155,7 +202,7 @@ impl Impasse {
             Self::SeveralClusters => Explanation::new("the hosts have data of several clusters", MENU_HINT),
             Self::SetAside => Explanation::new(
                 "the newest data is in directories that were moved aside",
-                format!("etcdops recover --put-back, then: {}", command(dead)),
+                format!("etcdops recover --put-back, then: {}", goal.command()),
             ),
         }
     }

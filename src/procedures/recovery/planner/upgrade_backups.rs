@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 use jiff::Timestamp;
 
-use super::{BackupFound, Choices, Findings, Way};
+use super::{BackupFound, Choices, Findings};
 use crate::base::counted::length;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Remembered;
@@ -13,6 +13,8 @@ use crate::observe::READING_BOUND;
 use crate::op;
 use crate::op::host::upgrade_backups::UpgradeBackup;
 use crate::procedures::recovery::assess::{BackupRevision, BackupStanding, History};
+use crate::procedures::recovery::method::Method;
+use crate::procedures::recovery::source::RestoreSource;
 use crate::transport::{Transport, ask_host};
 
 impl Findings {
@@ -35,7 +37,7 @@ impl Findings {
         now: Timestamp,
     ) {
         let stored = backup.store_name(host);
-        if choices.all.iter().any(|choice| choice.from.as_ref().is_some_and(|from| *from == stored)) {
+        if choices.all.iter().any(|choice| choice.method.source() == Some(&stored)) {
             return;
         }
         let (copy, lineage) = (&backup.copy, Lineage::of(store, cluster, known));
@@ -58,11 +60,16 @@ impl Findings {
             members: copy.members.clone(),
         };
         let assessment = self.assess(cluster, History::with_store(cluster, known, store, now));
-        for mut choice in self.backup_choices(&assessment, cluster, &[found], known) {
+        for mut choice in self.backup_choices(&assessment, cluster, &[found], known, &[]) {
+            choice.method = Method::Backup(RestoreSource::Kubeadm { host: host.clone(), path: backup.path.clone() });
             choice.label = format!("Restore kubeadm's backup from {}", backup.taken.strftime("%b %d %Y"));
             let taken = backup.taken.strftime("%Y-%m-%d %H:%M UTC");
             choice.what = format!("Restore the backup that `kubeadm upgrade` made on {host} at {taken}");
-            let place = choices.all.iter().position(|other| other.way == Way::Salvage).unwrap_or(choices.all.len());
+            let place = choices
+                .all
+                .iter()
+                .position(|other| matches!(other.method, Method::Salvage(_)))
+                .unwrap_or(choices.all.len());
             choices.all.insert(place, choice);
         }
         choices.recommend();

@@ -6,7 +6,7 @@ use super::*;
 fn from_backup(found: &Findings, backups: &[BackupFound]) -> Vec<Choice> {
     let choices = found.choices(&cluster(), backups, None);
     let all = choices.all.into_iter();
-    all.filter(|choice| choice.way == Way::FromBackup).collect()
+    all.filter(|choice| choice.method.name() == "from-backup").collect()
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
             let numbers: Vec<usize> = (1..=in_backup).collect();
             let record = LastKnown { members: copy(1, 1, 1).members[..recorded].to_vec(), ..LastKnown::default() };
             let choices = shut.choices(&cluster(), &[on(&numbers)], Some(&record));
-            let choice = choices.all.into_iter().find(|choice| choice.way == Way::FromBackup).unwrap();
+            let choice = choices.all.into_iter().find(|choice| choice.method.name() == "from-backup").unwrap();
             assert_eq!(choice.refused.is_some(), hinders, "{:?}", choice.refused);
         }
     }
@@ -65,7 +65,7 @@ fn a_backup_is_not_recommended_next_to_unmanaged_members() {
     let found = found(&[Some(copy(1, 9, 9))]);
     let choices = found.choices(&cluster, &[backup(1)], None);
     assert_eq!(choices.recommended, None);
-    let choice = choices.all.into_iter().find(|choice| choice.way == Way::FromBackup).unwrap();
+    let choice = choices.all.into_iter().find(|choice| choice.method.name() == "from-backup").unwrap();
     let refused = choice.refusal().unwrap();
     assert!(
         refused.contains("no host for etcd-2 (http://etcd-2:2380) and etcd-3") && refused.contains("`hosts:`"),
@@ -159,10 +159,8 @@ fn the_backup_from_before_a_cluster_began_again_is_offered() {
     let best = |revision| {
         let record = LastKnown { revision: Some(revision), ..LastKnown::default() };
         let choices = gone.choices(&cluster(), &backups, Some(&record));
-        choices.all[choices.recommended.unwrap()].from.clone().unwrap()
+        choices.all[choices.recommended.unwrap()].method.source().unwrap().to_owned()
     };
     assert_eq!(best(43), "whole");
     assert_eq!(best(3), "empty-2", "the operator has accepted the loss");
-    let ways = gone.ways_to_old_data(RevisionDrop { now: 2, highest: 43 }, &cluster(), &backups);
-    assert_eq!(ways.all[0].from.as_deref(), Some("whole"));
 }

@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 
-use super::ways::silent;
-use super::{Choice, Findings, Obstacle, Way};
+use super::states::{Service, Situation};
+use super::{Choice, Findings, Obstacle, Planner};
 use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -18,6 +18,8 @@ use crate::procedures::recovery::assess::{
     Assessment, BackupCandidate, BackupRevision, Copies, History, RestoredBackup,
 };
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
+use crate::procedures::recovery::method::Method;
+use crate::procedures::recovery::source::RestoreSource;
 use crate::transport::Transport;
 
 /// A verified backup, as far as it matters here.
@@ -57,7 +59,10 @@ impl BackupFound {
                 fell: shelf.key_loss_warning(kept),
                 lacks: kept.manifest.lacks(),
                 members: kept.manifest.content.members.clone(),
-                data: CopySeen::of_database(revision.cluster, revision.revision, Vec::new()),
+                data: CopySeen {
+                    alarms: kept.manifest.content.alarms.clone(),
+                    ..CopySeen::of_database(revision.cluster, revision.revision, Vec::new())
+                },
             }
         });
         found.collect()
@@ -86,12 +91,49 @@ impl BackupFound {
         }
         let command = format!("etcdops recover --from-backup {}{}", quote(&self.name), dead_flags(dead));
         Choice {
-            from: Some(self.name.clone()),
             dead: dead.to_vec(),
             v2: self.v2,
             what,
-            ..Choice::new(Way::FromBackup, label, command)
+            ..Choice::new(Method::Backup(RestoreSource::Named(self.name.clone())), label, command)
         }
+    }
+}
+
+impl<'a> Planner<'a> {
+    pub(super) fn find_backup(self, method: &Method) -> Option<&'a BackupFound> {
+        self.backups.iter().find(|backup| matches!(method, Method::Backup(_)) && method.source() == Some(&backup.name))
+    }
+
+    /// `has_data`: a recovery is also possible from a data directory.
+    pub(super) fn list_backups(
+        self,
+        assessment: &Assessment<'_>,
+        situation: &Situation,
+        has_data: bool,
+    ) -> Vec<Choice> {
+        let is_serving = situation.service == Service::RolledBack;
+        let has_keys = |backup: &BackupFound| backup.v2 || backup.revision.revision > 1;
+        let all = self.found.backup_choices(
+            assessment,
+            self.cluster,
+            self.backups,
+            &self.found.known(self.record),
+            &self.goal.dead,
+        );
+        let useful = all
+            .into_iter()
+            .zip(self.backups)
+            .filter(|(_, backup)| !is_serving || backup.revision.revision >= self.found.served_revision());
+        let ranked = useful.map(|(choice, backup)| {
+            let is_own = situation.includes(&backup.data);
+            Choice {
+                can_complete: !backup.v2 && backup.doubt.is_none() && (is_own || !is_serving),
+                // A timer may have backed up a cluster that had restarted empty.
+                is_last_resort: has_data && !is_own || !has_keys(backup) && self.backups.iter().any(has_keys),
+                ..choice
+            }
+        });
+        ranked.collect()
     }
 }
 
@@ -126,9 +168,10 @@ impl Findings {
         cluster: &ClusterConfig,
         backups: &[BackupFound],
         known: &Remembered,
+        declared_dead: &[String],
     ) -> Vec<Choice> {
         let copies = assessment.copies();
-        let dead = silent(&copies);
+        let dead = [declared_dead, &copies.silent_hosts()].concat();
         let has_v2_data = copies.read.iter().any(|(_, copy)| copy.v2_data) || backups.iter().any(|backup| backup.v2);
         let choice = |backup: &BackupFound| {
             let unmanaged = UnmanagedVoters::of(cluster, &dead, &copies, known, &backup.members);

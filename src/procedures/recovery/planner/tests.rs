@@ -3,18 +3,27 @@
 mod backups;
 mod copies;
 mod kubeadm;
+mod ranking;
+mod sequences;
 
 use jiff::{SignedDuration, Timestamp};
 
 use super::*;
 use crate::cluster::host::Host;
 use crate::cluster::member::{Id, Member};
+use crate::cluster::observed::Remembered;
 use crate::etcd_files::Shelf;
 use crate::etcd_files::manifest::tests::sample;
 use crate::observe::sample::{assert_contains, member};
-use crate::op::Fault;
 use crate::op::copy::MemberRole;
+use crate::op::{CallError, CopySeen, Fault};
 use crate::procedures::recovery::assess::{BackupRevision, BackupStanding};
+
+impl Findings {
+    fn choices(&self, cluster: &ClusterConfig, backups: &[BackupFound], record: Option<&LastKnown>) -> Choices {
+        Planner { cluster, found: self, backups, record, goal: &Goal::default() }.list_choices()
+    }
+}
 
 impl Choice {
     fn loses(&self) -> String {
@@ -99,13 +108,14 @@ fn a_survivor_and_a_backup_show_what_they_lose() {
     let found = found(&[None, Some(copy(2, 2000, 2003)), None]);
     let backup = backup(796);
     let choices = found.choices(&cluster(), &[backup], None);
-    let reported: Vec<(Way, String)> = choices.all.iter().map(|choice| (choice.way, choice.loses())).collect();
+    let reported: Vec<(&str, String)> =
+        choices.all.iter().map(|choice| (choice.method.name(), choice.loses())).collect();
     assert_eq!(
         reported,
         [
-            (Way::Start, "nothing"),
-            (Way::FromSurvivor, "3 log entries (possibly acknowledged); writes that only etcd-1 and etcd-3 had"),
-            (Way::FromBackup, "at least 1,204 revisions since the backup, 41 minutes ago"),
+            ("start", "nothing"),
+            ("from-survivor", "3 log entries (possibly acknowledged); writes that only etcd-1 and etcd-3 had"),
+            ("from-backup", "at least 1,204 revisions since the backup, 41 minutes ago"),
         ]
         .map(|(way, loses)| (way, loses.to_owned()))
     );
@@ -162,7 +172,7 @@ fn a_store_that_was_never_written_to_loses_nothing_that_is_known() {
     let shelf = Shelf { backups: vec![kept], broken: Vec::new() };
     let backups = BackupFound::of(&shelf, &cluster(), &Remembered::default(), now);
     let choices = found.choices(&cluster(), &backups, None);
-    let backup = choices.all.iter().find(|choice| choice.way == Way::FromBackup);
+    let backup = choices.all.iter().find(|choice| choice.method.name() == "from-backup");
     assert_eq!(backup.unwrap().loses(), "writes since the backup, 41 minutes ago (none known)");
 }
 

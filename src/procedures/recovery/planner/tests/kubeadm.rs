@@ -1,7 +1,7 @@
 //! Options on a kubeadm node.
 
 use super::*;
-use crate::cluster::observed::Remembered;
+use crate::host::service::ServiceSeen;
 use crate::op::host::upgrade_backups::UpgradeBackup;
 
 const PATH: &str = "/etc/kubernetes/tmp/kubeadm-backup-etcd-2026-03-01-10-00-00";
@@ -21,13 +21,13 @@ fn the_backup_of_an_upgrade_is_offered_next_to_a_salvage_and_never_recommended()
     let findings = found(&[damaged(1), damaged(2), damaged(3)]);
     let choices = with_upgrade_backup(&findings, &Remembered::default());
     let open: Vec<&Choice> = choices.possible().collect();
-    assert_eq!(open.iter().map(|choice| choice.way).collect::<Vec<_>>(), [Way::FromBackup, Way::Salvage]);
+    assert_eq!(open.iter().map(|choice| choice.method.name()).collect::<Vec<_>>(), ["from-backup", "salvage"]);
     assert_eq!(open[0].command, format!("etcdops recover --from-backup etcd-1:{PATH}"));
     assert_eq!((open[0].loss.revisions, choices.recommended), (85, None));
 
     let other = Remembered { cluster_id: Some(Id(10)), ..Remembered::default() };
     let choices = with_upgrade_backup(&findings, &other);
-    let refused = choices.all.iter().find(|choice| choice.way == Way::FromBackup).unwrap();
+    let refused = choices.all.iter().find(|choice| choice.method.name() == "from-backup").unwrap();
     assert!(refused.refused.is_some() && refused.anyway.as_ref().unwrap().contains("--accept backup"), "{refused:?}");
 }
 
@@ -35,10 +35,12 @@ fn the_backup_of_an_upgrade_is_offered_next_to_a_salvage_and_never_recommended()
 fn nothing_is_recommended_while_a_lost_address_prevents_the_start() {
     let mut findings = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), Some(copy(3, 9, 9))]);
     assert_eq!(findings.choices(&cluster(), &[backup(5)], None).recommended, Some(0));
-    let advice = "On etcd-1, replace every 10.0.0.11.".to_owned();
-    findings.lost_addresses = vec![LostAddress { host: "etcd-1".to_owned(), address: [10, 0, 0, 11].into(), advice }];
+    for host in ["etcd-1", "etcd-2"] {
+        findings.services.insert(host.to_owned(), ServiceSeen::default());
+        findings.refused_hosts.push(HostFault::new(host, Basis::StartCheck, "10.0.0.11 is gone", "Replace it"));
+    }
     let choices = findings.choices(&cluster(), &[backup(5)], None);
     assert_eq!(choices.recommended, None);
     assert!(choices.all[0].refusal().unwrap().contains("10.0.0.11"));
-    assert!(choices.better.unwrap().ends_with("etcdops recover --start"));
+    assert!(choices.better.unwrap().ends_with("Replace it"));
 }

@@ -1,34 +1,34 @@
 //! Keeps a full recovery within one history, and has it save the writes of histories that have ended.
 
-use super::{Impasse, Quorum, Sequence};
+use super::{BackupFound, Impasse, Planner, Sequence};
 use crate::base::quote::quote;
+use crate::cluster::member::Id;
 use crate::cluster::observed::{Observed, Standing};
 use crate::op::copy::{CopySeen, Relation};
 use crate::procedures::recovery::assess::text::dead_flags;
-use crate::procedures::recovery::assess::{Assessment, Rival, choose_history};
-use crate::procedures::recovery::menu::BackupFound;
+use crate::procedures::recovery::assess::{Assessment, Loss, Rival, choose_history};
 
-impl Sequence {
-    /// Compares the data on every host with the data that the sequence keeps.
-    pub fn within_one_history(
-        mut self,
+impl Planner<'_> {
+    /// Compares the data on every host with the data that the sequence keeps. Returns the hosts whose data it must save.
+    pub(super) fn check_histories(
+        self,
         assessment: &Assessment<'_>,
-        (observed, backups): (&Observed, &[BackupFound]),
-        dead: &[String],
-    ) -> Result<Self, Impasse> {
+        sequence: &Sequence,
+    ) -> Result<Vec<String>, Impasse> {
+        let (observed, dead) = (&self.found.evidence.observed, &self.goal.dead);
         let copies = assessment.copies();
         let serves = |host: &str| {
             observed.quorum_proved && observed.on_host(host).is_some_and(|row| row.standing == Standing::Healthy)
         };
-        let is_kept = self.quorum == Quorum::Kept;
-        let (source, backup) = match &self.quorum {
-            Quorum::Kept => (copies.most_advanced(|host, copy| serves(host) && copy.revision > 0), None),
-            Quorum::Start { newest: host } | Quorum::Survivor(host) | Quorum::Database(host) => {
-                (copies.on(host).map(|copy| (host.as_str(), copy)), None)
-            }
-            Quorum::Backup(name) => (None, backups.iter().find(|backup| backup.name == *name)),
+        let is_kept = sequence.method.is_none();
+        let backup = sequence.method.as_ref().and_then(|method| self.find_backup(method));
+        let source = match &sequence.source {
+            Some(host) => copies.on(host).map(|copy| (host.as_str(), copy)),
+            None => copies.most_advanced(|host, copy| is_kept && serves(host) && copy.revision > 0),
         };
-        let Some(kept) = source.map(|(_, copy)| copy).or(backup.map(|backup| &backup.data)) else { return Ok(self) };
+        let Some(kept) = source.map(|(_, copy)| copy).or(backup.map(|backup| &backup.data)) else {
+            return Ok(Vec::new());
+        };
 
         // A serving cluster is not replaced, so only writes that it certainly lacks are a reason to ask.
         let counts =
@@ -50,12 +50,11 @@ impl Sequence {
             return Err(Impasse::Histories(choose_history(all.iter().map(option).chain(restore))));
         }
 
-        let is_replaced = |host: &str| self.voters.iter().chain(&self.remove).any(|name| name == host);
+        let is_replaced = |host: &str| sequence.voters.iter().chain(&sequence.remove).any(|name| name == host);
         let superseded = assessment.superseded().filter(|(host, copy)| !copy.fenced || is_replaced(host));
         let removed = copies.read.iter().copied().filter(|(host, copy)| kept.has_removed(copy) && is_replaced(host));
         let own = superseded.chain(removed).filter(|(_, copy)| copy.unit && copy.may_have_own_writes(kept));
-        self.save = own.map(|(host, _)| host.to_owned()).collect();
-        Ok(self)
+        Ok(own.map(|(host, _)| host.to_owned()).collect())
     }
 }
 
@@ -66,4 +65,23 @@ fn keep_serving<'h>(observed: &Observed, others: impl Iterator<Item = &'h String
     }
     let removals = others.map(|host| format!("; etcdops remove-member {}", quote(host)));
     format!("etcdops health --accept-state{}", removals.collect::<String>())
+}
+
+/// Refuses if directories of this cluster that were moved aside lose fewer revisions than the planned method.
+pub(super) fn check_set_aside(
+    assessment: &Assessment<'_>,
+    cluster: Option<Id>,
+    planned: Option<&Loss>,
+) -> Result<(), Impasse> {
+    let old = assessment.old_data(cluster, |_| true);
+    if !old.iter().any(|old| planned.is_none_or(|planned| old.loss.revisions < planned.revisions)) {
+        return Ok(());
+    }
+    if !assessment.copies().read.iter().any(|(_, copy)| copy.is_restored_by_hand()) {
+        return Err(Impasse::SetAside);
+    }
+    let options = [("the restore", "--start"), ("the old directories", "--put-back")];
+    Err(Impasse::Histories(choose_history(
+        options.map(|(label, flag)| (label.to_owned(), format!("etcdops recover {flag}"))),
+    )))
 }

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::states::{Backup, Data, MemberState, Process, Reach, Role, Service};
-use super::{Gap, Impasse, Quorum, Sequence, Situation};
+use super::{Basis, Gap, HostFault, Impasse, Method, Sequence};
 use crate::cluster::model::needed;
+use crate::procedures::recovery::planner::states::{Data, MemberState, Process, Reach, Role, Service, Situation};
+use crate::procedures::recovery::source::RestoreSource;
 
 type State = (Reach, Process, Data, Role);
 
@@ -27,7 +28,7 @@ fn states() -> Vec<State> {
     let mut all = Vec::new();
     for role in [Role::Voter, Role::Learner] {
         for process in [Serves, Waits, Hangs, Crashes, Stopped, Fenced] {
-            let data = [Current, Unverified, Stale, DatabaseOnly, Damaged, Absent, Foreign];
+            let data = [Current, Unverified, Stale, Forked, Damaged, Absent, Foreign];
             all.extend(data.map(|data| (Reach::Reachable, process, data, role)));
         }
         all.push((Reach::Unmanaged, Serves, Absent, role));
@@ -38,6 +39,8 @@ fn states() -> Vec<State> {
     }
     all.extend([Stopped, Crashes, Fenced].map(|process| (Reach::Reachable, process, Absent, Role::Unstarted)));
     all.extend([Stopped, Crashes].map(|process| (Reach::Reachable, process, Foreign, Role::Removed)));
+    all.extend([Serves, Stopped].map(|process| (Reach::Abandoned, process, Current, Role::Voter)));
+    all.extend([Current, Absent].map(|data| (Reach::Faulty, Stopped, data, Role::Voter)));
     all
 }
 
@@ -46,7 +49,7 @@ fn host(number: usize) -> String {
 }
 
 /// `None`: no cluster can be in this state.
-fn situation(states: &[State], spares: usize, backup: Option<bool>) -> Option<Situation> {
+fn situation(states: &[State], spares: usize) -> Option<Situation> {
     let member =
         |(&(reach, process, data, role), number)| MemberState { name: host(number), reach, process, data, role };
     let mut members: Vec<MemberState> = states.iter().zip(1..).map(member).collect();
@@ -60,6 +63,8 @@ fn situation(states: &[State], spares: usize, backup: Option<bool>) -> Option<Si
         _ if serving().any(has_all) => Service::Up,
         _ => Service::RolledBack,
     };
+    let faulty = members.iter().filter(|member| member.is_managed() && member.reach != Reach::Reachable);
+    let faults = faulty.map(|member| HostFault::new(&member.name, Basis::Guard, "broken", "")).collect();
     // A cluster has at least one voter that has started.
     members.iter().any(|member| member.role == Role::Voter).then(|| Situation {
         service,
@@ -68,25 +73,37 @@ fn situation(states: &[State], spares: usize, backup: Option<bool>) -> Option<Si
         spares: (1..=spares).map(|number| format!("spare-{number}")).collect(),
         full: Vec::new(),
         declared: 0,
-        backup: backup.map(|is_newest| Backup { name: "b".to_owned(), is_newest }),
+        id: None,
+        faults,
+        abandons_faulty: false,
         can_start: true,
         can_force: true,
     })
 }
 
-fn check(situation: &Situation) {
+/// `backup`: whether the backup ranks before a survivor, if there is one.
+fn plan(situation: &Situation, backup: Option<bool>) -> Result<Sequence, Impasse> {
+    let survivor = situation.find_survivor().filter(|_| backup != Some(true));
+    let method = situation
+        .find_start_group()
+        .map(|_| Method::Start)
+        .or(survivor.map(|member| Method::Survivor(Some(member.name.clone()))))
+        .or(backup.map(|_| Method::Backup(RestoreSource::Newest)));
+    Sequence::of(situation, method.as_ref())
+}
+
+fn check(situation: &Situation, backup: Option<bool>) {
     let any = |wanted: &dyn Fn(&MemberState) -> bool| situation.members.iter().any(wanted);
-    let has_source =
-        any(&|member| member.can_survive() || member.reach == Reach::Reachable && member.data == Data::DatabaseOnly);
-    match Sequence::of(situation) {
+    match plan(situation, backup) {
         Ok(sequence) => {
-            keeps_the_newest_data(situation, &sequence, has_source);
+            keeps_the_newest_data(situation, &sequence);
             keeps_quorum(situation, &sequence);
             reaches_full_strength_or_says_why(situation, &sequence);
         }
         Err(Impasse::Unreachable(_)) => assert!(any(&|member| member.reach == Reach::Unreachable), "{situation:#?}"),
         Err(Impasse::Unmanaged(_)) => assert!(any(&|member| member.reach == Reach::Unmanaged), "{situation:#?}"),
-        Err(Impasse::NoData) => assert!(!has_source && situation.backup.is_none(), "{situation:#?}"),
+        Err(Impasse::NoData) => assert!(!any(&MemberState::can_survive) && backup.is_none(), "{situation:#?}"),
+        Err(Impasse::Faulty(_)) => assert!(any(&|member| member.reach == Reach::Faulty), "{situation:#?}"),
         Err(Impasse::NoHost) => {
             assert!(situation.spares.is_empty() && !any(&|member| member.reach == Reach::Reachable), "{situation:#?}");
         }
@@ -102,35 +119,31 @@ fn member<'s>(situation: &'s Situation, name: &str) -> Option<&'s MemberState> {
     situation.members.iter().find(|member| member.name == name)
 }
 
-fn keeps_the_newest_data(situation: &Situation, sequence: &Sequence, has_source: bool) {
+fn keeps_the_newest_data(situation: &Situation, sequence: &Sequence) {
     let data = |name: &String| member(situation, name).unwrap().data;
     let others = || situation.members.iter().filter(|member| member.process != Process::Serves);
-    let has_newer = |wanted: Data| others().any(|member| member.reach == Reach::Reachable && member.data == wanted);
-    let holds = match &sequence.quorum {
-        Quorum::Kept => situation.service == Service::Up,
-        Quorum::Start { newest } => {
+    let holds = match &sequence.method {
+        None => situation.service == Service::Up,
+        Some(Method::Start) => {
             let voters = situation.members.iter().filter(|member| member.votes()).count();
             let stale = sequence.start.iter().filter(|host| data(host) == Data::Stale).count();
-            let amnesiac =
-                |member: &MemberState| member.votes() && member.reach == Reach::Reachable && !member.is_intact();
-            data(newest) != Data::Stale
+            let amnesiac = |member: &MemberState| member.votes() && member.is_managed() && !member.is_intact();
+            data(sequence.source.as_ref().unwrap()) != Data::Stale
                 && stale < needed(voters)
                 && others().filter(|member| amnesiac(member)).all(|member| sequence.overrule.contains(&member.name))
         }
-        Quorum::Survivor(host) => {
-            let is_current = |member: &MemberState| member.can_survive() && member.data != Data::Stale;
-            !has_newer(Data::DatabaseOnly) && (data(host) != Data::Stale || !others().any(is_current))
+        Some(Method::Survivor(Some(host))) => {
+            data(host) != Data::Stale || !others().any(|member| member.can_survive() && member.data != Data::Stale)
         }
-        Quorum::Database(host) => data(host) == Data::DatabaseOnly,
-        Quorum::Backup(_) => !has_source || situation.backup.as_ref().unwrap().is_newest,
+        Some(_) => situation.service != Service::Up,
     };
     assert!(holds, "{situation:#?}\n{sequence:#?}");
-    let abandons = |member: &&MemberState| match sequence.quorum {
-        Quorum::Kept | Quorum::Start { .. } => sequence.remove.contains(&member.name),
+    let abandons = |member: &&MemberState| match sequence.method {
+        None | Some(Method::Start) => sequence.remove.contains(&member.name),
         _ => member.role == Role::Voter,
     };
     let is_decided = |member: &MemberState| match member.reach {
-        Reach::Unreachable => false,
+        Reach::Unreachable | Reach::Faulty => false,
         Reach::Unmanaged => member.role == Role::Unstarted,
         _ => true,
     };
@@ -139,7 +152,7 @@ fn keeps_the_newest_data(situation: &Situation, sequence: &Sequence, has_source:
 
 /// Replays the changes under etcd's rules.
 fn keeps_quorum(situation: &Situation, sequence: &Sequence) {
-    if !matches!(sequence.quorum, Quorum::Kept | Quorum::Start { .. }) {
+    if sequence.replaces_cluster() {
         return;
     }
     let names = |wanted: &dyn Fn(&MemberState) -> bool| -> BTreeSet<&String> {
@@ -162,6 +175,7 @@ fn keeps_quorum(situation: &Situation, sequence: &Sequence) {
         assert!(voters.is_subset(&up) && learners.is_empty(), "{situation:#?}\n{sequence:#?}");
         assert!(voters.insert(host) && up.insert(host), "{situation:#?}\n{sequence:#?}");
     }
+    voters.retain(|host| !sequence.retire.contains(host));
     assert!(sequence.replace.is_empty() || voters.len() > 1 && voters.is_subset(&up), "{situation:#?}\n{sequence:#?}");
     let serving: Vec<&String> = voters.intersection(&up).copied().collect();
     assert!(serving.len() >= needed(voters.len()), "{situation:#?}\n{sequence:#?}");
@@ -198,7 +212,7 @@ fn every_combination_of_up_to_three_members_is_planned_safely() {
     }
     for states in &combinations {
         for (spares, backup) in [(0, None), (1, Some(true)), (3, Some(false))] {
-            planned += situation(states, spares, backup).inspect(check).iter().count();
+            planned += situation(states, spares).inspect(|situation| check(situation, backup)).iter().count();
         }
     }
     assert!(planned > 300_000, "{planned}");
@@ -217,15 +231,16 @@ proptest! {
         backup in any::<Option<bool>>(),
         cuts in prop::collection::vec((1_usize..=2, 3_usize..=5), 0..5),
     ) {
-        if let Some(mut situation) = situation(&states, spares, backup) {
+        if let Some(mut situation) = situation(&states, spares) {
             situation.cuts = cuts.into_iter().map(|(from, to)| (host(from), host(to))).collect();
-            check(&situation);
+            check(&situation, backup);
         }
     }
 }
 
 fn described(situation: &Situation) -> String {
-    Sequence::of(situation).map_or_else(|impasse| format!("{impasse:?}"), |sequence| sequence.describe("the backup"))
+    plan(situation, Some(false))
+        .map_or_else(|impasse| format!("{impasse:?}"), |sequence| sequence.describe("the backup"))
 }
 
 #[test]
@@ -244,38 +259,32 @@ fn mixed_faults_get_the_sequence_that_an_operator_would_choose() {
         ),
         ([voter(Serves, Stale), voter(Serves, Stale), voter(Stopped, Current)], "rebuild from etcd-3,"),
         (
-            [voter(Waits, Stale), voter(Crashes, DatabaseOnly), away(Reach::Dead)],
-            "the database of etcd-2 on etcd-1, etcd-2 and spare-1,",
-        ),
-        (
             [voter(Crashes, Damaged), voter(Waits, Absent), away(Reach::Dead)],
             "restore the backup on etcd-1, etcd-2 and spare-1,",
         ),
         ([voter(Waits, Current), voter(Crashes, Damaged), away(Reach::Unreachable)], "Unreachable([\"etcd-3\"])"),
         ([SOUND, SOUND, unstarted], "will replace etcd-3,"),
     ] {
-        let found = described(&situation(&states, 1, Some(false)).unwrap());
+        let found = described(&situation(&states, 1).unwrap());
         assert!(found.contains(wanted), "{states:?}: {found}");
     }
 }
 
 #[test]
 fn one_of_two_sites_without_a_link_continues() {
-    let mut situation = situation(&[voter(Process::Waits, Data::Current); 4], 0, None).unwrap();
-    assert!(matches!(Sequence::of(&situation), Err(Impasse::NoLeader(_))));
+    let mut situation = situation(&[voter(Process::Waits, Data::Current); 4], 0).unwrap();
+    assert!(matches!(plan(&situation, None), Err(Impasse::NoLeader(_))));
     situation.cuts = [(1, 3), (1, 4), (2, 3), (2, 4)].map(|(from, to)| (host(from), host(to))).into();
-    let sequence = Sequence::of(&situation).unwrap();
-    assert_eq!((&sequence.quorum, &sequence.voters), (&Quorum::Survivor(host(1)), &vec![host(1), host(2)]));
+    let sequence = plan(&situation, None).unwrap();
+    assert_eq!((&sequence.source, &sequence.voters), (&Some(host(1)), &vec![host(1), host(2)]));
     assert_eq!(sequence.gaps, [Gap::CutOff(vec![host(3), host(4)]), Gap::Hosts(2)]);
 }
 
 #[test]
 fn the_data_of_a_survivor_with_a_full_disk_moves_to_other_hosts() {
     let states = [voter(Process::Waits, Data::Current), away(Reach::Dead), away(Reach::Dead)];
-    let plan =
-        |spares| Sequence::of(&Situation { full: vec![host(1)], ..situation(&states, spares, None).unwrap() }).unwrap();
-    let moved = plan(2);
-    assert_eq!((moved.quorum, moved.voters.len()), (Quorum::Database(host(1)), 2));
-    assert_eq!(moved.gaps[0], Gap::DiskFull(vec![host(1)]));
-    assert_eq!(plan(0).quorum, Quorum::Survivor(host(1)));
+    let full = |spares| Situation { full: vec![host(1)], ..situation(&states, spares).unwrap() };
+    assert!(full(2).find_survivor().is_none() && full(0).find_survivor().is_some());
+    let moved = Sequence::of(&full(2), Some(&Method::Copy(Some(host(1))))).unwrap();
+    assert_eq!((moved.voters.len(), &moved.gaps[0]), (2, &Gap::DiskFull(vec![host(1)])));
 }

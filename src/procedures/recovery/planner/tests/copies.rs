@@ -2,11 +2,12 @@
 
 use super::*;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::host::service::ServiceSeen;
 use crate::op::copy::SetAsideData;
 
-fn recommended(choices: &Choices) -> Option<(Way, &str, String)> {
+fn recommended(choices: &Choices) -> Option<(&str, &str, String)> {
     let choice = &choices.all[choices.recommended?];
-    Some((choice.way, choice.command.as_str(), choice.loses()))
+    Some((choice.method.name(), choice.command.as_str(), choice.loses()))
 }
 
 /// The data of member `number` that was moved aside.
@@ -39,12 +40,12 @@ fn a_damaged_copy_is_not_started_and_a_sound_database_is_restored() {
     ]);
     let choices = all.choices(&cluster(), &[backup(400)], None);
     assert!(choices.all[0].refusal().unwrap().contains("no voter has intact data"));
-    let wanted = (Way::FromCopy, "etcdops recover --from-copy etcd-2", "nothing".to_owned());
+    let wanted = ("from-copy", "etcdops recover --from-copy etcd-2", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
 
     let none = [1, 2, 3].map(|number| broken(number, "database: page 45: calls itself page 7", false));
     let choices = found(&none).choices(&cluster(), &[backup(400)], None);
-    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some(Way::FromBackup), "nothing whole is left on the disks");
+    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("from-backup"), "nothing whole is left on the disks");
 }
 
 /// Every host has got a new address: enough intact copies, and no quorum ever.
@@ -65,7 +66,7 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
         &start,
         "http://10.77.0.111:2380, http://10.77.0.112:2380, http://10.77.0.113:2380, which no host has any more",
     );
-    let wanted = (Way::FromCopy, "etcdops recover --from-copy etcd-1", "nothing".to_owned());
+    let wanted = ("from-copy", "etcdops recover --from-copy etcd-1", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted.clone()));
 
     // What only the logs have comes back as well, from the copy that has most of it.
@@ -74,10 +75,7 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
         moved(number).map(|moved| CopySeen { sound_database: true, lost_address: moved.lost_address, ..behind })
     };
     let choices = found(&[behind(1, 40), behind(2, 50), behind(3, 50)]).choices(&cluster(), &[], None);
-    assert_eq!(
-        recommended(&choices),
-        Some((Way::FromCopy, "etcdops recover --from-copy etcd-2", "nothing".to_owned()))
-    );
+    assert_eq!(recommended(&choices), Some(("from-copy", "etcdops recover --from-copy etcd-2", "nothing".to_owned())));
 
     // The same before the first key was written: etcd itself calls that revision 1.
     let unused = |number: u64| moved(number).map(|copy| CopySeen { revision: 0, ..copy });
@@ -88,7 +86,7 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
     // Two that are at their old addresses are a quorum, and the third does not need a recovery.
     let still = |number| Some(CopySeen { sound_database: true, consistent_index: 50, ..copy(number, 50, 50) });
     let choices = found(&[moved(1), still(2), still(3)]).choices(&cluster(), &[], None);
-    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some(Way::Start));
+    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
 }
 
 /// A restore left its log in another place than the one that the unit names.
@@ -104,12 +102,12 @@ fn old_data_that_fits_the_log_is_put_back() {
         })
     };
     let choices = found(&[restored(1), restored(2), restored(3)]).choices(&cluster(), &[backup(300)], None);
-    let wanted = (Way::PutBack, "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing".to_owned());
+    let wanted = ("put-back", "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
     let what = &choices.all[choices.recommended.unwrap()].what;
     assert_contains(what, "/var/lib/etcd/default.1 on etcd-1 (matches the WAL)");
     let alone = found(&[restored(1), Some(empty()), Some(empty())]).choices(&cluster(), &[], None);
-    assert!(alone.all.iter().all(|choice| choice.way != Way::PutBack), "one is no quorum");
+    assert!(alone.all.iter().all(|choice| choice.method.name() != "put-back"), "one is no quorum");
 }
 
 /// A lease grant creates no revision, and etcd 3.4 leaves it unapplied even after a clean stop.
@@ -120,7 +118,7 @@ fn unapplied_requests_do_not_hide_the_loss_of_old_data() {
             |number| Some(CopySeen { beside: vec![SetAsideData { unapplied: 1, ..old(number, 8) }], ..empty() });
         let record = LastKnown { revision: Some(seen), ..LastKnown::default() };
         let choices = found(&[moved(1), moved(2), moved(3)]).choices(&cluster(), &[], Some(&record));
-        choices.all.iter().find(|choice| choice.way == Way::PutBack).unwrap().loses()
+        choices.all.iter().find(|choice| choice.method.name() == "put-back").unwrap().loses()
     };
     assert_eq!(loses(7), "nothing");
     assert_eq!(loses(8), "any writes after revision 7 that the old WAL lacks");
@@ -147,23 +145,31 @@ fn members_that_never_started_are_counted_and_not_waited_for() {
     let choices = found(&[grown(1, 3), grown(2, 3), grown(3, 3)]).choices(&cluster(), &[], None);
     let start = choices.all[0].refusal().unwrap();
     assert!(start.starts_with("3 of 6 voters intact, 4 needed"), "{start}");
-    let wanted = (Way::FromSurvivor, "etcdops recover --from-survivor etcd-1", "nothing".to_owned());
+    let wanted = ("from-survivor", "etcdops recover --from-survivor etcd-1", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
     let choices = found(&[grown(1, 2), grown(2, 2), grown(3, 2)]).choices(&cluster(), &[], None);
-    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some(Way::Start), "3 of 5 are enough");
+    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"), "3 of 5 are enough");
 }
 
 #[test]
 fn a_way_that_has_just_failed_is_not_recommended_again() {
-    let mut choices = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), None]).choices(&cluster(), &[], None);
-    let tried = |hosts: &[&str]| Tried {
-        way: Way::Start,
-        hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
-        words: "this was tried at 03:12 UTC and failed".to_owned(),
+    let mut findings = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), None]);
+    findings.services.insert("etcd-1".to_owned(), ServiceSeen { exists: true, ..ServiceSeen::default() });
+    let mut after_failure_on = |hosts: &[&str]| {
+        findings.failed_attempts = vec![FailedAttempt {
+            run: "2026-11-20-1304-k3f9".parse().unwrap(),
+            hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
+            stayed_full: false,
+            errors: [("etcd-1".to_owned(), "etcd exited".to_owned())].into(),
+        }];
+        findings.choices(&cluster(), &[], None)
     };
-    choices.leave_out(&[tried(&["etcd-1"])]);
-    assert_eq!(choices.recommended, Some(0), "etcd-2 is there now as well");
-    choices.leave_out(&[tried(&["etcd-1", "etcd-2", "etcd-3"])]);
+    assert_eq!(
+        after_failure_on(&["etcd-1", "etcd-3"]).recommended,
+        Some(0),
+        "the loss of etcd-3 may have been the cause"
+    );
+    let choices = after_failure_on(&["etcd-1"]);
     assert_eq!(choices.recommended, None);
     assert!(choices.all[0].failed.is_some());
 }
@@ -180,15 +186,15 @@ fn a_majority_that_has_forgotten_is_not_started() {
     let choices = found(&copies).choices(&cluster(), &[], None);
     let refused = choices.all[0].refusal().unwrap();
     assert!(refused.starts_with("etcd-2 and etcd-3 lack entries"), "{refused}");
-    let wanted = (Way::FromSurvivor, "etcdops recover --from-survivor etcd-1", "nothing".to_owned());
+    let wanted = ("from-survivor", "etcdops recover --from-survivor etcd-1", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
 
     // One that lags needs the vote of another one that has all.
     let complete = CopySeen { unapplied: 16, ..copy(3, 90, 106) };
     let choices = found(&[Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), Some(complete)]).choices(&cluster(), &[], None);
-    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some(Way::Start));
+    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
     let choices = found(&[Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), None]).choices(&cluster(), &[], None);
-    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some(Way::Start));
+    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
 }
 
 /// The cluster serves, and knows less than it did.
@@ -218,18 +224,20 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
     let all = begun_again(Some(old));
     let fallen = all.revision_drop(&cluster(), None).unwrap();
     assert_eq!((fallen.now, fallen.highest), (1, 101));
-    let choices = all.ways_to_old_data(fallen, &cluster(), &[backup(50)]);
-    let reported: Vec<(Way, String)> = choices.all.iter().map(|choice| (choice.way, choice.loses())).collect();
-    let unmounted =
-        "writes that only etcd-2 and etcd-3 had. No data was found on etcd-2 and etcd-3. Check for unmounted disks.";
-    assert_eq!(reported[0], (Way::FromCopy, unmounted.to_owned()));
-    assert_eq!(choices.all[1].way, Way::FromBackup);
-    assert_eq!((choices.recommended, choices.better), (None, None), "a person decides");
+    let choices = all.choices(&cluster(), &[backup(50)], None);
+    let reported: Vec<(&str, String)> =
+        choices.all.iter().map(|choice| (choice.method.name(), choice.loses())).collect();
+    assert_eq!(reported[0].0, "from-copy");
+    assert_contains(&reported[0].1, "any writes to etcd-2 and etcd-3 since they lost data");
+    assert_eq!(reported[1].0, "from-backup");
+    assert_eq!((choices.recommended, &choices.better), (None, &None), "--yes takes none of them");
+    assert_contains(&choices.preferred().unwrap().what, "rebuild from etcd-1");
 
     // Only the record knows it.
     let all = begun_again(None);
     assert_eq!(all.revision_drop(&cluster(), None), None);
-    let choices = all.ways_to_old_data(RevisionDrop { now: 1, highest: 101 }, &cluster(), &[]);
+    let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(101), ..LastKnown::default() };
+    let choices = all.choices(&cluster(), &[], Some(&record));
     let better = choices.better.unwrap();
     assert_contains(&better, "etcdops stop etcd-2 etcd-3 --accept quorum");
 }
@@ -246,19 +254,23 @@ fn followers_that_serve_the_old_data_are_offered_as_sources() {
             host: Some(format!("etcd-{number}")),
             standing: Standing::Healthy,
             revision: Some(revision),
+            raft_index: Some(29),
+            member: Some(member(number)),
             ..MemberSeen::without_answer(&format!("http://etcd-{number}:2379"))
         };
         let mut all = found(&members().map(running).collect::<Vec<_>>());
         all.evidence.observed.cluster_id = Some(Id(9));
         all.evidence.observed.members = members().map(serving).collect();
-        let choices = all.ways_to_old_data(RevisionDrop { now: 11, highest: 21 }, &cluster(), &[]);
-        assert_eq!(choices.recommended, None);
-        let advises_stop = choices.better.as_ref().is_some_and(|advice| advice.ends_with("etcdops stop etcd-1"));
-        assert_eq!(advises_stop, !choices.all.is_empty());
-        choices.all.iter().map(|choice| choice.way).collect::<Vec<_>>()
+        (all.evidence.observed.leader, all.evidence.observed.quorum_proved) = (Some(Id(2)), true);
+        let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(21), ..LastKnown::default() };
+        let choices = all.choices(&cluster(), &[], Some(&record));
+        let fences_first =
+            choices.preferred().is_some_and(|full| full.what.contains("fence etcd-1, etcd-2 and etcd-3"));
+        assert_eq!(fences_first, !choices.all.is_empty());
+        choices.all.iter().map(|choice| choice.method.name()).collect::<Vec<_>>()
     };
-    assert_eq!(list_sources([21, 11, 21]), [Way::FromCopy; 2]);
-    assert_eq!(list_sources([12, 11, 12]), [], "a write between two queries is not the old data");
+    assert_eq!(list_sources([21, 11, 21]), ["from-copy"; 2]);
+    assert_eq!(list_sources([12, 11, 12]), [""; 0], "a write between two queries is not the old data");
 }
 
 /// Its data is in place on all hosts and has never been started.
@@ -270,13 +282,13 @@ fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
     };
     let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(191), ..LastKnown::default() };
     let choices = found(&[restored(1), restored(2), restored(3)]).choices(&cluster(), &[backup(151)], Some(&record));
-    let wanted = (Way::PutBack, "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing".to_owned());
+    let wanted = ("put-back", "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
 
     // Without the old data only the restored data can be started, which is not done without a question.
     let alone = |number| restored(number).map(|copy| CopySeen { beside: Vec::new(), ..copy });
     let choices = found(&[alone(1), alone(2), alone(3)]).choices(&cluster(), &[], Some(&record));
-    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some(Way::Start));
+    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
     assert_eq!(choices.without_loss(), None);
 }
 
@@ -301,8 +313,8 @@ fn sound(number: u64, commit: u64, revision: u64) -> CopySeen {
     CopySeen { sound_database: true, revision, ..copy(number, commit, commit) }
 }
 
-fn ways(choices: &Choices) -> Vec<Way> {
-    choices.all.iter().filter(|choice| choice.refused.is_none()).map(|choice| choice.way).collect()
+fn ways(choices: &Choices) -> Vec<&str> {
+    choices.all.iter().filter(|choice| choice.refused.is_none()).map(|choice| choice.method.name()).collect()
 }
 
 /// Its disk was not mounted when etcd started, another host is off, and a third was emptied.
@@ -313,7 +325,7 @@ fn a_copy_without_a_key_is_no_data_if_the_cluster_had_some() {
     let off = found(&[Some(blank.clone()), None, Some(empty())]);
     for (backups, record) in [(vec![backup(3000)], None), (vec![backup(3000)], Some(&record))] {
         let choices = off.choices(&cluster(), &backups, record);
-        assert_eq!((ways(&choices), choices.recommended), (vec![Way::FromBackup], None));
+        assert_eq!((ways(&choices), choices.recommended), (vec!["from-backup"], None));
     }
     let better = off.choices(&cluster(), &[], Some(&record)).better.unwrap();
     assert_contains(&better, "Start etcd-2 if you can. No other host has intact data");
@@ -322,11 +334,11 @@ fn a_copy_without_a_key_is_no_data_if_the_cluster_had_some() {
     let on = found(&[Some(blank.clone()), Some(sound(2, 3400, 3411)), Some(empty())]);
     let choices = on.choices(&cluster(), &[backup(3000)], Some(&record));
     let survivor = &choices.all[choices.recommended.unwrap()];
-    assert_eq!((survivor.way, survivor.from.as_deref()), (Way::FromSurvivor, Some("etcd-2")));
+    assert_eq!((survivor.method.name(), survivor.method.source()), ("from-survivor", Some("etcd-2")));
     assert_contains(&survivor.loses(), "No data was found on etcd-1 and etcd-3");
 
     let new = found(&[Some(sound(1, 4, 1)), Some(sound(2, 4, 1)), None]);
-    assert_eq!(recommended(&new.choices(&cluster(), &[], None)).map(|(way, ..)| way), Some(Way::Start));
+    assert_eq!(recommended(&new.choices(&cluster(), &[], None)).map(|(way, ..)| way), Some("start"));
 }
 
 #[test]
@@ -344,7 +356,7 @@ fn nothing_is_lost_is_said_only_if_no_host_lost_its_data() {
 fn nothing_is_recommended_if_a_way_for_a_person_to_decide_loses_less() {
     let aside = |number| Some(CopySeen { beside: vec![old(number, 5)], ..empty() });
     let choices = found(&[aside(1), None, aside(3)]).choices(&cluster(), &[backup(998)], None);
-    assert_eq!(ways(&choices), [Way::FromBackup, Way::PutBack]);
+    assert_eq!(ways(&choices), ["from-backup", "put-back"]);
     assert_eq!(choices.recommended, None);
 }
 
@@ -363,16 +375,16 @@ fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommende
     let both = found(&[1, 2, 3].map(|number| aside(vec![after(number), before(number)])));
     for record in [None, Some(record(8, 50)), Some(record(9, 41))] {
         let choices = both.choices(&cluster(), &[backup(40)], record.as_ref());
-        let wanted = (Way::PutBack, "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing".to_owned());
+        let wanted = ("put-back", "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing".to_owned());
         assert_eq!(recommended(&choices), Some(wanted));
         assert_contains(&choices.all[choices.recommended.unwrap()].what, "/srv/after on etcd-1");
-        assert_eq!(ways(&choices), [Way::PutBack, Way::FromBackup], "the older data is not offered");
+        assert_eq!(ways(&choices), ["put-back", "from-backup"], "the older data is not offered");
     }
 
     // Nothing is left of the newer data.
     let older = found(&[1, 2, 3].map(|number| aside(vec![before(number)])));
     let choices = older.choices(&cluster(), &[backup(40)], Some(&record(9, 41)));
-    let put_back = choices.all.iter().find(|choice| choice.way == Way::PutBack).unwrap();
+    let put_back = choices.all.iter().find(|choice| choice.method.name() == "put-back").unwrap();
     assert_eq!(put_back.loses(), "writes that only cluster 9 has, which may be newer");
     assert_contains(&put_back.what, "the old data of cluster 8 (revision 50, last written 1970-01-01 00:00 UTC)");
     assert_contains(&put_back.command, "etcdops run recover-put-back --set of_cluster=8 --set hosts=");

@@ -1,23 +1,12 @@
-//! The planner: maps a [`Situation`] to the work that regains quorum, repairs the members and grows the cluster back.
+//! Completes a method that regains quorum with the work that repairs the members and grows the cluster back.
+
+use serde_json::{Value, json};
 
 use super::states::{Data, MemberState, Process, Reach, Role, Service, Situation};
-use crate::cluster::model::needed;
+use super::{Basis, Goal, HostFault};
+use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::Explanation;
-
-/// How the cluster gets its quorum.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Quorum {
-    #[default]
-    Kept,
-    /// The intact voters are started. `newest` has the current member list.
-    Start {
-        newest: String,
-    },
-    Survivor(String),
-    /// All voters are restored from the database on this host.
-    Database(String),
-    Backup(String),
-}
+use crate::procedures::recovery::method::Method;
 
 /// Why the cluster does not reach full strength.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +17,7 @@ pub enum Gap {
     /// These hosts cannot connect to the others.
     CutOff(Vec<String>),
     DiskFull(Vec<String>),
+    Faulty(Vec<HostFault>),
     /// etcd runs there with intact data, and is unhealthy for another reason.
     Unhealthy(Vec<String>),
     /// This number of further hosts is needed.
@@ -40,6 +30,8 @@ pub enum Impasse {
     /// These hosts may have newer data, and are not declared dead.
     Unreachable(Vec<String>),
     Unmanaged(Vec<String>),
+    /// The operator must repair these hosts or abandon them.
+    Faulty(Vec<HostFault>),
     /// A quorum runs on these hosts and is connected, but elects no leader.
     NoLeader(Vec<String>),
     /// No data directory is usable, and there is no backup.
@@ -59,17 +51,29 @@ pub enum Impasse {
 /// The work of one full recovery. Its fields are in the order in which the work is done.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sequence {
+    /// The hosts that respond in place of the cluster with the newest data. They are fenced in a run of their own, and
+    /// the rest is then planned again.
+    pub fence_first: Vec<String>,
     /// The hosts with writes of a history that has ended. They are fenced and backed up.
     pub save: Vec<String>,
-    pub quorum: Quorum,
+    /// The hosts on which `force-new-cluster` is left from an interrupted recovery.
+    pub unforce: Vec<String>,
+    /// How the cluster regains quorum. `None`: it has quorum.
+    pub method: Option<Method>,
+    /// The host whose data that method keeps.
+    pub source: Option<String>,
     /// The hosts whose data must not count toward a quorum. They are fenced before quorum is regained.
     pub overrule: Vec<String>,
     /// The hosts on which a hung process is stopped. They are also in `start`.
     pub restart: Vec<String>,
     pub start: Vec<String>,
     pub remove: Vec<String>,
+    /// The database has reached its quota.
+    pub defragment: bool,
     pub promote: Vec<String>,
     pub join: Vec<String>,
+    /// Members that serve on abandoned hosts. They are removed after their successors have joined.
+    pub retire: Vec<String>,
     /// Members that still serve, but could not start again. Each is removed and joins again before the next one.
     pub replace: Vec<String>,
     /// The voters that serve in the end.
@@ -78,6 +82,15 @@ pub struct Sequence {
     pub spares: Vec<String>,
     /// The hosts that lose their member.
     pub departed: Vec<String>,
+    /// The faults of those hosts.
+    pub abandoned: Vec<HostFault>,
+    /// All faulty hosts that get no member. Their disks are not written to.
+    pub without: Vec<String>,
+    /// The hosts that are used although a run has just failed there.
+    pub retried: Vec<HostFault>,
+    /// An earlier recovery has yet to be closed.
+    pub is_unfinished: bool,
+    pub loss: Loss,
     /// The hosts whose damaged data may be newer than the backup that is restored.
     pub salvageable: Vec<String>,
     /// The number of voters at full strength.
@@ -86,31 +99,87 @@ pub struct Sequence {
 }
 
 impl Sequence {
-    pub fn of(situation: &Situation) -> Result<Self, Impasse> {
-        let mut sequence = match situation.service {
-            Service::Up => revive(situation),
-            Service::Down => start(situation)?.map_or_else(|| rebuild(situation), Ok)?,
-            Service::RolledBack => rebuild(situation)?,
+    /// `method`: the best one that regains quorum, if there is one.
+    pub(super) fn of(situation: &Situation, method: Option<&Method>) -> Result<Self, Impasse> {
+        let mut sequence = match (situation.service, method, situation.find_start_group()) {
+            (Service::Up, ..) => revive(situation),
+            (_, Some(Method::Start), Some((newest, voters))) => start(situation, newest, voters)?,
+            _ => rebuild(situation, method)?,
         };
+        if sequence.voters.is_empty() {
+            return Err(Impasse::NoHost);
+        }
         sequence.spares = situation.spares.iter().filter(|host| sequence.voters.contains(host)).cloned().collect();
+        sequence.abandoned = situation.list_faults_on(&sequence.departed);
+        let unused = situation.faults.iter().map(|fault| &fault.host).filter(|host| !sequence.voters.contains(host));
+        sequence.without = unused.cloned().collect();
+        sequence.retried = situation.list_faults_on(&sequence.voters);
+        sequence.retried.retain(|fault| fault.basis == Basis::FailedRun);
         Ok(sequence)
     }
 
     /// Whether there is nothing to do but the backup.
     pub fn is_empty(&self) -> bool {
-        let work = [&self.save, &self.start, &self.remove, &self.promote, &self.join, &self.replace];
-        self.quorum == Quorum::Kept && work.iter().all(|hosts| hosts.is_empty())
+        let work = [
+            &self.save,
+            &self.unforce,
+            &self.start,
+            &self.remove,
+            &self.promote,
+            &self.join,
+            &self.retire,
+            &self.replace,
+        ];
+        let is_blocked = self.has_members_down();
+        self.method.is_none()
+            && work.iter().all(|hosts| hosts.is_empty())
+            && (is_blocked || !self.defragment && !self.is_unfinished)
+    }
+
+    /// Whether some members stay down, which prevents all work but a start.
+    fn has_members_down(&self) -> bool {
+        !self.gaps.is_empty() && !matches!(self.gaps.last(), Some(Gap::Hosts(_)))
+    }
+
+    pub fn replaces_cluster(&self) -> bool {
+        !matches!(self.method, None | Some(Method::Start))
+    }
+
+    /// The parameters of the runbook. The caller adds the backup, because it may have to fetch or take it first.
+    pub fn parameters(&self, goal: &Goal) -> Vec<(&'static str, Value)> {
+        let (quorum, source) = match &self.method {
+            None => ("kept", None),
+            Some(Method::Start) => ("start", self.source.as_ref()),
+            Some(Method::Survivor(_)) => ("survivor", self.source.as_ref()),
+            Some(_) => ("backup", None),
+        };
+        let (advice, command) = self.gaps.first().map(|gap| gap.advice(self.size, goal)).unzip();
+        vec![
+            ("quorum", json!(quorum)),
+            ("source", json!(source)),
+            ("voters", json!(self.voters)),
+            ("save", json!(self.save)),
+            ("unforce", json!(self.unforce)),
+            ("overrule", json!(self.overrule)),
+            ("restart", json!(self.restart)),
+            ("start", json!(self.start)),
+            ("remove", json!(self.remove)),
+            ("defragment", json!((self.defragment && !self.has_members_down()).then_some(true))),
+            ("promote", json!(self.promote)),
+            ("join", json!(self.join)),
+            ("retire", json!(self.retire)),
+            ("replace", json!(self.replace)),
+            ("departed", json!(self.departed)),
+            ("without", json!(self.without)),
+            ("spares", json!(self.spares)),
+            ("warnings", json!(self.warnings())),
+            ("advice", json!(advice)),
+            ("advice_command", json!(command)),
+        ]
     }
 }
 
 impl Situation {
-    fn names(&self, wanted: impl Fn(&MemberState) -> bool) -> Vec<String> {
-        let mut names: Vec<String> =
-            self.members.iter().filter(|member| wanted(member)).map(|member| member.name.clone()).collect();
-        names.sort();
-        names
-    }
-
     /// An unstarted voter without a host is a leftover, and does not raise the size.
     fn size(&self) -> usize {
         let counts = |member: &&MemberState| member.votes() && !is_leftover(member);
@@ -119,7 +188,7 @@ impl Situation {
 
     /// The hosts that can take a new member: those of `members`, then those of former members, then spare hosts.
     fn free_hosts(&self, members: &[String]) -> Vec<String> {
-        let removed = self.names(|member| member.role == Role::Removed && member.reach == Reach::Reachable);
+        let removed = self.names(|member| member.role == Role::Removed && member.is_managed());
         [members, &removed, &self.spares].concat()
     }
 
@@ -129,7 +198,10 @@ impl Situation {
         for host in hosts {
             if voters.len() >= size {
                 break;
-            } else if !self.full.contains(&host) && voters.iter().all(|voter| self.are_linked(voter, &host)) {
+            } else if !self.full.contains(&host)
+                && !self.is_blocked(&host)
+                && voters.iter().all(|voter| self.are_linked(voter, &host))
+            {
                 voters.push(host.clone());
                 added.push(host);
             } else {
@@ -156,47 +228,40 @@ fn revive(situation: &Situation) -> Sequence {
         ..Sequence::default()
     };
     repair(situation, &mut sequence);
-    if sequence.voters.len() > 1 && !sequence.gaps.iter().any(|gap| !matches!(gap, Gap::Hosts(_))) {
+    if sequence.voters.len() > 1 && !sequence.has_members_down() {
         let is_doomed = |member: &MemberState| member.reach == Reach::Reachable && member.data == Data::Damaged;
-        sequence.replace = situation.names(|member| serves(member) && is_doomed(member));
+        sequence.replace =
+            situation.names(|member| serves(member) && is_doomed(member) && !situation.is_blocked(&member.name));
     }
     sequence
 }
 
-/// Regains quorum without loss, if enough intact voters can reach one that has all data. Stale voters must be too few
-/// to elect each other.
-fn start(situation: &Situation) -> Result<Option<Sequence>, Impasse> {
-    let needed = needed(situation.members.iter().filter(|member| member.votes()).count());
-    let group = |leader: &MemberState| {
-        situation.names(|member| member.can_start() && situation.are_linked(&leader.name, &member.name))
-    };
-    let mut current = situation.members.iter().filter(|member| member.can_start() && member.data != Data::Stale);
-    let stale = situation.names(|member| member.can_start() && member.data == Data::Stale);
-    let found = current.find(|leader| group(leader).len() >= needed);
-    let Some(leader) = found.filter(|_| situation.can_start && stale.len() < needed) else { return Ok(None) };
-    let voters = group(leader);
+/// Regains quorum by starting `voters`. `newest` has the current member list.
+fn start(situation: &Situation, newest: &MemberState, voters: Vec<String>) -> Result<Sequence, Impasse> {
     if situation.names(|member| voters.contains(&member.name) && member.process != Process::Waits).is_empty() {
         return Err(Impasse::NoLeader(voters));
     }
     let mut sequence = Sequence {
-        quorum: Quorum::Start { newest: leader.name.clone() },
+        method: Some(Method::Start),
+        source: Some(newest.name.clone()),
         // A member that has lost its data would vote under its old ID.
-        overrule: situation.names(|member| is_lost(member) && member.reach == Reach::Reachable),
+        overrule: situation
+            .names(|member| member.is_managed() && (is_lost(member) || member.votes() && !member.is_intact())),
         restart: situation.names(|member| voters.contains(&member.name) && member.process == Process::Hangs),
         start: voters.clone(),
         voters,
         ..Sequence::default()
     };
     repair(situation, &mut sequence);
-    Ok(Some(sequence))
+    Ok(sequence)
 }
 
 /// Whether the member cannot return as it is. A learner that is down has nothing that is worth keeping.
 fn is_lost(member: &MemberState) -> bool {
     let is_unusable = match member.reach {
-        Reach::Dead | Reach::Uninstalled => true,
+        Reach::Dead | Reach::Uninstalled | Reach::Abandoned => true,
         Reach::Reachable => !member.can_start(),
-        Reach::Unreachable => false,
+        Reach::Unreachable | Reach::Faulty => false,
         Reach::Unmanaged => is_leftover(member),
     };
     is_unusable && member.role != Role::Removed && member.process != Process::Serves
@@ -215,6 +280,7 @@ fn repair(situation: &Situation, sequence: &mut Sequence) {
     let (cut_off, unhealthy) = down(Reach::Reachable).into_iter().partition(is_cut_off);
     sequence.add_gap(Gap::Unreachable, down(Reach::Unreachable));
     sequence.add_gap(Gap::Unmanaged, down(Reach::Unmanaged));
+    sequence.add_gap(Gap::Faulty, situation.list_faults_on(&down(Reach::Faulty)));
     sequence.add_gap(Gap::CutOff, cut_off);
     sequence.add_gap(Gap::Unhealthy, unhealthy);
     // Most etcd versions accept no new member while another one is down.
@@ -224,6 +290,8 @@ fn repair(situation: &Situation, sequence: &mut Sequence) {
     sequence.remove = situation.names(is_lost);
     sequence.promote = situation.names(|member| member.role == Role::Learner && member.process == Process::Serves);
     sequence.voters.extend(sequence.promote.iter().cloned());
+    sequence.retire = situation.names(|member| member.reach == Reach::Abandoned && member.process == Process::Serves);
+    sequence.voters.retain(|host| !sequence.retire.contains(host));
     let rejoins = |member: &MemberState| is_lost(member) && member.reach == Reach::Reachable;
     // Somebody has begun to add these, so they join even if the cluster grows.
     let learners = situation.names(|member| rejoins(member) && member.role == Role::Learner);
@@ -236,11 +304,10 @@ fn repair(situation: &Situation, sequence: &mut Sequence) {
     sequence.close(situation, skipped);
 }
 
-/// Builds a new cluster from the newest source.
-fn rebuild(situation: &Situation) -> Result<Sequence, Impasse> {
+/// Builds a new cluster with this method.
+fn rebuild(situation: &Situation, method: Option<&Method>) -> Result<Sequence, Impasse> {
     let may_be_newer = |reach: Reach| situation.names(|member| member.role == Role::Voter && member.reach == reach);
-    let quorum = source(situation);
-    if quorum == Err(Impasse::Disputed) {
+    if method.is_none() && situation.service == Service::RolledBack {
         return Err(Impasse::Disputed);
     }
     let (unmanaged, unreachable) = (may_be_newer(Reach::Unmanaged), may_be_newer(Reach::Unreachable));
@@ -250,14 +317,28 @@ fn rebuild(situation: &Situation) -> Result<Sequence, Impasse> {
     if !unreachable.is_empty() {
         return Err(Impasse::Unreachable(unreachable));
     }
-    let mut sequence = Sequence { quorum: quorum?, size: situation.size(), ..Sequence::default() };
+    let is_kept =
+        |member: &MemberState| member.votes() && member.reach != Reach::Abandoned && !situation.abandons_faulty;
+    let faulty = situation.names(|member| is_kept(member) && situation.is_blocked(&member.name));
+    if !faulty.is_empty() {
+        return Err(Impasse::Faulty(situation.list_faults_on(&faulty)));
+    }
+    let method = method.ok_or(Impasse::NoData)?;
+    let mut sequence = Sequence { method: Some(method.clone()), size: situation.size(), ..Sequence::default() };
     let reachable =
         |wanted: fn(&MemberState) -> bool| situation.names(|member| member.reach == Reach::Reachable && wanted(member));
-    if matches!(sequence.quorum, Quorum::Backup(_)) {
-        sequence.salvageable = reachable(|member| member.data == Data::Damaged);
+    if matches!(method, Method::Backup(_)) {
+        sequence.salvageable = situation.names(|member| member.is_managed() && member.data == Data::Damaged);
+    } else {
+        sequence.source = method.source().map(str::to_owned);
+    }
+    // A follower that is ahead of its leader could not rejoin after the stop for a backup.
+    let serving = situation.names(|member| member.process == Process::Serves);
+    if sequence.source.as_ref().is_some_and(|source| serving.contains(source)) {
+        sequence.fence_first = serving;
     }
     let mut hosts = [reachable(MemberState::votes), reachable(|member| member.role == Role::Learner)].concat();
-    if let Quorum::Survivor(survivor) = &sequence.quorum {
+    if let Method::Survivor(Some(survivor)) = method {
         hosts.retain(|host| host != survivor);
         sequence.overrule = hosts.clone();
         sequence.voters.push(survivor.clone());
@@ -268,41 +349,12 @@ fn rebuild(situation: &Situation) -> Result<Sequence, Impasse> {
         hosts.sort_by_key(|host| std::cmp::Reverse(links(host)));
     }
     let (_, skipped) = situation.fill(&mut sequence.voters, situation.free_hosts(&hosts), sequence.size);
-    if sequence.voters.is_empty() {
-        return Err(Impasse::NoHost);
-    }
     sequence.close(situation, skipped);
     Ok(sequence)
 }
 
-/// The source with the newest data.
-fn source(situation: &Situation) -> Result<Quorum, Impasse> {
-    let find = |wanted: fn(&MemberState) -> bool| {
-        let usable = |member: &&MemberState| member.reach == Reach::Reachable && member.process != Process::Serves;
-        situation.members.iter().filter(usable).find(|member| wanted(member))
-    };
-    let database = find(|member| member.data == Data::DatabaseOnly);
-    // The voters that serve older data are stale, so another stale one is no gain.
-    let survivor = find(MemberState::can_survive)
-        .filter(|survivor| situation.service == Service::Down || survivor.data != Data::Stale);
-    let hosts = [situation.names(|member| member.reach == Reach::Reachable), situation.spares.clone()].concat();
-    let has_room_elsewhere = hosts.iter().any(|host| !situation.full.contains(host));
-    let can_rebuild = |member: &MemberState| {
-        situation.can_force && situation.can_start && !(situation.full.contains(&member.name) && has_room_elsewhere)
-    };
-    match (&situation.backup, database, survivor) {
-        (Some(backup), ..) if backup.is_newest => Ok(Quorum::Backup(backup.name.clone())),
-        (_, Some(member), _) => Ok(Quorum::Database(member.name.clone())),
-        (_, _, Some(member)) if can_rebuild(member) => Ok(Quorum::Survivor(member.name.clone())),
-        (_, _, Some(member)) => Ok(Quorum::Database(member.name.clone())),
-        _ if situation.service == Service::RolledBack => Err(Impasse::Disputed),
-        (Some(backup), ..) => Ok(Quorum::Backup(backup.name.clone())),
-        (None, ..) => Err(Impasse::NoData),
-    }
-}
-
 impl Sequence {
-    fn add_gap(&mut self, gap: fn(Vec<String>) -> Gap, hosts: Vec<String>) {
+    fn add_gap<T>(&mut self, gap: fn(Vec<T>) -> Gap, hosts: Vec<T>) {
         self.gaps.extend((!hosts.is_empty()).then(|| gap(hosts)));
     }
 
@@ -312,6 +364,10 @@ impl Sequence {
         let had_host = |member: &MemberState| member.role != Role::Removed && member.reach != Reach::Unmanaged;
         self.departed = situation.names(|member| had_host(member) && !self.voters.contains(&member.name));
         if self.voters.len() < self.size {
+            let (faulty, skipped): (Vec<String>, Vec<String>) =
+                skipped.into_iter().partition(|host| situation.is_blocked(host));
+            let faults = situation.list_faults_on(&faulty).into_iter();
+            self.add_gap(Gap::Faulty, faults.filter(|fault| fault.basis != Basis::Operator).collect());
             let (full, cut_off) = skipped.into_iter().partition(|host| situation.full.contains(host));
             self.add_gap(Gap::DiskFull, full);
             self.add_gap(Gap::CutOff, cut_off);

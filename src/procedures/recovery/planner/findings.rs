@@ -1,27 +1,10 @@
-//! Everything that a recovery could start from, and what each way would lose.
-
-mod backups;
-mod choice;
-mod copies;
-mod fallen;
-mod full;
-mod links;
-mod lost_address;
-mod obstacle;
-#[cfg(test)]
-mod tests;
-mod upgrade_backups;
-mod ways;
+//! The survey of the members and hosts that a recovery is planned from.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::{join, join_all};
 
-pub use self::backups::BackupFound;
-pub use self::choice::{Choice, Choices, Tried, Way};
-pub use self::fallen::RevisionDrop;
-pub use self::lost_address::LostAddress;
-pub use self::obstacle::Obstacle;
+use super::{BackupFound, FailedAttempt, HostFault, Sequence, links};
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::observed::Remembered;
@@ -35,6 +18,9 @@ use crate::op::{self, CallError};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History, LossLimit, UpTo};
 use crate::step::explain::hangs;
 use crate::transport::{Transport, ask_host};
+
+const NOSPACE: &str = "NOSPACE";
+const FORCE: &str = "force-new-cluster";
 
 /// A host, and the copy on it.
 type CopyOnHost = (String, Result<CopySeen, CallError>);
@@ -53,7 +39,13 @@ pub struct Findings {
     pub pod_hosts: Vec<String>,
     /// Some host has a container without a unit, which etcdops cannot start with other settings.
     pub has_fixed_settings: bool,
-    pub lost_addresses: Vec<LostAddress>,
+    /// The hosts on which a new cluster without keys responds in place of the real one.
+    pub empty_clusters: Vec<String>,
+    /// The hosts that the guards of a plan have refused.
+    pub refused_hosts: Vec<HostFault>,
+    /// The newest comes first.
+    pub failed_attempts: Vec<FailedAttempt>,
+    pub has_unfinished_recovery: bool,
     /// Hosts whose member belongs to another service. Their `copies` are not the member's.
     pub wrong_services: Vec<Misplaced>,
     /// From the recorded runs.
@@ -94,7 +86,6 @@ pub async fn find_without(
     let misplaced = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units));
     let wrong_services = misplaced.filter(|found| found.wrong != Wrong::Ssh && found.stop_outside.is_none()).collect();
     let mut found = Findings {
-        placement: Placement::default(),
         wrong_services,
         services: services().cloned().collect(),
         cuts: links::cuts(cluster, &evidence.observed, transport, bound).await,
@@ -102,7 +93,7 @@ pub async fn find_without(
         copies,
         pod_hosts: pods.map(|(host, _)| host.clone()).collect(),
         has_fixed_settings: services().any(|(_, service)| service.kind == ServiceKind::StandaloneContainer),
-        lost_addresses: services().filter_map(LostAddress::of).collect(),
+        ..Findings::default()
     };
     if !found.evidence.observed.quorum_proved {
         found.verify_sources(cluster, transport).await;
@@ -129,7 +120,7 @@ impl Findings {
     }
 
     /// Whether etcd runs on the host, but does not respond.
-    fn hangs(&self, host: &str) -> bool {
+    pub(super) fn hangs(&self, host: &str) -> bool {
         let seen = self.evidence.observed.on_host(host).zip(self.services.get(host));
         seen.is_some_and(|(seen, service)| hangs(seen, service))
     }
@@ -174,45 +165,62 @@ impl Findings {
         Assessment::of(cluster, self.copies.iter().map(|(host, copy)| (host.as_str(), copy.as_ref())), history)
     }
 
-    fn history(&self, backups: &[BackupFound], record: Option<&LastKnown>) -> History {
+    pub(super) fn history(&self, backups: &[BackupFound], record: Option<&LastKnown>) -> History {
         let known = self.known(record);
         // The members that answer may have been bootstrapped again since the record was written.
         let cluster_id = record.and_then(|record| record.cluster_id).or(known.cluster_id);
         History::of(&Remembered { cluster_id, ..known }).with_backups(backups.iter().map(|backup| backup.revision))
     }
 
-    /// The possible ways, and the loss of each.
-    pub fn choices(&self, cluster: &ClusterConfig, backups: &[BackupFound], record: Option<&LastKnown>) -> Choices {
-        let known = self.known(record);
-        let assessment = self.assess(cluster, self.history(backups, record));
+    /// Returns whether any of these hosts is new.
+    pub fn add_refused_hosts(&mut self, faults: &[HostFault]) -> bool {
+        let is_new = faults.iter().any(|fault| self.refused_hosts.iter().all(|known| known.host != fault.host));
+        self.refused_hosts.extend_from_slice(faults);
+        is_new
+    }
 
-        let mut others: Vec<Choice> = ways::from_survivor(&assessment).into_iter().collect();
-        others.extend(copies::from_copy(&assessment));
-        if self.has_fixed_settings {
-            copies::restore_instead_of_forcing(&assessment, &mut others);
+    pub(super) fn copy_on(&self, host: &str) -> Option<&CopySeen> {
+        self.copies.iter().find(|(name, _)| name == host)?.1.as_ref().ok()
+    }
+
+    /// A wiped member may have bootstrapped a cluster of its own, which then responds in place of the real one. If that
+    /// cluster has no keys, its answers are dropped.
+    pub fn ignore_empty_cluster(&mut self, cluster: &ClusterConfig, record: Option<&LastKnown>) {
+        let copies = || self.copies.iter().filter_map(|(host, copy)| Some((host, copy.as_ref().ok()?)));
+        let on_disk =
+            copies().filter(|(_, copy)| !copy.fenced).map(|(_, copy)| (copy.cluster, copy.reaches(), &copy.members));
+        let recorded = record.map(|record| (record.cluster_id, record.revision.unwrap_or_default(), &record.members));
+        let known: Vec<_> =
+            on_disk.chain(recorded).filter(|(_, revision, members)| *revision > 1 && members.len() > 1).collect();
+        let is_stray = |(host, copy): &(&String, &CopySeen)| {
+            let members = known.iter().filter(|(id, ..)| *id != copy.cluster).flat_map(|(.., members)| *members);
+            let mut homes = members.filter_map(|member| cluster.host_of_member(member));
+            copy.running && copy.is_blank() && copy.votes_alone() && homes.any(|home| home.name == **host)
+        };
+        let strays: Vec<_> = copies().filter(is_stray).collect();
+        let observed = &self.evidence.observed;
+        if observed.read_revision <= Some(1) && strays.iter().any(|(_, copy)| copy.cluster == observed.cluster_id) {
+            self.empty_clusters = strays.into_iter().map(|(host, _)| host.clone()).collect();
+            self.evidence = Evidence::default();
         }
-        copies::add_other_histories(&assessment, &mut others);
-        others.extend(copies::put_back(&assessment));
-        others.extend(self.backup_choices(&assessment, cluster, backups, &known));
-        others.sort_by_key(Choice::order);
-        let mut all: Vec<Choice> =
-            std::iter::once(ways::start(&assessment, |host| self.hangs(host))).chain(others).collect();
-        // A quorum that is only fenced, or that runs without electing a leader (its certificates may have expired), still has all data: no
-        // other way is recommended.
-        let (fenced, runs) = (assessment.copies().quorum_stays_fenced(), assessment.quorum_runs());
-        let apart = assessment.peer_urls_are_gone();
-        // A way that declares hosts dead is never recommended: they may only be booting. Nor is old data that may not be the newest.
-        for choice in &mut all {
-            let needed = choice.way == Way::Start || !runs || apart;
-            let decided = choice.dead.is_empty() && choice.of_cluster.is_none() && !choice.loss.needs_choice();
-            choice.sound = choice.refused.is_none() && decided && !fenced && needed;
+    }
+
+    /// Whether the data that the sequence keeps has the alarm NOSPACE.
+    pub(super) fn is_out_of_space(&self, sequence: &Sequence, backup: Option<&BackupFound>) -> bool {
+        let source = sequence.source.as_ref().and_then(|host| self.copy_on(host)).or(backup.map(|backup| &backup.data));
+        match source {
+            Some(data) => data.alarms.iter().any(|alarm| alarm == NOSPACE),
+            None => self.evidence.alarms.iter().any(|alarm| alarm.kind == NOSPACE),
         }
-        let left = all.iter().any(|choice| choice.way != Way::Start) || fenced || runs;
-        all.extend(copies::salvage(&assessment).filter(|_| !left));
-        let better = ways::switch_on(&assessment, cluster, &known.members);
-        let mut choices = Choices { all, better, ..Choices::default() };
-        self.advise_on_lost_address(&mut choices);
-        choices.recommend();
-        choices
+    }
+
+    /// The hosts on which an interrupted recovery has left `force-new-cluster`, in an override or in the process.
+    pub(super) fn list_forced_hosts(&self, dead: &[String]) -> Vec<String> {
+        let is_forced = |service: &ServiceSeen| {
+            let is_removed = service.at_next_start.get(FORCE) == Some(&None) && self.has_unfinished_recovery;
+            service.overrides.contains_key(FORCE) || is_removed
+        };
+        let forced = self.services.iter().filter(|(host, service)| is_forced(service) && !dead.contains(host));
+        forced.map(|(host, _)| host.clone()).collect()
     }
 }

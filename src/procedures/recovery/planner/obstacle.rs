@@ -1,10 +1,10 @@
 //! Why an option of the menu cannot be chosen, and how the menu words that.
 
 use std::fmt;
-use std::net::IpAddr;
 
 use serde::{Serialize, Serializer};
 
+use super::HostFault;
 use crate::cluster::model;
 use crate::procedures::recovery::assess::text::{self, list};
 use crate::procedures::recovery::assess::{Shortfall, StartObstacle, SurvivorObstacle, Unread};
@@ -23,11 +23,11 @@ pub enum Obstacle {
     /// A host responds, but etcd can be neither restored nor stopped there.
     HostUnusable(Unread),
     NoHostReachable,
-    /// etcd is set to listen on an address that its host lacks.
-    AddressLost {
-        host: String,
-        address: IpAddr,
-    },
+    HostFault(HostFault),
+    /// Only a full recovery overrules members that serve older data.
+    Serving,
+    /// A new cluster without keys runs on this host. Only a full recovery fences it.
+    EmptyCluster(String),
     /// The backup may belong to another cluster (`doubt`), or voters outside the inventory could keep serving.
     Backup {
         doubt: Option<String>,
@@ -50,7 +50,8 @@ impl fmt::Display for Obstacle {
                 error.message
             ),
             Self::NoHostReachable => "no host is reachable".to_owned(),
-            Self::AddressLost { .. } => self.brief(),
+            Self::HostFault(fault) => fault.summarize(),
+Self::Serving | Self::EmptyCluster(_) => self.brief(),
             Self::Backup { doubt, unmanaged } => {
                 let unmanaged = unmanaged.as_ref().and_then(UnmanagedVoters::refusal);
                 let reasons = doubt.clone().into_iter().chain(unmanaged.map(|(saw, hint)| format!("{saw}; {hint}")));
@@ -61,6 +62,11 @@ impl fmt::Display for Obstacle {
 }
 
 impl Obstacle {
+    pub(super) fn is_unmanaged_voter(&self) -> bool {
+        use SurvivorObstacle::{UnitMissing, VotersUnread};
+        matches!(self, Self::Survivor { obstacle: UnitMissing(_) | VotersUnread { .. }, .. })
+    }
+
     /// The reason in a few words. `Display` has the details and the remedy.
     pub fn brief(&self) -> String {
         let text = match self {
@@ -92,7 +98,9 @@ impl Obstacle {
             },
             Self::HostUnusable(Unread { host, .. }) => return format!("{host} cannot be managed"),
             Self::NoHostReachable => "no host is reachable",
-            Self::AddressLost { host, address } => return format!("{host} no longer has the address {address}"),
+            Self::HostFault(fault) => return format!("etcd cannot run on {}", fault.host),
+            Self::Serving => "the cluster is serving",
+            Self::EmptyCluster(host) => return format!("{host} serves an empty cluster"),
             Self::Backup { doubt: Some(_), .. } => "it may be of another cluster",
             Self::Backup { .. } => "old members cannot be fenced",
         };

@@ -1,35 +1,18 @@
 //! The options of a recovery, and which one is recommended.
 
-use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use serde::{Serialize, Serializer};
 
 use super::obstacle::Obstacle;
-use crate::cluster::member::Id;
 use crate::procedures::recovery::assess::Loss;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Way {
-    /// Start what is stopped.
-    Start,
-    FromBackup,
-    FromSurvivor,
-    /// Restore all members from the database of one copy.
-    FromCopy,
-    /// Put data directories back that were moved aside.
-    PutBack,
-    /// Restore what can still be read of damaged data.
-    Salvage,
-    /// Regain quorum, repair or replace the other members, and take a backup.
-    Full,
-}
+use crate::procedures::recovery::method::Method;
 
 /// One way to recover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Choice {
-    pub way: Way,
+    #[serde(rename = "way")]
+    pub method: Method,
     /// The complete description.
     pub what: String,
     /// The row of the menu: `Rebuild from etcd-1 (force-new-cluster)`.
@@ -52,12 +35,18 @@ pub struct Choice {
     /// Whether it may be recommended.
     #[serde(skip)]
     pub sound: bool,
-    /// The hosts, separated by commas, or the backup that it starts from.
+    /// A full recovery can begin with it, even if it is refused as a single method.
     #[serde(skip)]
-    pub from: Option<String>,
-    /// The cluster whose old data returns, if another one may have newer data: only the operator can decide on that.
+    pub can_complete: bool,
+    /// Its revision cannot be compared with those of the other options, which are therefore better.
     #[serde(skip)]
-    pub of_cluster: Option<Id>,
+    pub is_last_resort: bool,
+    /// The hosts on which it must start etcd with their own data.
+    #[serde(skip)]
+    pub starts: Vec<String>,
+    /// The hosts to abandon for it.
+    #[serde(skip)]
+    pub without: Vec<String>,
     /// Hosts to be declared dead for it.
     #[serde(skip)]
     pub dead: Vec<String>,
@@ -71,9 +60,9 @@ pub struct Choice {
 
 impl Choice {
     /// A way that can be taken and loses nothing.
-    pub(crate) fn new(way: Way, label: String, command: String) -> Self {
+    pub(crate) fn new(method: Method, label: String, command: String) -> Self {
         Self {
-            way,
+            method,
             what: label.clone(),
             label,
             detail: None,
@@ -83,8 +72,10 @@ impl Choice {
             refused: None,
             anyway: None,
             failed: None,
-            from: None,
-            of_cluster: None,
+            can_complete: false,
+            is_last_resort: false,
+            starts: Vec::new(),
+            without: Vec::new(),
             dead: Vec::new(),
             accept: Vec::new(),
             v2: false,
@@ -96,9 +87,9 @@ impl Choice {
         Self { what, detail, ..self }
     }
 
-    /// The key that orders options: those that can be chosen first, each group by its loss.
-    pub(super) fn order(&self) -> (bool, (u64, u64, bool)) {
-        (self.refused.is_some(), self.loss.size())
+    /// The key that orders options from the best.
+    pub fn rank(&self) -> (bool, (u64, bool)) {
+        (self.is_last_resort, self.loss.size())
     }
 }
 
@@ -113,33 +104,7 @@ pub struct Choices {
     pub better: Option<String>,
 }
 
-/// A recovery that was tried a short time ago, and failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tried {
-    pub way: Way,
-    /// The hosts of an earlier attempt: with other hosts it may succeed.
-    pub hosts: BTreeSet<String>,
-    /// When it was tried, in words.
-    pub words: String,
-}
-
-impl Tried {
-    fn matches(&self, choice: &Choice) -> bool {
-        let from = choice.from.as_deref().unwrap_or_default();
-        self.way == choice.way && from.split(',').all(|host| self.hosts.contains(host))
-    }
-}
-
 impl Choices {
-    /// Marks ways that have just failed: they are not recommended again.
-    pub fn leave_out(&mut self, tried: &[Tried]) {
-        for choice in &mut self.all {
-            let failed = tried.iter().find(|tried| tried.matches(choice));
-            choice.failed = failed.map(|tried| tried.words.clone());
-        }
-        self.recommend();
-    }
-
     /// The options that can be chosen.
     pub fn possible(&self) -> impl Iterator<Item = &Choice> {
         self.all.iter().filter(|choice| choice.refused.is_none())
@@ -160,11 +125,26 @@ impl Choices {
         self.recommended.map(|at| &self.all[at]).filter(|choice| choice.loss.is_nothing())
     }
 
-    /// Recommends the way that loses least, unless one that only a person can decide on, such as to give a host up, loses less.
-    pub(super) fn recommend(&mut self) {
-        let open = |at: &usize| self.all[*at].refused.is_none() && self.all[*at].failed.is_none();
-        let best = (0..self.all.len()).filter(open).min_by_key(|at| (self.all[*at].loss.size(), !self.all[*at].sound));
-        self.recommended = best.filter(|at| self.all[*at].sound);
+    /// Stops recommending the full recovery, and the methods that have the same guards.
+    pub fn withdraw_full(&mut self, reason: &str) {
+        self.better = Some(self.better.iter().map(String::as_str).chain([reason]).collect::<Vec<_>>().join("\n"));
+        for choice in self.all.iter_mut().filter(|choice| choice.can_complete).chain(&mut self.full) {
+            choice.sound = false;
+        }
+        self.recommend();
+    }
+
+    /// Recommends the option that loses the least, unless only the operator can decide on it.
+    pub fn recommend(&mut self) {
+        let is_open = |choice: &&Choice| choice.failed.is_none();
+        let least = self.offered().filter(is_open).map(Choice::rank).min();
+        let is_best = |choice: &Choice| {
+            choice.sound && choice.refused.is_none() && is_open(&choice) && Some(choice.rank()) == least
+        };
+        self.recommended = self.all.iter().position(is_best);
+        if let Some(full) = &mut self.full {
+            full.sound = is_best(full);
+        }
     }
 }
 

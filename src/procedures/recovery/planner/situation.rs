@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use super::sequence::Impasse;
-use super::states::{Backup, Data, MemberState, Process, Reach, Role, Service, Situation};
+use super::states::{Data, MemberState, Process, Reach, Role, Service, Situation};
+use super::{BackupFound, Basis, Findings, Goal, HostFault, Impasse, Planner};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{MemberSeen, Standing, Symptom};
@@ -11,96 +11,96 @@ use crate::host::service::{Absence, ServiceSeen};
 use crate::observe::losses::Lost;
 use crate::observe::record::LastKnown;
 use crate::op::copy::{CopySeen, MemberRole};
-use crate::procedures::recovery::assess::{Assessment, BackupStanding, Copies, choose_history};
-use crate::procedures::recovery::menu::{BackupFound, Findings};
+use crate::procedures::recovery::assess::{Assessment, Copies};
 use crate::step::explain::{Reason, explain, hangs};
 use crate::step::peer_links::configured_url;
 
 /// With less free space than this, etcd exits when it starts its next WAL file.
 const WAL_SEGMENT: u64 = 64_000_000;
 
-/// What the operator has decided.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Goal {
-    pub dead: Vec<String>,
-    /// The number of voters that the inventory declares, or 0.
-    pub declared: usize,
-}
-
 impl Situation {
     /// `assessment` must leave out the hosts that are declared dead.
-    pub fn of(
-        cluster: &ClusterConfig,
-        (found, assessment): (&Findings, &Assessment<'_>),
-        (backups, record): (&[BackupFound], Option<&LastKnown>),
-        goal: &Goal,
-    ) -> Result<Self, Impasse> {
-        let backup = best_backup(backups);
-        let service = service(cluster, found, assessment, backup, record)?;
-        let observed = &found.evidence.observed;
+    pub(super) fn of(
+        planner: Planner<'_>,
+        assessment: &Assessment<'_>,
+        faults: &[HostFault],
+        abandons_faulty: bool,
+    ) -> Self {
+        let Planner { cluster, found, goal, record, backups } = planner;
+        let service = planner.classify_service();
         let on_disk = || assessment.survivor().or_else(|| assessment.copy_to_restore())?.1.cluster;
-        let id = if service == Service::Down { on_disk() } else { observed.cluster_id };
+        let id = if service == Service::Down { on_disk() } else { found.evidence.observed.cluster_id };
         let reading = Reading { cluster, found, assessment, copies: assessment.copies(), goal, service, id };
-        let listed = reading.members(backup, record);
+        let listed = reading.members(backups.iter().find(|backup| !backup.v2 && backup.doubt.is_none()), record);
         let mut members: Vec<MemberState> = listed.iter().map(|member| reading.state(member)).collect();
         let (former, spares) = reading.other_hosts(&members);
         members.extend(former);
+        for member in &mut members {
+            if let Some(fault) = faults.iter().find(|fault| fault.host == member.name) {
+                member.reach = apply_fault(member, fault, abandons_faulty);
+            }
+        }
         let rank = |member: &MemberState| reading.copies.on(&member.name).map(CopySeen::rank);
         let place = |member: &MemberState| cluster.hosts.iter().position(|host| host.name == member.name);
         members.sort_by_key(|member| (Reverse(rank(member)), place(member)));
-        let kept = if service == Service::Up { None } else { reading.compare(&mut members) };
-        let expected = assessment.expected_revision(id);
-        let is_newest = |backup: &BackupFound| {
-            let (revision, is_same) = (backup.revision.revision, backup.revision.cluster == id);
-            is_same && kept.is_some_and(|kept| revision > kept || revision == kept && expected > kept)
-        };
         if service != Service::Up {
-            reading.check_old_data(kept.max(backup.map(|backup| backup.revision.revision)), record)?;
+            reading.mark_stale(&mut members);
         }
         let can_start = !assessment.peer_urls_are_gone();
-        Ok(Self {
+        Self {
             service,
+            id,
             members,
             // Connections to peer URLs that no longer exist say nothing about the hosts.
             cuts: found.cuts.iter().filter(|_| can_start).cloned().collect(),
             spares,
             full: reading.full_hosts(),
             declared: goal.declared,
-            backup: backup.map(|backup| Backup { name: backup.name.clone(), is_newest: is_newest(backup) }),
+            faults: faults.to_vec(),
+            abandons_faulty,
             can_start,
             can_force: !found.has_fixed_settings,
-        })
-    }
-}
-
-/// The newest snapshot of this cluster, unless it was taken after the cluster had restarted empty.
-fn best_backup(backups: &[BackupFound]) -> Option<&BackupFound> {
-    let usable = backups.iter().filter(|backup| !backup.v2 && backup.doubt.is_none());
-    usable.min_by_key(|backup| (backup.revision.revision <= 1, backup.revision.standing == BackupStanding::Earlier))
-}
-
-fn service(
-    cluster: &ClusterConfig,
-    found: &Findings,
-    assessment: &Assessment<'_>,
-    backup: Option<&BackupFound>,
-    record: Option<&LastKnown>,
-) -> Result<Service, Impasse> {
-    let (evidence, observed) = (&found.evidence, &found.evidence.observed);
-    if !observed.quorum_proved {
-        if observed.leader.is_some() || evidence.login_failure.is_some() {
-            return Err(Impasse::Unsettled);
         }
-        return if assessment.has_rival_clusters() { Err(Impasse::SeveralClusters) } else { Ok(Service::Down) };
     }
-    let is_replaced = evidence.findings().any(|finding| matches!(finding.lost, Lost::Cluster { .. }));
-    if is_replaced || evidence.separate.iter().any(|separate| separate.twin) {
-        return Err(Impasse::Disputed);
+}
+
+fn apply_fault(member: &MemberState, fault: &HostFault, abandons_faulty: bool) -> Reach {
+    match (fault.basis, member.process) {
+        (Basis::Operator, _) => Reach::Abandoned,
+        (_, Process::Serves) | (Basis::StartCheck, Process::Waits) => member.reach,
+        _ if abandons_faulty => Reach::Abandoned,
+        _ if fault.is_certain() => Reach::Faulty,
+        _ => member.reach,
     }
-    let had_keys =
-        |backup: &BackupFound| backup.revision.cluster == observed.cluster_id && backup.revision.revision > 1;
-    let is_emptied = observed.read_revision.is_some_and(|revision| revision <= 1) && backup.is_some_and(had_keys);
-    Ok(if is_emptied || found.revision_drop(cluster, record).is_some() { Service::RolledBack } else { Service::Up })
+}
+
+impl Planner<'_> {
+    fn classify_service(self) -> Service {
+        let observed = &self.found.evidence.observed;
+        let had_keys =
+            |backup: &BackupFound| backup.revision.cluster == observed.cluster_id && backup.revision.revision > 1;
+        let is_emptied =
+            observed.read_revision.is_some_and(|revision| revision <= 1) && self.backups.iter().any(had_keys);
+        if !observed.quorum_proved {
+            Service::Down
+        } else if is_emptied || self.found.revision_drop(self.cluster, self.record).is_some() {
+            Service::RolledBack
+        } else {
+            Service::Up
+        }
+    }
+
+    /// Refuses if it is unclear whether the cluster serves, or which cluster counts.
+    pub(super) fn check_service(self, assessment: &Assessment<'_>) -> Result<(), Impasse> {
+        let (evidence, observed) = (&self.found.evidence, &self.found.evidence.observed);
+        let is_replaced = evidence.findings().any(|finding| matches!(finding.lost, Lost::Cluster { .. }));
+        match observed.quorum_proved {
+            false if observed.leader.is_some() || evidence.login_failure.is_some() => Err(Impasse::Unsettled),
+            false if assessment.has_rival_clusters() => Err(Impasse::SeveralClusters),
+            true if is_replaced || evidence.separate.iter().any(|separate| separate.twin) => Err(Impasse::Disputed),
+            _ => Ok(()),
+        }
+    }
 }
 
 struct Reading<'a> {
@@ -185,7 +185,8 @@ impl Reading<'_> {
         Some(match row {
             _ if service.fenced && !may_lift_fence() => Process::Fenced,
             _ if service.is_restarting() || service.has_just_crashed() => Process::Crashes,
-            _ if service.main_pid.is_none() => Process::Stopped,
+            // The members are queried again once the empty cluster is fenced.
+            _ if service.main_pid.is_none() || !self.found.empty_clusters.is_empty() => Process::Stopped,
             Some(row) if hangs(row, service) => Process::Hangs,
             Some(row) if row.standing != Standing::Unreachable => Process::Waits,
             _ if service.active == "activating" => Process::Waits,
@@ -223,61 +224,32 @@ impl Reading<'_> {
         copy.cluster.zip(self.id).is_none_or(|(own, id)| own == id)
     }
 
-    /// Marks the stale voters, and a database that is ahead of all voters. Returns the highest revision that is usable.
-    fn compare(&self, members: &mut [MemberState]) -> Option<u64> {
+    /// Marks the members that lack writes which another member, a database or an earlier check has.
+    fn mark_stale(&self, members: &mut [MemberState]) {
         let copy = |member: &MemberState| self.copies.on(&member.name);
-        let voters: Vec<&CopySeen> = members.iter().filter(|member| member.can_survive()).filter_map(copy).collect();
-        let is_ahead = |database: &CopySeen| {
-            voters.iter().all(|voter| {
-                let has_later_entries =
-                    database.consistent_index > voter.committed() && database.revision > voter.revision;
-                database.revision > voter.reaches() || has_later_entries
-            })
-        };
-        let others = members.iter().enumerate().filter(|(_, member)| {
-            member.reach == Reach::Reachable && !member.can_survive() && member.data != Data::Foreign
-        });
-        let databases = others.filter_map(|(at, member)| Some((at, copy(member)?)));
-        let databases = databases.filter(|(_, copy)| copy.sound_database && copy.revision > 1 && is_ahead(copy));
-        let database = databases.max_by_key(|(_, copy)| copy.revision);
-        let sources = || voters.iter().copied().chain(database.map(|(_, copy)| copy));
-        let kept =
-            voters.iter().map(|voter| voter.reaches().max(1)).chain(database.map(|(_, copy)| copy.revision)).max();
-        let revision = sources().map(|copy| copy.revision).max().unwrap_or_default();
-        let committed = sources().map(CopySeen::committed).max().unwrap_or_default();
-        let expected = self.assessment.expected_revision(self.id);
-        let served = self.found.evidence.observed.read_revision.unwrap_or_default();
+        let voters = members.iter().filter(|member| member.role == Role::Voter && member.is_intact()).filter_map(copy);
+        let stored = voters.clone().map(|voter| voter.revision).max().unwrap_or_default();
+        let databases = members.iter().filter(|member| member.data != Data::Foreign).filter_map(copy);
+        let sources = voters.chain(databases.filter(|copy| copy.sound_database && copy.revision > stored));
+        let committed = sources.clone().map(CopySeen::committed).max().unwrap_or_default();
+        let revision = sources.map(|copy| copy.revision).fold(self.assessment.expected_revision(self.id), u64::max);
         let is_stale = |member: &MemberState, copy: &CopySeen| match self.service {
             // The members that serve have a log of their own, so only revisions can be compared.
-            Service::RolledBack => member.process == Process::Serves || copy.reaches() <= served,
-            _ => copy.last_index < committed || copy.revision.max(1) + copy.unapplied < revision.max(expected),
+            Service::RolledBack => member.process == Process::Serves || copy.reaches() <= self.found.served_revision(),
+            _ => copy.last_index < committed || copy.revision.max(1) + copy.unapplied < revision,
         };
         for member in members.iter_mut().filter(|member| member.is_intact()) {
             if copy(member).is_some_and(|copy| is_stale(member, copy)) {
                 member.data = Data::Stale;
             }
         }
-        if let Some((at, _)) = database.filter(|(_, copy)| copy.revision > served) {
-            members[at].data = Data::DatabaseOnly;
+        let current = members.iter().filter(|member| member.is_intact() && member.data != Data::Stale);
+        let Some(term) = current.filter_map(copy).map(|copy| copy.last_term).max() else { return };
+        for member in members.iter_mut().filter(|member| member.data == Data::Stale) {
+            if copy(member).is_some_and(|copy| copy.last_term > term) {
+                member.data = Data::Forked;
+            }
         }
-        kept.max((self.service == Service::RolledBack).then_some(served))
-    }
-
-    /// Refuses if directories that were moved aside have more than the revision `kept`.
-    fn check_old_data(&self, kept: Option<u64>, record: Option<&LastKnown>) -> Result<(), Impasse> {
-        let id = self.id.or_else(|| record?.cluster_id);
-        let old = self.assessment.old_data(id, |_| true);
-        let mut directories = old.iter().flat_map(|found| &found.directories);
-        if !directories.any(|(_, old)| Some(old.stored_revision()) > kept) {
-            return Ok(());
-        }
-        if !self.copies.read.iter().any(|(_, copy)| copy.is_restored_by_hand()) {
-            return Err(Impasse::SetAside);
-        }
-        let options = [("the restore", "--start"), ("the old directories", "--put-back")];
-        Err(Impasse::Histories(choose_history(
-            options.map(|(label, flag)| (label.to_owned(), format!("etcdops recover {flag}"))),
-        )))
     }
 
     /// The hosts without a member that can take one: those of former members, and spare hosts.

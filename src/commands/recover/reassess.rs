@@ -1,0 +1,45 @@
+//! Replaces the hints of a recovery that has failed or was refused with advice for the present state.
+
+use super::Restorer;
+use super::survey::Survey;
+use crate::procedures::recovery::method::Method;
+use crate::procedures::recovery::planner::Choices;
+use crate::session::{Exit, Failure};
+
+pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Failure) -> Failure {
+    let has_failed = matches!(failure.exit, Exit::Failed | Exit::InDoubt);
+    // A backup or a salvage is the operator's own choice of data, and the refusal of a full recovery is the planner's.
+    let is_unfit = failure.exit == Exit::Refused && matches!(method, Method::Start | Method::Survivor(_));
+    if !has_failed && !is_unfit || crate::session::signals::listen(&restorer.context.ui).stop_now() {
+        return failure;
+    }
+    let Ok(survey) = Survey::take_quietly(restorer, &restorer.options.dead).await else { return failure };
+    let choices = survey.planner(restorer).list_choices();
+    let own = failure.hint.iter().flat_map(|hint| hint.lines()).map(str::to_owned);
+    let lines: Vec<String> = if has_failed {
+        let own = own.filter(|line| !line.contains("etcdops runs abandon") && !line.ends_with("etcdops recover"));
+        let next =
+            describe_next(&choices).unwrap_or_else(|| "plan again from the present state: etcdops recover".to_owned());
+        choices.better.clone().into_iter().chain([next]).chain(own).collect()
+    } else {
+        let refused: Vec<&str> = choices
+            .all
+            .iter()
+            .filter(|choice| choice.refused.is_some())
+            .map(|choice| choice.command.as_str())
+            .collect();
+        let Some(next) = describe_next(&choices).filter(|_| !survey.found.evidence.observed.quorum_proved) else {
+            return failure;
+        };
+        own.filter(|line| !refused.contains(&line.as_str())).chain([next]).collect()
+    };
+    failure.hint(lines.join("\n"))
+}
+
+/// The recommended command, or else the full recovery with the decision that it needs.
+fn describe_next(choices: &Choices) -> Option<String> {
+    if let Some(choice) = choices.preferred() {
+        return Some(format!("recommended now: {}", choice.command));
+    }
+    choices.full.as_ref().map(|full| format!("to recover with what is left: {}", full.command))
+}

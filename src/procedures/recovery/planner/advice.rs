@@ -1,0 +1,90 @@
+//! What the operator can do that is cheaper than any recovery.
+
+use std::collections::BTreeSet;
+
+use super::states::{Service, Situation};
+use super::{Basis, HostFault, Impasse, Planner};
+use crate::base::quote::join;
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Member;
+use crate::cluster::model;
+use crate::cluster::observed::Standing;
+use crate::procedures::recovery::assess::Assessment;
+use crate::procedures::recovery::assess::text::list;
+
+impl Planner<'_> {
+    /// One line for each piece of advice.
+    pub(super) fn advise(self, impasse: Option<&Impasse>) -> Option<String> {
+        let (assessment, faults) = (self.assess(), self.find_host_faults());
+        let situation = Situation::of(self, &assessment, &faults, true);
+        let curable = situation.list_blocking_faults().filter(|fault| fault.basis != Basis::Operator);
+        let mut lines: Vec<String> = curable.map(HostFault::describe).collect();
+        let blocked: BTreeSet<&String> = self.found.cuts.iter().map(|(_, to)| to).collect();
+        if !blocked.is_empty() {
+            let hosts = list(&Vec::from_iter(blocked));
+            lines.push(format!(
+                "Connections to the peer port of {hosts} are blocked. Open it in the firewall, or repair the network."
+            ));
+        } else if let Some(impasse @ Impasse::NoLeader(_)) = impasse {
+            lines.push(impasse.explain(self.goal).hint);
+        }
+        if self.stays_full() {
+            lines.push("The database is still full. Delete keys or raise quota-backend-bytes first.".to_owned());
+        }
+        lines.extend(match situation.service {
+            Service::RolledBack => self.advise_stop(&assessment),
+            _ => advise_power_on(&assessment, self.cluster, &self.found.known(self.record).members),
+        });
+        (!lines.is_empty()).then(|| lines.join("\n"))
+    }
+
+    /// etcd starts with its host, and would then replace its data with that of the others.
+    fn advise_stop(self, assessment: &Assessment<'_>) -> Option<String> {
+        let unread = Some(assessment.copies().unread_hosts()).filter(|hosts| !hosts.is_empty())?;
+        let serving = self.found.evidence.observed.members.iter().filter(|seen| seen.standing != Standing::Unreachable);
+        Some(format!(
+            "{} may have the old data, and would overwrite it on joining. Before you power it on and repeat this command, run: \
+             etcdops stop {} --accept quorum",
+            list(&unread),
+            join(serving.filter_map(|seen| seen.host.as_deref()))
+        ))
+    }
+}
+
+/// Names the hosts to power on, and how many are enough. `members`: the last known ones.
+fn advise_power_on(assessment: &Assessment<'_>, cluster: &ClusterConfig, members: &[Member]) -> Option<String> {
+    let copies = assessment.copies();
+    let silent = copies.silent_hosts();
+    let is_silent = |host: &&str| silent.iter().any(|silent| silent == host);
+    let Some((_, chosen)) = assessment.survivor() else {
+        let homes = members.iter().filter_map(|member| cluster.host_of_member(member));
+        let hosts: Vec<&str> = homes.map(|host| host.name.as_str()).filter(is_silent).collect();
+        return (!hosts.is_empty() && !copies.read.is_empty()).then(|| {
+            let names = list(&hosts);
+            format!("Start {names} if you can. No other host has intact data.")
+        });
+    };
+    if copies.quorum(chosen).is_some() {
+        // An abandoned recovery has fenced it, and the fences are lifted once every copy can be read.
+        let is_enough = copies.quorum_stays_fenced() && silent.len() == copies.blind.len();
+        let advice = format!("Start {} if you can, so that the data of all members can be compared.", list(&silent));
+        return is_enough.then_some(advice);
+    }
+    let absent = assessment.absent_voters(chosen);
+    let hosts: Vec<&str> = absent.iter().filter_map(|voter| voter.host.as_deref()).filter(is_silent).collect();
+    let here = copies.voters_of(chosen).len();
+    let more = model::needed(chosen.voters.len()).saturating_sub(here);
+    if more == 0 || hosts.len() < more {
+        return None;
+    }
+    let names = list(&hosts);
+    let advice = match (hosts.len(), more) {
+        (all, _) if all == more => format!("Start {names} if you can. That restores quorum"),
+        (2, 1) => format!("Start {} if you can. Either one restores quorum", hosts.join(" or ")),
+        _ => format!("Start {more} of {names} if you can. That restores quorum"),
+    };
+    Some(match copies.hosts_without_data(chosen, cluster).as_slice() {
+        [] => format!("{advice} without data loss."),
+        bare => format!("{advice}, and loses only the writes that no host but {} had.", list(bare)),
+    })
+}

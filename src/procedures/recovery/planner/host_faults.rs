@@ -1,0 +1,168 @@
+//! Finds the hosts on which etcd cannot run, whatever data it has. Such a host can still be the source of a recovery.
+
+use std::collections::BTreeMap;
+
+use super::Planner;
+use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::id::RunId;
+use crate::cluster::observed::Standing;
+use crate::findings::Check;
+use crate::host::service::ServiceSeen;
+use crate::host::service::signs::PORT_IN_USE;
+use crate::host::settings::next_start::StartOutcome;
+use crate::step::checks::next_start::{around, refused};
+use crate::step::explain::{Explanation, Reason, explain, for_member, killed};
+
+/// Log messages about faults that the checks of a host find for as long as they exist, or that a recovery repairs.
+const IGNORED_MESSAGES: [&str; 6] = [
+    "read-only file system",
+    "cannot assign requested address",
+    PORT_IN_USE,
+    "permission denied",
+    "member count is unequal",
+    "error validating peerURLs",
+];
+
+/// How a fault is known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Basis {
+    /// The last start has failed. The cause may have been repaired since.
+    Log,
+    /// The same, after a run of etcdops has failed.
+    FailedRun,
+    /// A check finds it now. An etcd that is still running can continue.
+    StartCheck,
+    /// A guard has refused to use the host.
+    Guard,
+    /// `--without` names the host.
+    Operator,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostFault {
+    pub host: String,
+    pub basis: Basis,
+    pub cause: String,
+    pub cure: String,
+    /// The host may have data that cannot be read until the fault is repaired.
+    pub hides_data: bool,
+}
+
+/// A recent run that has failed to bring members back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedAttempt {
+    pub run: RunId,
+    /// The hosts that it has steps on.
+    pub hosts: Vec<String>,
+    /// It has defragmented the database in vain.
+    pub stayed_full: bool,
+    /// The error of each host on which a step has failed.
+    pub errors: BTreeMap<String, String>,
+}
+
+impl HostFault {
+    pub fn new(host: &str, basis: Basis, cause: impl Into<String>, cure: impl Into<String>) -> Self {
+        Self { host: host.to_owned(), basis, cause: cause.into(), cure: cure.into(), hides_data: false }
+    }
+
+    pub(super) fn is_certain(&self) -> bool {
+        self.basis >= Basis::StartCheck
+    }
+}
+
+impl Planner<'_> {
+    pub(super) fn find_host_faults(self) -> Vec<HostFault> {
+        let alive = self.found.services.iter().filter(|(host, _)| !self.goal.dead.contains(host));
+        let faults = alive.filter_map(|(host, service)| {
+            if self.goal.without.contains(host) {
+                return Some(HostFault::new(host, Basis::Operator, "", ""));
+            }
+            let refused = self.found.refused_hosts.iter().find(|fault| fault.host == *host).cloned();
+            refused.or_else(|| self.check_start(host, service)).or_else(|| self.find_failed_start(host, service))
+        });
+        faults.collect()
+    }
+
+    fn has_intact_data(self, host: &str) -> bool {
+        self.found.copy_on(host).is_some_and(|copy| copy.intact() && !copy.is_blank())
+    }
+
+    fn check_start(self, host: &str, service: &ServiceSeen) -> Option<HostFault> {
+        let fault =
+            |cause: &str, cure: &str| HostFault::new(host, Basis::StartCheck, cause, format!("On {host}: {cure}"));
+        if let Some(unit) = &service.masked {
+            let hides_data = self.found.copy_on(host).is_none();
+            return Some(HostFault { hides_data, ..fault("the unit is masked", &format!("systemctl unmask {unit}")) });
+        }
+        if !service.exists {
+            return None;
+        }
+        if service.has_foreign_listener() {
+            return Some(fault("another process is using an etcd port", "stop that process (`ss -ltnp` shows it)"));
+        }
+        if let Some(obstacle) = &service.directories.obstacle {
+            let cure = obstacle.remedy(service.user.as_deref().unwrap_or("root"));
+            return Some(HostFault { hides_data: !self.has_intact_data(host), ..fault(&obstacle.text(), &cure) });
+        }
+        if let Some(address) = service.lost_listen_address().filter(|_| self.has_intact_data(host)) {
+            let cause = format!("the host no longer has the address {address}");
+            let cure = join_lines(&for_member(&service.replace_address(address, None), host, host));
+            return Some(HostFault::new(host, Basis::StartCheck, cause, cure));
+        }
+        // A new member gets new settings, and a recovery removes its own override.
+        let is_rewritten = !self.has_intact_data(host) || !service.overrides.is_empty();
+        let trouble = refused(service, &around(Some(&self.found.evidence.observed), host), is_rewritten)
+            .filter(|trouble| matches!(trouble.outcome, StartOutcome::Fails | StartOutcome::Forces))
+            .filter(|trouble| trouble.check != Check::DiskSpace)
+            .or_else(|| service.unusable_file(Check::DataFiles))
+            .or_else(|| service.unusable_file(Check::Certificates))?;
+        Some(fault(&trouble.to_string(), &trouble.remedy))
+    }
+
+    fn find_failed_start(self, host: &str, service: &ServiceSeen) -> Option<HostFault> {
+        let row = self.found.evidence.observed.on_host(host);
+        if !service.exists || row.is_some_and(|row| row.standing == Standing::Healthy) {
+            return None;
+        }
+        let why = explain(&ServiceSeen { fenced: false, ..service.clone() }, false);
+        // The loss of one host makes steps on the others fail.
+        let is_lost = |host: &String| self.goal.dead.contains(host) || !self.found.services.contains_key(host);
+        let attempts = || self.found.failed_attempts.iter().filter(|attempt| !attempt.hosts.iter().any(is_lost));
+        if let Some(why) = why.as_ref().filter(|why| self.blames_host(host, service, why)) {
+            let basis = if attempts().next().is_some() { Basis::FailedRun } else { Basis::Log };
+            let is_start = |command: &Command| matches!(command.name(), "start" | "restart");
+            // `start` refuses a host that is fenced or has lost its data.
+            let can_start = self.has_intact_data(host) && !service.fenced;
+            let next =
+                |command: &Command| if is_start(command) && !can_start { etcdops("recover") } else { command.clone() };
+            let cure = join_lines(&for_member(&why.hint, host, host).map(str::to_owned, next));
+            return Some(HostFault::new(host, basis, &why.text, cure));
+        }
+        let (attempt, error) = attempts().find_map(|attempt| Some((attempt, attempt.errors.get(host)?)))?;
+        let is_of_data = why.is_some_and(|why| why.reason.is_lost() && why.evidence.is_some());
+        let cause = format!("a step has failed there ({})", error.lines().next().unwrap_or_default());
+        let cure = format!("For details: etcdops runs show {}", attempt.run);
+        (!is_of_data).then(|| HostFault::new(host, Basis::FailedRun, cause, cure))
+    }
+
+    /// Whether etcd has exited for a reason that other data would not remove.
+    fn blames_host(self, host: &str, service: &ServiceSeen, why: &Explanation) -> bool {
+        let is_ignored = why.evidence.iter().any(|line| IGNORED_MESSAGES.iter().any(|words| line.contains(words)));
+        let has_exited = service.main_pid.is_none() || service.is_in_restart_loop();
+        match why.reason {
+            Reason::CannotStart => has_exited && !is_ignored && why.evidence.is_some(),
+            Reason::CrashLoop => service.restarts > 1 && service.is_in_restart_loop() && self.has_intact_data(host),
+            // An unexplained exit counts only once a run has failed too.
+            Reason::Stopped => {
+                let has_failed = service.active == "failed" && killed(service).is_none();
+                has_failed && !self.found.failed_attempts.is_empty() && self.has_intact_data(host)
+            }
+            _ => false,
+        }
+    }
+}
+
+fn join_lines(hint: &Hint) -> String {
+    let lines: Vec<String> = hint.lines().map(|line| line.to_string().trim_end_matches('.').to_owned()).collect();
+    lines.join("; ")
+}

@@ -1,0 +1,257 @@
+//! The methods that regain quorum, each with its loss and with what prevents it.
+
+use super::states::{Data, Process, Reach, Service, Situation};
+use super::{Basis, Choice, HostFault, Obstacle, Planner};
+use crate::base::quote::quote;
+use crate::op::copy::CopySeen;
+use crate::procedures::recovery::assess::text::{dead_flags, list, peer_urls_gone, without_flags};
+use crate::procedures::recovery::assess::{
+    Assessment, OldData, OtherLoss, RestoreReason, StartObstacle, SurvivorRequest,
+};
+use crate::procedures::recovery::checks::old_copies::put_back_command;
+use crate::procedures::recovery::method::Method;
+
+type Source<'c> = (&'c str, &'c CopySeen);
+
+impl Planner<'_> {
+    /// The option that loses the least comes first. `can_start`: some of the members can form a quorum as they are.
+    pub(super) fn list_options(
+        self,
+        assessment: &Assessment<'_>,
+        situation: &Situation,
+        can_start: bool,
+    ) -> Vec<Choice> {
+        let mut all = match situation.service {
+            Service::RolledBack => self.list_lost_data(assessment, situation),
+            _ => self.list_data_in_place(assessment, situation, can_start),
+        };
+        let has_data = all.iter().any(|choice| choice.can_complete);
+        all.extend(assessment.old_data(None, |_| true).into_iter().map(offer_put_back));
+        all.extend(self.list_backups(assessment, situation, has_data));
+
+        // A quorum that is only fenced, or that runs without electing a leader, still has all data.
+        let (is_fenced, runs) = (assessment.copies().quorum_stays_fenced(), assessment.quorum_runs());
+        for choice in &mut all {
+            self.apply_host_faults(choice, situation);
+            let is_needed = choice.method == Method::Start || !runs || assessment.peer_urls_are_gone();
+            // A silent host may only be booting.
+            let is_decided = choice.dead.iter().all(|host| self.goal.dead.contains(host))
+                && choice.without.iter().all(|host| self.goal.without.contains(host))
+                && !matches!(choice.method, Method::PutBack { of_cluster: Some(_), .. })
+                && !choice.loss.needs_choice();
+            choice.sound = is_decided && is_needed && !is_fenced && situation.service != Service::RolledBack;
+            let declared: Vec<String> =
+                self.goal.dead.iter().filter(|host| !choice.dead.contains(host)).cloned().collect();
+            choice.command.push_str(&dead_flags(&declared));
+        }
+        all.sort_by_key(Choice::rank);
+        if matches!(all.as_slice(), [Choice { method: Method::Start, .. }]) && !is_fenced && !runs {
+            all.extend(offer_salvage(assessment));
+        }
+        all
+    }
+
+    /// The options that use the data directories of a cluster without quorum.
+    fn list_data_in_place(self, assessment: &Assessment<'_>, situation: &Situation, can_start: bool) -> Vec<Choice> {
+        let copies = assessment.copies();
+        let on_host = |name: &str| copies.read.iter().copied().find(|(host, _)| *host == name);
+        let usable = situation.find_survivor().and_then(|member| on_host(&member.name));
+        // The only voter has nobody to remove, so a forced start would be a plain one.
+        let usable = usable.filter(|(_, copy)| !copy.votes_alone());
+        let survivor = usable.or_else(|| assessment.survivor());
+        let mut all = vec![self.offer_start(assessment, situation)];
+
+        let own = copies.read.iter().copied().filter(|(_, copy)| situation.includes(copy) && copy.sound_database);
+        let databases = [assessment.copy_to_restore(), own.rev().max_by_key(|(_, copy)| copy.revision)];
+        let has_more = |(_, copy): &Source<'_>| usable.is_none_or(|(_, survivor)| is_ahead(assessment, copy, survivor));
+        let restores = databases.into_iter().flatten().filter(|source| !can_start && has_more(source));
+        let restores = restores.filter(|(_, copy)| assessment.restorable_revision(copy).is_some());
+        let restore = restores.map(|source| offer_database(assessment, source)).min_by_key(Choice::rank);
+        // The guard of a rebuild refuses a survivor that another intact voter is ahead of.
+        let is_newest =
+            usable.zip(assessment.survivor()).is_none_or(|(own, newest)| own.1.committed() >= newest.1.committed());
+        let can_complete = usable.is_some() && (is_newest || restore.is_none());
+        let rebuild =
+            survivor.filter(|_| situation.can_force).map(|source| self.offer_survivor(assessment, situation, source));
+        let rebuild = rebuild.map(|choice| Choice { can_complete, ..choice });
+        // The restore has the same guards against voters that are unknown or cannot be fenced.
+        let unmanaged = rebuild.as_ref().and_then(|choice| choice.refused.clone()).filter(Obstacle::is_unmanaged_voter);
+        all.extend(restore.map(|choice| Choice { refused: unmanaged, ..choice }));
+        all.extend(rebuild);
+        add_other_histories(assessment, &mut all);
+        all
+    }
+
+    /// The options that bring back data which a serving cluster has lost.
+    fn list_lost_data(self, assessment: &Assessment<'_>, situation: &Situation) -> Vec<Choice> {
+        let served = self.found.served_revision();
+        let survivor = situation.find_survivor().filter(|member| member.data != Data::Stale);
+        let survivor = survivor.and_then(|member| Some((member.name.as_str(), assessment.copies().on(&member.name)?)));
+        let rebuild = survivor.map(|source| Choice {
+            refused: Some(Obstacle::Serving),
+            can_complete: true,
+            ..self.offer_survivor(assessment, situation, source)
+        });
+        let unused = self.found.find_unused_copies(self.found.revision_drop(self.cluster, self.record));
+        let unused = unused.filter_map(|(host, _)| Some((host, assessment.copies().on(host)?)));
+        let newer = unused.filter(|(_, copy)| assessment.restorable_revision(copy) > Some(served));
+        let restores = newer
+            .map(|source| Choice { can_complete: situation.includes(source.1), ..offer_restore(assessment, source) });
+        let mut all: Vec<Choice> = rebuild.into_iter().chain(restores).collect();
+        let serving = situation.names(|member| member.process == Process::Serves);
+        for choice in all.iter_mut().filter(|_| !serving.is_empty()) {
+            choice.loss.other.push(OtherLoss::SinceRollback(serving.clone()));
+        }
+        all
+    }
+
+    fn offer_start(self, assessment: &Assessment<'_>, situation: &Situation) -> Choice {
+        let mut start = assessment.start();
+        // A start restarts a hung process.
+        start.stopped.extend(start.running.iter().filter(|host| self.found.hangs(host)).cloned());
+        let label = match (&start.outcome, start.stopped.as_slice()) {
+            (Err(_), _) | (_, []) => "Start the stopped members".to_owned(),
+            (Ok(_), hosts) => format!("Start {}", list(hosts)),
+        };
+        let restored = assessment.copies().hosts(|_, copy| copy.is_restored_by_hand());
+        let restored =
+            (!restored.is_empty()).then(|| format!("The data on {} was restored from a snapshot.", list(&restored)));
+        let fenced = (!start.unfenced.is_empty())
+            .then(|| format!("An unfinished recovery fenced {}. A start lifts the fence.", list(&start.unfenced)));
+        let forked = situation.names(|member| member.data == Data::Forked);
+        let refused = match start.outcome {
+            Ok(_) if !forked.is_empty() => Some(Obstacle::Start(StartObstacle::StaleMajority(forked))),
+            Ok(quorum) => start.stopped.is_empty().then_some(Obstacle::NothingStopped(quorum.hosts)),
+            Err(obstacle) => Some(Obstacle::Start(obstacle)),
+        };
+        Choice {
+            loss: start.loss,
+            refused,
+            starts: start.stopped,
+            ..Choice::new(Method::Start, label, "etcdops recover --start".to_owned()).with_detail(fenced.or(restored))
+        }
+    }
+
+    fn offer_survivor(self, assessment: &Assessment<'_>, situation: &Situation, (host, copy): Source<'_>) -> Choice {
+        let dead = list_absent_hosts(assessment, copy);
+        let mut discarded: Vec<String> = situation.list_blocking_faults().map(|fault| fault.host.clone()).collect();
+        if assessment.is_rolled_back() {
+            discarded = self.cluster.hosts.iter().map(|other| other.name.clone()).collect();
+        }
+        discarded.retain(|other| other != host);
+        let request = SurvivorRequest {
+            host,
+            named: assessment.last_look_chooses_cluster(),
+            // A host that responds cannot be declared dead.
+            dead: &[assessment.copies().silent_hosts(), self.goal.dead.clone()].concat(),
+            discarded: &discarded,
+            ..SurvivorRequest::default()
+        };
+        let obstacle = assessment.survivor_obstacle(request);
+        let command = format!("etcdops recover --from-survivor {}{}", quote(host), dead_flags(&dead));
+        let label = format!("Rebuild from {host} (force-new-cluster)");
+        Choice {
+            loss: assessment.survivor_loss(copy),
+            refused: obstacle.map(|obstacle| Obstacle::Survivor { host: host.to_owned(), obstacle }),
+            starts: vec![host.to_owned()],
+            dead,
+            ..Choice::new(Method::Survivor(Some(host.to_owned())), label, command)
+        }
+    }
+
+    /// Refuses an option that needs a host on which etcd cannot run, and leaves such hosts out of the other options.
+    fn apply_host_faults(self, choice: &mut Choice, situation: &Situation) {
+        let needed = situation.faults.iter().filter(|fault| choice.starts.contains(&fault.host));
+        let mut blocking = needed.clone().find(|fault| fault.is_certain());
+        choice.failed = needed.clone().find(|fault| fault.basis == Basis::FailedRun).map(HostFault::describe);
+        if !matches!(choice.method, Method::Start | Method::PutBack { .. }) {
+            let others = situation.list_blocking_faults().filter(|fault| !choice.starts.contains(&fault.host));
+            choice.without = others.map(|fault| fault.host.clone()).collect();
+            choice.command.push_str(&without_flags(&choice.without));
+            let left = situation.names(|member| member.votes() && member.reach == Reach::Reachable);
+            if left.iter().all(|host| choice.without.contains(host)) {
+                blocking = blocking.or_else(|| situation.list_blocking_faults().next());
+            }
+        }
+        let empty = self.found.empty_clusters.first().cloned().map(Obstacle::EmptyCluster);
+        choice.refused = choice.refused.take().or(blocking.cloned().map(Obstacle::HostFault)).or(empty);
+    }
+}
+
+/// Whether a restore from `copy` keeps writes that a rebuild from `survivor` loses.
+fn is_ahead(assessment: &Assessment<'_>, copy: &CopySeen, survivor: &CopySeen) -> bool {
+    let has_later_writes = copy.eligible() || assessment.restorable_revision(copy) > survivor.store_revision();
+    copy.revision > survivor.reaches() || copy.committed() > survivor.committed() && has_later_writes
+}
+
+/// The silent hosts of this copy's voters.
+fn list_absent_hosts(assessment: &Assessment<'_>, copy: &CopySeen) -> Vec<String> {
+    let unread = assessment.copies().unread();
+    let responds = |host: &String| unread.iter().any(|unread| unread.host == *host && !unread.is_silent());
+    assessment.absent_voters(copy).into_iter().filter_map(|voter| voter.host).filter(|host| !responds(host)).collect()
+}
+
+/// A restore that is better than any rebuild, with the reason.
+fn offer_database(assessment: &Assessment<'_>, (host, copy): Source<'_>) -> Choice {
+    let why = match assessment.reason_to_restore(copy) {
+        Some(RestoreReason::PeerUrlsGone(urls)) => {
+            Some(format!("A restore is needed because {}.", peer_urls_gone(&urls).saw))
+        }
+        _ => (!copy.intact()).then(|| format!("etcd cannot start from the data on {host}, but etcdops can read it.")),
+    };
+    Choice { can_complete: true, ..offer_restore(assessment, (host, copy)).with_detail(why) }
+}
+
+fn offer_restore(assessment: &Assessment<'_>, (host, copy): Source<'_>) -> Choice {
+    let dead = list_absent_hosts(assessment, copy);
+    let command = format!("etcdops recover --from-copy {}{}", quote(host), dead_flags(&dead));
+    let label = format!("Restore from the {} on {host}", if copy.sound_database { "database" } else { "WAL" });
+    Choice {
+        loss: assessment.restore_loss(copy),
+        dead,
+        ..Choice::new(Method::Copy(Some(host.to_owned())), label, command)
+    }
+}
+
+/// Makes sure that each history can be chosen, if there are several.
+fn add_other_histories(assessment: &Assessment<'_>, choices: &mut Vec<Choice>) {
+    let Some((newest, kept)) = assessment.copy_to_restore() else { return };
+    let rivals = assessment.rivals(kept);
+    let hosts = rivals.iter().filter_map(|rival| rival.hosts.first()).map(String::as_str);
+    for host in hosts.chain((!rivals.is_empty()).then_some(newest)) {
+        let is_offered = choices.iter().any(|choice| choice.refused.is_none() && choice.method.source() == Some(host));
+        let copy = assessment.copies().on(host).filter(|copy| copy.sound_database && !is_offered);
+        choices.extend(copy.map(|copy| offer_restore(assessment, (host, copy))));
+    }
+}
+
+/// The readable parts of damaged data. This is never recommended.
+fn offer_salvage(assessment: &Assessment<'_>) -> Option<Choice> {
+    let hosts = assessment.copies().hosts(|_, copy| copy.there && !copy.running);
+    let method = Method::Salvage(hosts.iter().map(|host| (*host).to_owned()).collect());
+    (!hosts.is_empty() && assessment.host_with_intact_data().is_none()).then(|| Choice {
+        loss: assessment.salvage_loss(),
+        what: format!("Salvage the corrupt data on {}", list(&hosts)),
+        ..Choice::new(method, "Salvage the corrupt data".to_owned(), "etcdops recover --salvage".to_owned())
+    })
+}
+
+fn offer_put_back(found: OldData<'_>) -> Choice {
+    let named = found.rival.map(|_| found.cluster);
+    let command = put_back_command(named, &found.hosts());
+    let hosts: Vec<String> = found.hosts().into_iter().map(str::to_owned).collect();
+    let what = match named.and(found.directories.first()) {
+        Some((_, old)) => format!("the old data of {}", old.origin()),
+        None => "the old data".to_owned(),
+    };
+    let places = found.directories.iter().map(|(host, old)| {
+        let log = if old.with_log { " (matches the WAL)" } else { "" };
+        format!("{} on {host}{log}", old.path)
+    });
+    let what = format!("Found {what}: {}.", places.collect::<Vec<_>>().join(", "));
+    let label = named.map_or_else(|| "Put the old data back".to_owned(), |id| format!("Put cluster {id} back"));
+    Choice {
+        loss: found.loss,
+        ..Choice::new(Method::PutBack { hosts, of_cluster: named }, label, command).with_detail(Some(what))
+    }
+}

@@ -1,0 +1,54 @@
+//! A cluster that serves without its former data: its members started again with empty disks, or it was restored. The old data may still exist.
+
+use super::Findings;
+use crate::cluster::host::ClusterConfig;
+use crate::observe::record::LastKnown;
+use crate::op::copy::CopySeen;
+
+/// The size of the loss.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RevisionDrop {
+    pub now: u64,
+    pub highest: u64,
+}
+
+impl Findings {
+    /// The cluster serves, and an earlier look or a stopped copy knows a later revision of it.
+    pub fn revision_drop(&self, cluster: &ClusterConfig, record: Option<&LastKnown>) -> Option<RevisionDrop> {
+        let observed = &self.evidence.observed;
+        let leader = observed.by_id(observed.leader?)?;
+        let (now, index) = (leader.revision?, leader.raft_index?);
+        if !observed.quorum_proved {
+            return None;
+        }
+        let record = record.filter(|record| record.cluster_id == observed.cluster_id);
+        let recorded = record.and_then(|record| record.revision).unwrap_or_default();
+        // After a rollback the cluster writes a log of its own, which may be longer than that of a stopped member.
+        let is_ahead = |copy: &CopySeen| copy.committed() > index || !copy.running && copy.revision > now;
+        let superseded = self.superseded(cluster);
+        let current = self.find_unused_copies(None).filter(|(host, _)| superseded.iter().all(|(old, _)| old != host));
+        let further = current.filter(|(_, copy)| copy.cluster == observed.cluster_id && is_ahead(copy));
+        let in_copies = further.map(|(_, copy)| copy.reaches()).max().unwrap_or_default();
+        let highest = recorded.max(in_copies);
+        (highest > now).then_some(RevisionDrop { now, highest })
+    }
+
+    /// Copies that the cluster does not use: etcd is stopped, or runs without taking part in the cluster.
+    ///
+    /// After a drop, this includes a follower that still serves the revision that the leader has lost.
+    pub(super) fn find_unused_copies(&self, fallen: Option<RevisionDrop>) -> impl Iterator<Item = (&str, &CopySeen)> {
+        let serves = move |host: &str| {
+            let revision = self.evidence.observed.on_host(host).and_then(|seen| seen.revision);
+            revision.is_some_and(|revision| fallen.is_none_or(|fallen| revision < fallen.highest))
+        };
+        let read = self.copies.iter().filter_map(|(host, copy)| Some((host.as_str(), copy.as_ref().ok()?)));
+        read.filter(move |(host, copy)| copy.there && !(copy.running && serves(host)))
+    }
+
+    /// The revision of the leader. A follower may have kept a later one.
+    pub(super) fn served_revision(&self) -> u64 {
+        let observed = &self.evidence.observed;
+        let leader = observed.leader.and_then(|id| observed.by_id(id)?.revision);
+        leader.or(observed.read_revision).unwrap_or_default()
+    }
+}

@@ -1,0 +1,195 @@
+//! The input of the planner: the state of each member, and what else is available.
+
+use std::collections::BTreeSet;
+
+use super::{Basis, HostFault};
+use crate::cluster::member::Id;
+use crate::cluster::model::needed;
+use crate::op::copy::CopySeen;
+
+/// Whether etcdops can work on a member's host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reach {
+    Reachable,
+    /// etcd cannot run there until the operator repairs or abandons the host.
+    Faulty,
+    /// The host is fenced, and gets no member.
+    Abandoned,
+    /// Nothing responds there. The host may only be powered off.
+    Unreachable,
+    /// The operator has declared the host dead.
+    Dead,
+    /// The host responds, but has neither etcd nor its data.
+    Uninstalled,
+    /// The member may be alive, but etcdops cannot read or control it.
+    Unmanaged,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Process {
+    Serves,
+    /// etcd runs and responds, but is not healthy. Usually it has no leader.
+    Waits,
+    Hangs,
+    Crashes,
+    Stopped,
+    /// A fence blocks the start, and lifting it is not known to be safe.
+    Fenced,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Data {
+    /// It is intact, and has every write that is known to be committed.
+    Current,
+    /// Like `Current`, but some database pages were not read.
+    Unverified,
+    /// It is intact, but lacks committed writes.
+    Stale,
+    /// It is stale, but its WAL has a later term than that of the current data, so its member could be elected.
+    Forked,
+    Damaged,
+    /// There is no data, or it could not be read.
+    Absent,
+    /// It belongs to another member or cluster.
+    Foreign,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Voter,
+    Learner,
+    /// A voter that was added, but has never started.
+    Unstarted,
+    /// A former member whose host still has its data.
+    Removed,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct MemberState {
+    /// The member's host, or its ID if the inventory has no host for it.
+    pub name: String,
+    pub reach: Reach,
+    pub process: Process,
+    pub data: Data,
+    pub role: Role,
+}
+
+impl MemberState {
+    /// Whether the member counts in the size of the quorum.
+    pub(super) fn votes(&self) -> bool {
+        matches!(self.role, Role::Voter | Role::Unstarted)
+    }
+
+    pub(super) fn is_intact(&self) -> bool {
+        matches!(self.data, Data::Current | Data::Unverified | Data::Stale)
+    }
+
+    /// Whether etcdops can start this voter from its own data.
+    pub(super) fn can_start(&self) -> bool {
+        self.can_survive() && self.process != Process::Fenced
+    }
+
+    /// Whether this is a voter with intact data on a host where etcd can run.
+    pub(super) fn can_survive(&self) -> bool {
+        self.role == Role::Voter && self.reach == Reach::Reachable && self.is_intact()
+    }
+
+    /// Whether etcdops can read the data and fence etcd.
+    pub(super) fn is_managed(&self) -> bool {
+        matches!(self.reach, Reach::Reachable | Reach::Faulty | Reach::Abandoned)
+    }
+}
+
+/// Whether the cluster has quorum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Service {
+    Down,
+    Up,
+    /// It has quorum, but serves older data than it had before.
+    RolledBack,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Situation {
+    pub service: Service,
+    /// The cluster that is recovered. `None`: no data directory names it.
+    pub id: Option<Id>,
+    /// The member with the newest data comes first.
+    pub members: Vec<MemberState>,
+    /// The pairs of hosts whose peer connection fails in at least one direction.
+    pub cuts: BTreeSet<(String, String)>,
+    /// The hosts without a member that are ready for one, the preferred one first.
+    pub spares: Vec<String>,
+    /// The hosts that have too little disk space to get a member, or to be rebuilt from.
+    pub full: Vec<String>,
+    /// The number of voters that the inventory declares, or 0.
+    pub declared: usize,
+    pub faults: Vec<HostFault>,
+    /// Every host with a fault is abandoned.
+    pub abandons_faulty: bool,
+    /// The members' peer URLs still lead to their hosts.
+    pub can_start: bool,
+    /// etcd can be started with `force-new-cluster`.
+    pub can_force: bool,
+}
+
+impl Situation {
+    pub(super) fn names(&self, wanted: impl Fn(&MemberState) -> bool) -> Vec<String> {
+        let mut names: Vec<String> =
+            self.members.iter().filter(|member| wanted(member)).map(|member| member.name.clone()).collect();
+        names.sort();
+        names
+    }
+
+    /// A copy whose WAL cannot be read does not name its cluster.
+    pub(super) fn includes(&self, copy: &CopySeen) -> bool {
+        copy.cluster.zip(self.id).is_none_or(|(own, id)| own == id)
+    }
+
+    pub(super) fn list_faults_on(&self, hosts: &[String]) -> Vec<HostFault> {
+        self.faults.iter().filter(|fault| hosts.contains(&fault.host)).cloned().collect()
+    }
+
+    /// Whether a fault rules out a start of etcd on this host.
+    pub(super) fn is_blocked(&self, host: &str) -> bool {
+        self.faults.iter().any(|fault| fault.host == host && (self.abandons_faulty || fault.is_certain()))
+    }
+
+    /// The faults on the members' hosts that are more than a suspicion, or that the plan avoids anyway.
+    pub(super) fn list_blocking_faults(&self) -> impl Iterator<Item = &HostFault> {
+        let hosts = self.names(|member| member.role != Role::Removed);
+        let counts = |fault: &&HostFault| fault.basis > Basis::Log || self.abandons_faulty;
+        self.faults.iter().filter(counts).filter(move |fault| hosts.contains(&fault.host))
+    }
+
+    /// A voter with all data, and the quorum of intact voters that can reach it. Stale voters must be too few to elect
+    /// each other.
+    pub(super) fn find_start_group(&self) -> Option<(&MemberState, Vec<String>)> {
+        let needed = needed(self.members.iter().filter(|member| member.votes()).count());
+        let stale = self.names(|member| member.can_start() && member.data == Data::Stale);
+        if self.service == Service::RolledBack || !self.can_start || stale.len() >= needed {
+            return None;
+        }
+        let current = self.members.iter().filter(|member| member.can_start() && member.data != Data::Stale);
+        let mut groups = current.map(|leader| {
+            (leader, self.names(|member| member.can_start() && self.are_linked(&leader.name, &member.name)))
+        });
+        groups.find(|(_, hosts)| hosts.len() >= needed)
+    }
+
+    /// The newest voter on whose host a new cluster can be forced.
+    pub(super) fn find_survivor(&self) -> Option<&MemberState> {
+        let hosts = [self.names(|member| member.reach == Reach::Reachable), self.spares.clone()].concat();
+        let is_space_elsewhere = hosts.iter().any(|host| !self.full.contains(host));
+        let is_usable = |member: &&MemberState| {
+            let lacks_space = is_space_elsewhere && self.full.contains(&member.name);
+            member.can_survive() && !self.is_blocked(&member.name) && !lacks_space
+        };
+        let usable = self.members.iter().filter(is_usable).filter(|_| self.can_force && self.can_start);
+        usable.min_by_key(|member| member.data == Data::Stale)
+    }
+
+    pub(super) fn are_linked(&self, one: &str, other: &str) -> bool {
+        !self.cuts.iter().any(|(from, to)| from == one && to == other || from == other && to == one)
+    }
+}

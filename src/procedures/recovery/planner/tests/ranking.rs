@@ -1,0 +1,82 @@
+//! The recommendation, on every combination of what three hosts can have.
+
+use super::*;
+use crate::host::service::ServiceSeen;
+
+/// The data of this member in each state. The cluster has reached revision 30.
+fn list_copies(number: u64) -> Vec<Option<CopySeen>> {
+    let at = |revision: u64| CopySeen {
+        sound_database: true,
+        consistent_index: revision,
+        recent_writes: (2..=revision).map(|revision| (revision, 0, 0)).collect(),
+        ..copy(number, revision, revision)
+    };
+    let without_wal =
+        |revision| CopySeen { damage: vec!["log: crc mismatch".to_owned()], commit: 0, last_index: 0, ..at(revision) };
+    let only_in_wal = CopySeen { commit: 30, last_index: 30, unapplied: 20, ..at(10) };
+    let uncommitted = CopySeen { last_index: 31, unapplied: 1, ..at(30) };
+    let destroyed = CopySeen { there: true, damage: vec!["database: page 7".to_owned()], ..empty() };
+    let all = [at(30), at(20), at(10), only_in_wal, uncommitted, without_wal(30), without_wal(15), destroyed, empty()];
+    all.into_iter().map(Some).chain([None]).collect()
+}
+
+/// `faulty`: a bit for each member's host on which etcd cannot run.
+fn check(copies: &[Option<CopySeen>], faulty: usize, backed_up: u64) {
+    let mut cluster = cluster();
+    let spare = |name: &str| Host { peer_url: Some(format!("http://{name}:2380")), ..Host::named(name) };
+    cluster.hosts.extend(["etcd-4", "etcd-5", "etcd-6"].map(spare));
+    let mut findings = found(&[copies, &vec![Some(empty()); 3]].concat());
+    let mut goal = Goal::default();
+    for (at, (host, copy)) in findings.copies.iter().enumerate() {
+        if copy.is_err() {
+            goal.dead.push(host.clone());
+            continue;
+        }
+        findings.services.insert(host.clone(), ServiceSeen { exists: true, ..ServiceSeen::default() });
+        findings
+            .refused_hosts
+            .extend((faulty >> at & 1 == 1).then(|| HostFault::new(host, Basis::Guard, "broken", "")));
+    }
+    let record = LastKnown {
+        cluster_id: Some(Id(9)),
+        revision: Some(30),
+        members: copy(1, 1, 1).members,
+        ..LastKnown::default()
+    };
+    let mut backups = [backup(backed_up)];
+    backups[0].data.recent_writes = (2..=backed_up).map(|revision| (revision, 0, 0)).collect();
+    let planner =
+        Planner { cluster: &cluster, found: &findings, backups: &backups, record: Some(&record), goal: &goal };
+    let (choices, sequence) = (planner.list_choices(), planner.plan_full());
+    let context = || {
+        let data: Vec<_> = copies
+            .iter()
+            .map(|copy| copy.as_ref().map(|copy| (copy.revision, copy.unapplied, copy.intact())))
+            .collect();
+        format!("{data:?}, faulty {faulty:b}, backup {backed_up}\n{sequence:?}\n{choices:?}")
+    };
+    let best = choices.preferred().unwrap_or_else(|| panic!("{}", context()));
+    assert!(choices.offered().all(|other| other.loss.size() >= best.loss.size()), "{}", context());
+
+    let newest = copies.iter().flatten().map(CopySeen::reaches).fold(backed_up, u64::max);
+    let sequence = sequence.as_ref().unwrap_or_else(|_| panic!("{}", context()));
+    let kept = sequence.source.as_ref().map_or(backed_up, |host| findings.copy_on(host).unwrap().reaches());
+    assert_eq!((&best.method, kept, best.loss.revisions), (&Method::Full, newest, 30 - newest), "{}", context());
+    let is_usable =
+        |host: &String| findings.refused_hosts.iter().all(|fault| fault.host != *host) && !goal.dead.contains(host);
+    assert_eq!(sequence.voters.iter().filter(|host| is_usable(host)).count(), 3, "{}", context());
+}
+
+#[test]
+fn the_recommendation_keeps_the_newest_readable_data_and_uses_no_faulty_host() {
+    let [first, second, third] = [1, 2, 3].map(list_copies);
+    for (at, one) in first.iter().enumerate() {
+        for (next, two) in second.iter().enumerate().skip(at) {
+            for three in &third[next..] {
+                for (faulty, backed_up) in (0..8).flat_map(|faulty| [1, 12, 25].map(|revision| (faulty, revision))) {
+                    check(&[one.clone(), two.clone(), three.clone()], faulty, backed_up);
+                }
+            }
+        }
+    }
+}

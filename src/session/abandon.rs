@@ -1,0 +1,63 @@
+//! Closes a run that is abandoned: in its journal, and on its hosts.
+
+use futures_util::future::join_all;
+
+use super::{Context, Exit, Failure, shared_runs};
+use crate::base::id::RunId;
+use crate::cluster::host::ClusterConfig;
+use crate::engine::event::{Event, EventKind};
+use crate::engine::run::journal::{FileJournal, Journal, Record};
+use crate::engine::run::state::State;
+use crate::engine::run::store::Stored;
+use crate::engine::run::{lock, operator, summary};
+use crate::op;
+use crate::transport::Transport;
+
+/// Appends the last record to the journal, and to its copies on all hosts but the dead ones.
+pub(crate) async fn record(
+    context: &Context,
+    stored: &Stored,
+    journal: &mut FileJournal,
+    dead: &[String],
+    transport: &dyn Transport,
+) -> Result<(), Failure> {
+    let event = Event {
+        seq: stored.state.last_seq + 1,
+        at: context.now(),
+        kind: EventKind::Abandoned { operator: operator::here() },
+    };
+    let wrong = |error| Failure::of(Exit::Refused, &error);
+    let record = Record::of(event).map_err(wrong)?;
+    journal.append(&record).map_err(wrong)?;
+    let state = State::of(&stored.plan, stored.events.iter().chain([&*record]));
+    let (run, text, summary) = (stored.id.clone(), format!("{}\n", record.line()), summary::of(&stored.plan, &state));
+    let op = op::AppendJournal { run, life: None, held: false, from_seq: record.seq, text, summary: summary.into() };
+    shared_runs::copy_to_hosts(&stored.plan, op, dead, transport).await;
+    Ok(())
+}
+
+/// Clears the run's markers on all hosts. `from`: the flag that `runs abandon` needs to try it again.
+pub(crate) async fn clear_markers(
+    cluster: &ClusterConfig,
+    run: &RunId,
+    transport: &dyn Transport,
+    from: &str,
+) -> Result<(), Failure> {
+    let mut hosts: Vec<String> = cluster.hosts.iter().map(|host| host.name.clone()).collect();
+    hosts.sort_unstable();
+    let left: Vec<lock::LeftMarker> = hosts.iter().map(|host| (host.clone(), None)).collect();
+    lock::clear(run, transport, &left).await;
+    let looks = hosts.iter().map(|host| lock::read(transport, host));
+    let found = join_all(looks).await;
+    let uncleared = hosts.iter().zip(found).filter_map(|(host, marker)| match marker {
+        Ok(marker) => marker.is_some_and(|marker| marker.run == *run).then(|| format!("{host} is still locked")),
+        Err(error) => Some(format!("{host}: {}", error.message)),
+    });
+    let uncleared: Vec<String> = uncleared.collect();
+    if uncleared.is_empty() {
+        return Ok(());
+    }
+    let failure = Failure::new(Exit::Failed, "failed to unlock all hosts");
+    let failure = uncleared.into_iter().fold(failure, Failure::cause);
+    Err(failure.hint(format!("once they are reachable: etcdops runs abandon {run}{from}")))
+}

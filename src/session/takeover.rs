@@ -1,0 +1,197 @@
+//! Lets a recovery take over from an earlier one whose process has ended. That run is abandoned only after the new plan
+//! is confirmed, so it can still be resumed after a refusal.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::adopt::{self, AdoptedRun};
+use super::failed_starts::{RECENT, STARTS};
+use super::shared_runs::{self, OwnRuns};
+use super::{Context, Exit, Failure, abandon, pins};
+use crate::cluster::host::ClusterConfig;
+use crate::cluster::observed::Observed;
+use crate::cluster::runs::summary::RunSummary;
+use crate::engine::event::{CallEnd, Outcome, RunOutcome};
+use crate::engine::plan::types::{Plan, PlannedCall};
+use crate::engine::run::left;
+use crate::engine::run::other::{OtherRun, RunProgress};
+use crate::engine::run::store::Stored;
+use crate::observe::known_runs::{KnownRun, KnownRuns};
+use crate::procedures::health::leftovers;
+use crate::procedures::recovery::planner::FailedAttempt;
+use crate::transport::Transport;
+
+/// The runbooks with which a recovery of several runs begins.
+const PREPARATIONS: [&str; 4] = ["fence-members", "backup-database", "backup-offline", "salvage"];
+
+/// The actions that end a hold of a recovery, with the parameter of `recover-full` that lists their hosts.
+const RELEASES: [(&str, &str); 2] = [("config.thaw", "thaw"), ("control_plane.start", "control_planes")];
+
+fn is_part_of_recovery(run: &RunSummary) -> bool {
+    run.is_recovery() || PREPARATIONS.contains(&run.runbook.as_str())
+}
+
+/// Whether the run belongs to a recovery, and its process is known to have ended.
+pub(crate) fn is_possible(run: &KnownRun) -> bool {
+    let progress = OtherRun::summarized(&run.summary, None).progress;
+    is_part_of_recovery(&run.summary) && !matches!(progress, RunProgress::UnderWay | RunProgress::Elsewhere)
+}
+
+/// The recoveries that have changed something, and are neither done nor abandoned.
+pub(crate) fn list_unfinished(runs: &KnownRuns) -> impl Iterator<Item = &KnownRun> {
+    runs.open().filter(|run| run.summary.is_recovery() && run.summary.progress.changes_began && is_possible(run))
+}
+
+async fn load(
+    context: &Context,
+    run: &KnownRun,
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+) -> Result<Option<AdoptedRun>, Failure> {
+    let id = &run.summary.run;
+    match &run.from {
+        Some(host) => adopt::find_run(context, (id, host), cluster, transport).await,
+        None => Ok(Some(AdoptedRun::own(context.runs().load(id).map_err(|error| Failure::of(Exit::Refused, &error))?))),
+    }
+}
+
+fn list_owed_calls(stored: &Stored) -> impl Iterator<Item = &PlannedCall> {
+    let cluster = &stored.plan.cluster;
+    let has_effect = |call: &&PlannedCall| match call.action.name.as_str() {
+        "config.thaw" => {
+            call.host.as_ref().and_then(|host| cluster.host(host)).is_some_and(|host| host.freeze.is_some())
+        }
+        "clients.start" => cluster.clients.is_some(),
+        name => name != "note",
+    };
+    left::owed(&stored.plan, &stored.state).into_iter().flat_map(|step| &step.calls).filter(has_effect)
+}
+
+/// The runs that a plan takes over.
+#[derive(Default)]
+pub(super) struct Takeover(Vec<AdoptedRun>);
+
+impl Takeover {
+    pub(super) async fn find(context: &Context, plan: &Plan, transport: &dyn Transport) -> Result<Self, Failure> {
+        let left = shared_runs::ask(&plan.cluster, &plan.dead, transport).await;
+        let runs = OwnRuns::read(context).of(&plan.cluster).with_answers(&plan.cluster, &Observed::default(), &left);
+        let marked = leftovers::markers(&left).into_iter().filter_map(|(marker, _)| runs.find(&marker.run));
+        let all = marked.filter(|run| is_possible(run)).chain(list_unfinished(&runs));
+        let mut found = Vec::new();
+        for run in all.map(|run| (&run.summary.run, run)).collect::<BTreeMap<_, _>>().into_values() {
+            found.extend(load(context, run, &plan.cluster, transport).await?);
+        }
+        Ok(Self(found))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn list_warnings(&self, plan: &Plan) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for AdoptedRun { stored, .. } in self.0.iter().filter(|run| !run.stored.summary().is_closed()) {
+            warnings
+                .push(format!("This replaces the unfinished run {}, which can then no longer be resumed.", stored.id));
+            let is_planned = |owed: &PlannedCall| {
+                owed.host.as_ref().is_some_and(|host| plan.dead.contains(host))
+                    || plan.calls().any(|(_, call)| call.action.name == owed.action.name && call.host == owed.host)
+            };
+            let missing = list_owed_calls(stored).filter(|owed| !is_planned(owed));
+            warnings
+                .extend(missing.map(|owed| format!("This plan omits a cleanup of that run: {}", left::on_host(owed))));
+        }
+        warnings
+    }
+
+    /// Abandons the runs and unlocks their hosts.
+    pub(super) async fn complete(
+        &self,
+        context: &Context,
+        plan: &Plan,
+        transport: &dyn Transport,
+    ) -> Result<(), Failure> {
+        for run in &self.0 {
+            let mut stored = run.stored.clone();
+            stored.plan.cluster.hosts.retain(|host| !plan.dead.contains(&host.name));
+            if !stored.summary().is_closed() {
+                abandon::record(context, &run.stored, &mut run.open()?, &plan.dead, transport).await?;
+            }
+            // The new run refuses a host that it needs and that is still locked.
+            let _still_locked = abandon::clear_markers(&stored.plan.cluster, &stored.id, transport, "").await;
+            pins::release(context, &stored.plan).await;
+        }
+        Ok(())
+    }
+}
+
+/// The runs that have tried in vain to bring members back since the last success, the newest first.
+pub(crate) struct Attempts(Vec<Stored>);
+
+impl Attempts {
+    /// A journal that cannot be read is left out.
+    pub(crate) async fn read(
+        context: &Context,
+        cluster: &ClusterConfig,
+        runs: &KnownRuns,
+        transport: &dyn Transport,
+    ) -> Self {
+        let starts = |run: &RunSummary| run.is_recovery() || STARTS.contains(&run.runbook.as_str());
+        let is_recent = |run: &RunSummary| context.now().duration_since(run.last) < RECENT;
+        let counts = |run: &RunSummary| {
+            let is_relevant = if is_part_of_recovery(run) {
+                is_recent(run) || !run.is_closed()
+            } else {
+                starts(run) && is_recent(run)
+            };
+            is_relevant && run.progress.changes_began && !run.is_done()
+        };
+        let since_success = runs.all().iter().take_while(|run| !(run.summary.is_done() && starts(&run.summary)));
+        let mut found = Vec::new();
+        for run in since_success.filter(|run| counts(&run.summary)) {
+            found.extend(load(context, run, cluster, transport).await.ok().flatten().map(|run| run.stored));
+        }
+        Self(found)
+    }
+
+    pub(crate) fn list_failures(&self) -> Vec<FailedAttempt> {
+        let failed =
+            self.0.iter().filter(|stored| matches!(stored.state.ended, Some(RunOutcome::Failed | RunOutcome::InDoubt)));
+        let describe = |Stored { id, plan, state, .. }: &Stored| {
+            // Other steps, such as a change of the membership or a download, depend on more than their own host.
+            let is_local = |call: &PlannedCall| {
+                !["member.", "backup.", "leader."].iter().any(|area| call.action.name.starts_with(area))
+            };
+            let errors = plan.calls().filter(|(_, call)| is_local(call)).filter_map(|(step, call)| {
+                match &state.call(&step.path, call.host.as_deref())?.end {
+                    Some(CallEnd::Failed { why, .. }) => Some((call.host.clone()?, plan.in_names(why))),
+                    _ => None,
+                }
+            });
+            let mut disarms =
+                plan.steps.iter().filter(|step| step.calls.iter().any(|call| call.action.name == "etcd.alarm_disarm"));
+            let stayed_full = disarms.any(|step| state.steps.get(&step.path) == Some(&Outcome::Failed));
+            FailedAttempt {
+                run: id.clone(),
+                hosts: plan.hosts().into_iter().map(str::to_owned).collect(),
+                stayed_full,
+                errors: errors.collect(),
+            }
+        };
+        failed.map(describe).collect()
+    }
+
+    /// The parameters with which `recover-full` ends the holds of these runs.
+    pub(crate) fn list_releases(&self, is_reachable: impl Fn(&String) -> bool) -> Vec<(&'static str, Value)> {
+        let recoveries = self.0.iter().filter(|stored| is_part_of_recovery(&stored.summary()));
+        let owed: Vec<&PlannedCall> = recoveries.flat_map(list_owed_calls).collect();
+        let on_hosts = RELEASES.map(|(action, parameter)| {
+            let hosts = owed.iter().filter(|call| call.action.name == action).filter_map(|call| call.host.as_ref());
+            (parameter, json!(hosts.filter(|host| is_reachable(host)).collect::<BTreeSet<_>>()))
+        });
+        let clients =
+            owed.iter().any(|call| call.action.name == "clients.start").then_some(("start_clients", json!(true)));
+        on_hosts.into_iter().chain(clients).collect()
+    }
+}
