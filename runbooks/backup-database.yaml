@@ -1,8 +1,8 @@
 title: Stop ${{ host.name }} and back up its database
 description: |
   Backs up the database file of one member for a recovery. It works without quorum and with a corrupt WAL. Every page is verified.
-  etcd is started again afterwards, by a timer on the host if the connection is lost. It stays stopped if it was stopped before, keeps crashing
-  or has corrupt data.
+  etcd is started again afterwards, by a timer on the host if the connection is lost. It stays stopped if it was stopped before or could not
+  start again. A corrupt database is kept as a backup that is marked as damaged.
 parameters:
   host: {type: host, help: The host whose database is copied.}
   notice: {type: text, default: "''", help: A warning for the plan. `recover` uses it to announce the restore that follows.}
@@ -11,7 +11,7 @@ facts:
   copies: {hosts: "${{ host }}", do: {etcd.survey: {}}}
   data: {do: {members.compare: {member: "${{ host }}"}}}
 requires:
-  - service: {on: "${{ host }}", exists: true, data_dir_empty: false}
+  - service: {on: "${{ host }}", exists: "${{ none if facts.etcd.masked else true }}", data_dir_empty: false}
   - disk: {of: ["${{ host }}"], own: 1048576, library: "${{ facts.copies.size }}"}
 steps:
   - {id: notice, do: {plan.warn: {text: "${{ notice }}"}}}
@@ -32,7 +32,7 @@ steps:
         hold:
           service.stop:
             start_again_after: 5h
-            keep_stopped: ${{ facts.etcd.crashing or facts.copies.read and not facts.copies.intact }}
+            keep_stopped: ${{ facts.etcd.crashing or facts.etcd.cannot_start is not none or facts.copies.read and not facts.copies.intact }}
         allow: [quorum_loss]
         steps:
           - id: fetch
@@ -41,4 +41,5 @@ steps:
                 path: ${{ facts.etcd.data_dir }}/member/snap/db
                 database_of: ${{ facts.copies.cluster_id }}
                 agreement: ${{ facts.data.agreement }}
+                keep_damaged: true
             timeout: 4h

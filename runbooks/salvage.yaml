@@ -2,7 +2,7 @@ title: Salvage the corrupt data on ${{ hosts | map(attribute='name') | join(', '
 description: |
   The last resort if no data directory and no backup is intact. Copies all readable data and builds a new backup from the valid pages. Gaps are
   filled from other hosts and from the WAL, and the backup lists what is still missing. The corrupt data is not modified.
-  etcd stays stopped where its data is corrupt or it keeps crashing. On other hosts it is started again if it was running.
+  etcd stays stopped where its data is corrupt or it cannot start. On other hosts it is started again if it was running.
 parameters:
   hosts: {type: host, many: true, help: The hosts whose data is read.}
   notice: {type: text, default: "''", help: A warning for the plan. `recover` uses it to announce the restore that follows.}
@@ -15,11 +15,11 @@ let:
   size: ${{ facts.copies.all | sum(attribute='size') }}
   known: ${{ facts.copies.all | selectattr('cluster_id') | map(attribute='cluster_id') | unique | list }}
   whole: ${{ facts.copies.all | selectattr('intact') | map(attribute='host') | list }}
-  bare: ${{ facts.etcd.all | rejectattr('exists') | map(attribute='host') | list }}
+  bare: ${{ facts.etcd.all | rejectattr('exists') | rejectattr('masked') | map(attribute='host') | list }}
   empty: ${{ facts.etcd.all | selectattr('data_dir_empty') | map(attribute='host') | list }}
 requires:
   # Any host without a unit or without data, if there is one.
-  - service: {on: "${{ (bare + empty + named) | first }}", exists: true, data_dir_empty: false}
+  - service: {on: "${{ (bare + empty + named) | first }}", exists: "${{ true if bare else none }}", data_dir_empty: false}
   # The copies with their logs, and what is made of them.
   - disk: {of: ["${{ hosts | first }}"], own: 1048576, library: "${{ size * 2 + 536870912 }}"}
 steps:
@@ -48,7 +48,7 @@ steps:
         hold:
           service.stop:
             start_again_after: 3h
-            keep_stopped: ${{ facts.etcd.crashing or facts.copies.read and not facts.copies.intact }}
+            keep_stopped: ${{ facts.etcd.crashing or facts.etcd.cannot_start is not none or facts.copies.read and not facts.copies.intact }}
         allow: [quorum_loss]
         steps:
           - id: read

@@ -39,7 +39,7 @@ steps:
         steps:
           - {id: copy, do: {backup.copy: {}}, timeout: 1h}
           - id: fetch
-            do: {backup.fetch: {path: "${{ steps.copy.path }}", agreement: minority, purpose: "old-history-${{ host.name }}"}}
+            do: {backup.fetch: {path: "${{ steps.copy.path }}", agreement: minority, keep_damaged: true, purpose: "old-history-${{ host.name }}"}}
             timeout: 4h
           - {id: verify, do: {backup.verify: {backup: "${{ steps.fetch.name }}"}}, timeout: 1h}
           - {id: clear, do: {file.discard: {path: "${{ steps.copy.path }}"}}}

@@ -137,7 +137,7 @@ pub enum BackupsCommand {
     },
     /// Make a backup from the readable parts of a corrupt database
     Salvage {
-        /// Data directory or its member/snap/db file (opened read-only)
+        /// Data directory, its member/snap/db file, or a backup name
         #[arg(value_name = "FILE|DIR", value_hint = clap::ValueHint::AnyPath)]
         path: PathBuf,
         /// Read the WAL from DIR if it is outside the data directory

@@ -42,6 +42,14 @@ pub struct Inspected {
     pub unapplied: Unapplied,
 }
 
+impl Inspected {
+    /// A file whose content is not known.
+    pub fn unread(form: Form, size: u64, blake3: String) -> Self {
+        let (content, unapplied) = (BackupContent::default(), Unapplied::default());
+        Self { form, size, sha256: None, blake3, content, identity: None, v2_data: false, forced: None, unapplied }
+    }
+}
+
 /// The form of a file by its size. A database consists of whole pages; a snapshot has 32 more bytes.
 pub fn form_of(size: u64) -> Result<Form, Damage> {
     match size % 512 {

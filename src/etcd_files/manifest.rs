@@ -250,6 +250,19 @@ impl Manifest {
         self.verified.is_some() && self.damage.is_none()
     }
 
+    /// The data was already corrupt on its host, so no other copy of this backup is intact.
+    pub fn was_taken_damaged(&self) -> bool {
+        self.damage.is_some() && self.verified.is_none() && self.how == How::Cold
+    }
+
+    /// The warning for such a backup.
+    pub fn damage_warning(&self) -> Option<String> {
+        let (name, damage) = (&self.name, self.damage.as_ref().filter(|_| self.was_taken_damaged())?);
+        Some(format!(
+            "Backup {name} is damaged and cannot be restored ({damage}). To recover the readable data, run: etcdops backups salvage {name}"
+        ))
+    }
+
     /// Whether it has only the keys of another backup, in the form that every version of etcd reads.
     pub fn is_logical(&self) -> bool {
         self.extracted.as_ref().is_some_and(|extracted| extracted.logical)

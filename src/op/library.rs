@@ -94,6 +94,8 @@ pub struct Fetch {
     pub path: String,
     pub sha256: String,
     pub form: Form,
+    /// Corrupt data is stored and marked as damaged instead of refused.
+    pub keep_damaged: bool,
     /// The time of the copy; `None`: unknown.
     pub taken: Option<Timestamp>,
     pub source: BackupSource,
@@ -116,7 +118,7 @@ pub struct Salvage {
 pub struct Damaged {
     /// `None`: on this machine.
     pub host: Option<String>,
-    /// The data directory; on this machine also a database file.
+    /// The data directory; on this machine also a database file or a backup.
     pub data: String,
     /// The folder of its log, if it is not in the data directory.
     pub log: Option<String>,

@@ -1,12 +1,15 @@
 //! Reports the end of a run: its result and next steps, or its error and the state of the cluster.
 
+use super::accepted::Intended;
 use super::settings::Settings;
+use super::shared_runs::OwnRuns;
 use super::{Context, Exit, Failure, inventory_change};
 use crate::base::duration::Span;
 use crate::cluster::observed::{Observed, Standing};
 use crate::engine::event::RunOutcome;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::driver::Ending;
+use crate::observe::losses::LookResult;
 use crate::observe::{Depth, observe};
 use crate::procedures::health::examine::{Request, examine};
 use crate::procedures::health::{risk, summary};
@@ -70,7 +73,9 @@ pub(crate) async fn conclude(
     }
     let events = context.runs().load(&plan.run).map(|stored| stored.events).unwrap_or_default();
     let at_risk = match &observed {
-        Some(observed) if summary::is_healthy(observed) => hidden_risk(plan, transport).await,
+        Some(observed) if summary::is_healthy(observed) => {
+            hidden_risk((context, inventory.settings), plan, observed, transport).await
+        }
         _ => None,
     };
     let health = at_risk.clone().or_else(|| Some(closing::health(&plan.cluster.name, observed.as_ref()?)));
@@ -123,11 +128,26 @@ pub async fn observe_after(plan: &Plan, transport: &dyn Transport) -> Observed {
     }
 }
 
-/// The headline of `health`, if the hosts show a fault that the running members do not notice.
-async fn hidden_risk(plan: &Plan, transport: &dyn Transport) -> Option<String> {
-    let request = Request { dead: &plan.dead, ..Request::new(ON_HOSTS, Depth::Brief) };
+/// The headline of `health`, if the hosts or the last known state show a fault that the running members do not notice.
+async fn hidden_risk(
+    (context, settings): (&Context, &Settings),
+    plan: &Plan,
+    observed: &Observed,
+    transport: &dyn Transport,
+) -> Option<String> {
+    let seen = LookResult { cluster: &plan.cluster, observed, keys: None, now: context.now() };
+    let before = super::remembered::last_record(&plan.cluster.name).filter(|before| !seen.findings(before).is_empty());
+    let runs = before.as_ref().map(|_| OwnRuns::read(context).of(&plan.cluster));
+    let intended = Intended::new(settings);
+    let request = Request {
+        dead: &plan.dead,
+        before: before.as_ref(),
+        runs: runs.as_ref(),
+        is_explained: &|seen, before, lost| intended.covers(seen, before, lost),
+        ..Request::new(ON_HOSTS, Depth::Brief)
+    };
     let found = examine(&plan.cluster, transport, request).await;
-    risk::is_at_risk(&found.health).then(|| {
+    (risk::is_at_risk(&found.health) || found.health.alert.is_some()).then(|| {
         let (state, counts) = summary::headline(&found.health, &found.evidence.observed);
         format!("{} {state}: {counts}.", plan.cluster.name)
     })

@@ -104,9 +104,6 @@ fn refused_and_nothing_is_left(cli: &Cli) {
         assert_eq!(folders(cli), before);
     };
     refused(&["cold"], "there is a backup cold-db already");
-    let cold = cli.work().join("library/c/cold");
-    let _ = cli.run(["backups", "salvage", &cold.to_string_lossy()]).code(3).says(&["unpack it (tar -xf)"]);
-    assert_eq!(folders(cli), before);
     refused(&["all"], "etcdops recover --from-backup all");
     refused(&["cold", "--name", ".hidden"], "no dot at the beginning");
     tells(&extract(cli, &["nothing"], 2), &["backup `nothing` not found"]);

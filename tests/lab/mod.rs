@@ -3,6 +3,7 @@
 mod accidents;
 mod agreed_loss;
 mod backup;
+mod broken_source;
 mod care;
 mod causes;
 mod certs;

@@ -339,6 +339,7 @@ impl World {
             let copied = state.cold_copy(place, super::build::DATA_DIR, &path);
             let sha256 = state.hosts[place].stat(&path).sha256.unwrap_or_default();
             let fetch = etcdops::op::library::Fetch {
+                keep_damaged: false,
                 name: name.to_owned(),
                 host: host.to_owned(),
                 path: path.clone(),

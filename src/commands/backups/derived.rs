@@ -5,7 +5,6 @@ use std::path::Path;
 use super::add::own_name;
 use super::{BackupCommands, NOTHING_ADDED};
 use crate::base::files::safe_name;
-use crate::etcd_files::BackupSource;
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{LibraryAnswer, LibraryOp};
 use crate::session::{Exit, Failure};
@@ -26,9 +25,12 @@ impl BackupCommands<'_> {
 
     pub(super) async fn salvage(&self, path: &Path, log: Option<&Path>, name: Option<&str>) -> Result<Exit, Failure> {
         let name = name.map_or_else(|| safe_name(&format!("{}-salvaged", own_name(path))), str::to_owned);
-        let data = path.display().to_string();
+        let store = if path.exists() { None } else { self.shelf().await.ok() };
+        let stored = store.as_ref().and_then(|store| store.find(path.to_str()?));
+        let data = stored.map_or_else(|| path.display().to_string(), |kept| kept.path.clone());
+        let source = stored.map(|kept| kept.manifest.source.clone()).unwrap_or_default();
         let from = vec![Damaged { host: None, data: data.clone(), log: log.map(|log| log.display().to_string()) }];
-        let salvage = Salvage { name, from, source: BackupSource::default(), run: None, step: None };
+        let salvage = Salvage { name, from, source, run: None, step: None };
         self.derive(LibraryOp::Salvage(salvage), &data).await
     }
 

@@ -37,6 +37,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
         }
         let stat = ask_host(host, op::Stat { path: backup.database.clone() }, transport, ADDING).await?;
         let fetch = Fetch {
+            keep_damaged: false,
             name: name.clone(),
             host: host.to_owned(),
             sha256: stat.sha256.ok_or_else(|| refused("its database is gone"))?,

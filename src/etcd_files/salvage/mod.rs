@@ -19,12 +19,14 @@ mod write;
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::fs::File;
 use std::io;
 
+use super::archive::{self, ArchiveFile};
+use super::data_dir::DATABASE;
 use super::source::FileSource;
-use super::wal::Entries;
+use super::wal::{Entries, SegmentName};
 use copy::{AllEntries, Copy};
 use log::from_log;
 use report::{MAX_LISTED, USER_CHANGES};
@@ -43,6 +45,27 @@ pub struct DamagedCopy {
     pub database: Option<FileSource>,
     /// The segments of its log, in order.
     pub log: Vec<FileSource>,
+}
+
+impl DamagedCopy {
+    /// Opens a database, a snapshot, or the archive of a data directory.
+    pub fn of_file(name: &str, file: File) -> io::Result<Self> {
+        let name = name.to_owned();
+        if !archive::is_archive(&file) {
+            return Ok(Self { name, database: Some(FileSource::new(file)?), log: Vec::new() });
+        }
+        let entries = archive::entries(&file)
+            .map_err(|damage| io::Error::other(format!("{damage}: unpack it (tar -xf), then salvage the directory")))?;
+        let open = |entry: &ArchiveFile| file.try_clone().map(|file| FileSource::of(file, entry.offset, entry.size));
+        let segments =
+            entries.iter().filter_map(|entry| Some((entry.path.strip_prefix("member/wal/")?.parse().ok()?, entry)));
+        let segments: BTreeMap<SegmentName, &ArchiveFile> = segments.collect();
+        Ok(Self {
+            name,
+            database: entries.iter().find(|entry| entry.path == DATABASE).map(open).transpose()?,
+            log: segments.into_values().map(open).collect::<io::Result<_>>()?,
+        })
+    }
 }
 
 /// The new backup.

@@ -10,7 +10,7 @@ use crate::cluster::metrics::OpenFiles;
 use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::findings::problem::Code;
-use crate::host::settings::next_start::{self, Ground, KnownCluster, NextStart, Start, StartTrouble};
+use crate::host::settings::next_start::{self, Ground, KnownCluster, NextStart, Start, StartOutcome, StartTrouble};
 use crate::host::settings::understood::Known;
 use crate::host::settings::{ConfigSeen, Setting};
 
@@ -21,7 +21,7 @@ pub struct ServiceSeen {
     pub kind: ServiceKind,
     /// The unit was found, and is not masked.
     pub exists: bool,
-    /// The unit's name, if the unit is masked: it can neither be started nor read.
+    /// The unit's name, if the unit is masked: it cannot be started. The settings are those of the unit file behind the mask.
     pub masked: Option<String>,
     /// systemd's ActiveState; process kind: `active` or `inactive`.
     pub active: String,
@@ -189,6 +189,13 @@ impl ServiceSeen {
         let running = (self.main_pid.is_some() && self.process_unread.is_none()).then_some(&self.settings);
         let overridden = !self.overrides.is_empty();
         next_start::judge_start(&Start { config: &self.config, ground: &self.ground, around, running, overridden })
+    }
+
+    /// Why etcd would fail to start on this host, whatever the rest of the cluster does.
+    pub fn why_start_fails(&self) -> Option<String> {
+        let mut troubles = self.next_start(&KnownCluster::default()).troubles.into_iter();
+        let fatal = troubles.find(|trouble| trouble.outcome == StartOutcome::Fails && self.config.blocked.is_none());
+        self.masked.as_ref().map(|unit| format!("the unit {unit} is masked")).or(fatal.map(|trouble| trouble.says))
     }
 
     /// Why the files on disk would not bring back the data of the running etcd.

@@ -65,7 +65,7 @@ op_start() {
 }
 op_restart() { known; patient; try systemctl restart --no-block "$unit.service"; }
 op_stop() {
-  exists
+  case $(show LoadState) in loaded | masked) ;; *) exists ;; esac
   [ "$disable" = no ] || try systemctl disable "$unit.service"
   arm_again
   try systemctl stop "$unit.service"
@@ -195,11 +195,20 @@ paths_on_disk() {
   f=$(printf '%s\n' "$text" | sed -n 's|^ExecStart=[-+!@:]*\([^ ]*\).*|\1|p' | tail -n 1)
   case $f in *[%\\]*) ;; /*) binary=$f ;; esac
 }
+# systemd reports no settings of a masked unit. The file that the mask hides still shows where the data is.
+behind_mask() {
+  for l in "$unit" "${unit%%@*}@"; do
+    for f in /etc /run /usr/local/lib /usr/lib /lib; do
+      f=$f/systemd/system/$l.service
+      [ ! -s "$f" ] || { fragment=$f stale=yes hidden=yes; put behind_mask "$f"; return; }
+    done
+  done
+}
 # Reports everything that decides the state and the settings of etcd.
 facts() {
   shown=$(systemctl show "$unit.service" -p LoadState -p ActiveState -p SubState -p InvocationID -p MainPID -p FragmentPath -p DropInPaths -p User -p Environment -p EnvironmentFiles -p ExecStart -p UnitFileState -p ExecMainStatus -p ExecMainCode -p NRestarts -p Job -p NeedDaemonReload -p Names -p ExecStartPre -p StateDirectory -p InactiveExitTimestampMonotonic)
   put show "$shown"
-  fragment= drop_ins= files= before= state= sub= line= begun= stale= restarts=
+  fragment= drop_ins= files= before= state= sub= line= begun= stale= restarts= hidden=
   set -f; IFS='
 '
   for l in $shown; do
@@ -220,6 +229,7 @@ facts() {
     esac
   done
   unset IFS; set +f
+  case $shown in *LoadState=masked*) behind_mask ;; esac
   # systemd does not notice a new directory of drop-ins.
   for f in "${fence_conf%/*}"/*.conf "$drop_in"/*.conf; do
     case " $drop_ins " in *" $f "*) ;; *) [ -z "$fragment" ] || [ ! -f "$f" ] || stale=yes ;; esac
@@ -233,6 +243,7 @@ $l"
 $l"
   done
   [ -z "$stale" ] || paths_on_disk
+  [ -z "$hidden" ] || runs_as=$(printf '%s\n' "$text" | sed -n 's/^User=//p' | tail -n 1)
   container_facts "$line" "$begun"
   read -r l </proc/sys/kernel/hostname; put hostname "$l"
   for f in $files; do

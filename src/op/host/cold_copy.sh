@@ -26,18 +26,21 @@ op_cold_copy() {
   rm -rf -- "$part" "$part.v2"
   # Only the member's own files: only those were measured before etcd was stopped, and a data directory may contain much else.
   try tar -C "$data" --no-recursion -cf "$part" .
-  # Stored as a directory even if `member` is a symbolic link.
-  try tar -C "$data/member" --no-recursion --transform='s,^[.],./member,' -rf "$part" .
-  try tar -C "$data" -rf "$part" ./member/snap
+  # Stored as a directory even if `member` is a symbolic link. A broken member may lack any part.
+  [ ! -d "$data/member" ] || try tar -C "$data/member" --no-recursion --transform='s,^[.],./member,' -rf "$part" .
+  [ ! -e "$data/member/snap" ] || try tar -C "$data" -rf "$part" ./member/snap
   # Without the 64 MB of zeros that etcd keeps ready for the next segment of its log, and creates again.
   set --
-  for f in "${log:-$data/member/wal}"/*.wal; do set -- "$@" "./${f##*/}"; done
-  try tar -C "${log:-$data/member/wal}" --no-recursion --transform='s,^[.],./member/wal,' -rf "$part" . "$@"
-  if [ -n "$etcdctl" ]; then
+  for f in "${log:-$data/member/wal}"/*.wal; do [ ! -e "$f" ] || set -- "$@" "./${f##*/}"; done
+  [ $# = 0 ] || try tar -C "${log:-$data/member/wal}" --no-recursion --transform='s,^[.],./member/wal,' -rf "$part" . "$@"
+  # etcdctl would create a missing database.
+  if [ -n "$etcdctl" ] && [ -s "$data/member/snap/db" ]; then
     set -- backup --data-dir "$data" --backup-dir "$part.v2" --with-v3
     [ -z "$log" ] || set -- "$@" --wal-dir "$log"
-    try env ETCDCTL_API=2 "$etcdctl" "$@"
-    try tar -C "$part.v2" --transform='s,^[.],./v2,' -rf "$part" .
+    # It fails on damaged data. The data directory itself also has the v2 keys.
+    if env ETCDCTL_API=2 "$etcdctl" "$@" >/dev/null 2>&1; then
+      try tar -C "$part.v2" --transform='s,^[.],./v2,' -rf "$part" .
+    fi
   fi
   still_stopped
   [ "$(run_state)" = "$before" ] || fail refused "etcd was started while it was copied: the copy may be torn"

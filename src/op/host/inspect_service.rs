@@ -35,12 +35,8 @@ impl Query for InspectService {
 impl ServiceSeen {
     /// The reason why it is unknown whether the host has data.
     pub fn why_data_unknown(&self) -> Option<(Fault, String)> {
-        let doubt = self.data_dir_doubt();
-        if doubt.is_none() && (self.data_dir_empty || !self.data_dir_exists) {
-            return None;
-        }
-        let unknown =
-            || doubt.filter(|_| self.exists).map(|why| (Fault::Missing, format!("{}: {}", why.says, why.remedy)));
+        let doubt = self.data_dir_doubt()?;
+        let unknown = || self.exists.then(|| (Fault::Missing, format!("{}: {}", doubt.says, doubt.remedy)));
         self.why_masked().map(|why| (Fault::Masked, why)).or_else(unknown)
     }
 }

@@ -41,6 +41,8 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceInspect>("service.ins
 
 const OUTPUT: &[Output] = &[
     Output::bool("exists", "The host has the unit."),
+    Output::bool("masked", "The unit is masked."),
+    Output::text("cannot_start", "Why etcd would fail to start on this host, or none."),
     Output::bool("active", "The unit is active."),
     Output::bool("crashing", "etcd has crashed, and its service manager is about to restart it."),
     Output::bool("restart_loop", "etcd keeps exiting and being restarted, even if it has a process right now."),
@@ -108,6 +110,8 @@ impl Action for ServiceInspect {
         let level = level(service, log);
         Ok(json!({
             "exists": service.exists,
+            "masked": service.masked.is_some(),
+            "cannot_start": service.why_start_fails(),
             "active": service.is_active(),
             "crashing": service.is_restarting() && !service.start_timed_out(),
             "restart_loop": service.is_in_restart_loop(),

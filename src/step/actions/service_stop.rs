@@ -44,6 +44,11 @@ impl ServiceStop {
         op::Stop { disable: self.disable, start_again: self.timer() }.into()
     }
 
+    /// A masked unit can be stopped, but neither fenced nor started again.
+    fn accepts_mask(&self, service: &ServiceSeen) -> bool {
+        service.masked.is_some() && self.keep_stopped && !self.fence
+    }
+
     fn must_disable(&self, service: &ServiceSeen) -> bool {
         self.disable && service.enabled == Some(true)
     }
@@ -84,7 +89,8 @@ impl Action for ServiceStop {
     /// An etcd that was stopped before stays stopped: the end of this hold must not start it.
     fn already_holds(&self, service: &ServiceSeen) -> Option<&'static str> {
         let stays = if self.fence { service.fenced } else { !service.starts_again };
-        (service.exists && service.proved_stopped() && stays).then_some("etcd is already stopped and stays stopped")
+        let has_unit = service.exists || self.accepts_mask(service);
+        (has_unit && service.proved_stopped() && stays).then_some("etcd is already stopped and stays stopped")
     }
 
     fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
@@ -96,7 +102,10 @@ impl Action for ServiceStop {
     }
 
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = observation::unit(site, seen)?;
+        let service = seen.service(site.host_name())?;
+        if !self.accepts_mask(service) {
+            observation::unit(site, seen)?;
+        }
         if let Some(why) = service.why_not_stopped() {
             return not_yet(why);
         }

@@ -84,7 +84,8 @@ impl Condition for ServiceIs {
         let service = seen.service(self.host(site))?;
         let host = self.host(site);
         let not = |saw: String| refuse_without_hint(format!("{host}: {saw}"));
-        if let Some(why) = service.why_masked().filter(|_| self.exists == Some(true) || self.may_begin) {
+        let hides_data = self.data_dir_empty == Some(false) && service.data_dir.is_none();
+        if let Some(why) = service.why_masked().filter(|_| self.exists == Some(true) || self.may_begin || hides_data) {
             return not(why);
         }
         match self.exists {

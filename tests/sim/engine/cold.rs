@@ -85,7 +85,7 @@ fn an_etcd_that_keeps_crashing_is_not_started_again_after_a_copy() {
 
 #[test]
 fn a_running_etcd_with_damaged_data_is_not_started_again_after_a_copy() {
-    for runbook in ["salvage", "backup-database"] {
+    for runbook in ["salvage", "backup-database", "backup-offline"] {
         let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
         world.damage_wal("etcd-1");
         copies_without_starting_etcd(&world, &cluster, runbook);

@@ -83,7 +83,13 @@ impl Builder<'_> {
         let needs_unit = |call: &&PlannedCall| {
             matches!(call.action.name.as_str(), "service.start" | "service.stop" | "service.restart")
         };
-        for host in planned.calls.iter().filter(needs_unit).filter_map(|call| call.host.as_deref()) {
+        for call in planned.calls.iter().filter(needs_unit) {
+            let Some(host) = call.host.as_deref() else { continue };
+            if call.action.with["keep_stopped"] == true
+                && self.service(host).and_then(Result::ok).is_some_and(|service| service.masked.is_some())
+            {
+                continue;
+            }
             let kind = self.request.cluster.host(host).map(|host| host.service.kind);
             let is_named = self.request.words().any(|word| word == host);
             let has_unit = kind != Some(ServiceKind::Process);

@@ -66,6 +66,9 @@ impl BackupIs {
 
     /// The command that helps when the backup is damaged.
     fn instead(&self, site: &Site<'_>, damaged: &Manifest, library: Option<&Shelf>) -> String {
+        if damaged.was_taken_damaged() {
+            return format!("to recover the readable data: etcdops backups salvage {}", damaged.name);
+        }
         if !site.cluster.backups.copies.is_empty() {
             return format!("bring a whole copy of it back: etcdops backups fetch {}", damaged.name);
         }

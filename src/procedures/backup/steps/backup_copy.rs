@@ -100,6 +100,7 @@ mod tests {
             path: Deferred::Known("/db".to_owned()),
             database_of: Some("1".to_owned()),
             agreement: None,
+            keep_damaged: false,
             purpose: None,
         };
         let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None, purpose: None };

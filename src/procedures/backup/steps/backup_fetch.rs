@@ -24,6 +24,9 @@ pub struct BackupFetch {
     /// The member's result in `members.compare` before it was stopped. Without it, a copy that contains a CORRUPT alarm is suspect.
     #[serde(default)]
     pub agreement: Option<Agreement>,
+    /// Keep corrupt data as a backup that is marked as damaged, instead of failing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_damaged: bool,
     /// The end of the backup's name, after the run ID (default: `cold-HOST` or `database-HOST`). A number is appended if the run uses it twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<String>,
@@ -82,6 +85,7 @@ impl Action for BackupFetch {
             path: self.path.known_text().to_owned(),
             sha256: stat.sha256.clone()?,
             form: if self.database_of.is_some() { Form::Database } else { Form::DataDir },
+            keep_damaged: self.keep_damaged,
             taken: stat.modified.and_then(|at| Timestamp::from_second(at).ok()),
             source: BackupSource {
                 cluster_id: ids.map(|ids| ids.cluster).or(observed.and_then(|observed| observed.cluster_id)).or(own),

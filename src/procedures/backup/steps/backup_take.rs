@@ -56,16 +56,16 @@ pub(super) fn output(kept: &StoredBackup) -> Value {
         "sha256": manifest.sha256,
         "revision": manifest.content.revision,
         "keys": manifest.content.keys,
-        "warning": alarm_warning(manifest),
+        "warning": manifest.damage_warning().or_else(|| alarm_warning(manifest)),
         "suspect": manifest.is_suspect(),
-        SAYS: format!(
+        SAYS: manifest.damage_warning().unwrap_or_else(|| format!(
             "{}: {}, revision {}, keys {}{}",
             manifest.name,
             bytes(manifest.size),
             manifest.content.revision,
             manifest.content.keys,
             alarm_note(manifest)
-        ),
+        )),
     })
 }
 

@@ -79,6 +79,9 @@ impl Library {
         let mut checked = self.checked(kept).await?;
         let mut proof = kept.manifest.verified.as_ref().and_then(|verified| verified.boot.clone());
         let is_closed = kept.manifest.encrypted.is_some() && checked.plain.is_none();
+        if is_closed && kept.manifest.was_taken_damaged() {
+            return Ok(kept.manifest.clone());
+        }
         if boot && checked.damage.is_none() && is_closed {
             proof = Some(Proof::NotTried("it is encrypted, and the private key is not here".to_owned()));
         } else if boot && checked.damage.is_none() {

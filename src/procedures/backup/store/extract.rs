@@ -1,6 +1,5 @@
 //! Takes the database of a data directory out of its archive, for a restore.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Take};
 use std::path::Path;
@@ -15,8 +14,8 @@ use crate::base::directory;
 use crate::etcd_files::archive::{ArchiveFile, entries};
 use crate::etcd_files::data_dir::DATABASE;
 use crate::etcd_files::salvage::{DamagedCopy, salvage};
-use crate::etcd_files::source::{FileSource, SourcePart};
-use crate::etcd_files::wal::{SegmentName, Unapplied};
+use crate::etcd_files::source::FileSource;
+use crate::etcd_files::wal::Unapplied;
 use crate::etcd_files::{Extracted, Inspected, Manifest, StoredBackup, WantedDigests, inspect, inspect_archive};
 use crate::op::{CallError, Watch};
 
@@ -46,7 +45,7 @@ impl Library {
             Some(entry) => entry,
         };
         let path = draft.folder().join(SNAPSHOT);
-        let copied = with_log(archive, entry, &entries, &whole, draft.folder()).and_then(|complete| match complete {
+        let copied = with_log(archive, &whole, draft.folder()).and_then(|complete| match complete {
             Some(file) => Ok((file, None)),
             None => {
                 let (file, digest) = copy_into(part(archive, entry)?, entry.size, draft.folder(), watch)?;
@@ -73,31 +72,12 @@ impl Library {
 }
 
 /// A new database with the entries that only the log has. `None`: there are none, or their results are not certain.
-fn with_log(
-    archive: &Path,
-    database: &ArchiveFile,
-    entries: &[ArchiveFile],
-    whole: &Inspected,
-    folder: &Path,
-) -> io::Result<Option<File>> {
+fn with_log(archive: &Path, whole: &Inspected, folder: &Path) -> io::Result<Option<File>> {
     // An alarm may have made etcd refuse them.
     if whole.unapplied == Unapplied::default() || !whole.content.alarms.is_empty() {
         return Ok(None);
     }
-    let source = |entry: &ArchiveFile| -> io::Result<FileSource> {
-        Ok(SourcePart::of(directory::open(archive)?, entry.offset, entry.size))
-    };
-    let segments = entries.iter().filter_map(|entry| {
-        let name: SegmentName = entry.path.strip_prefix("member/wal/")?.parse().ok()?;
-        Some((name, entry))
-    });
-    let segments: BTreeMap<SegmentName, &ArchiveFile> = segments.collect();
-    let copy = DamagedCopy {
-        name: String::new(),
-        database: Some(source(database)?),
-        log: segments.into_values().map(source).collect::<io::Result<_>>()?,
-    };
-    let made = salvage(&[copy], unnamed_file::create(folder)?)?;
+    let made = salvage(&[DamagedCopy::of_file("", directory::open(archive)?)?], unnamed_file::create(folder)?)?;
     Ok(made.salvaged.is_complete().then_some(made.file))
 }
 

@@ -4,13 +4,13 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
 
-use super::take::{check_written, read};
+use super::take::{check_written, digest, read};
 use super::{ARCHIVE, Library, disk_error, publish, unreadable};
 use crate::base::clock;
 use crate::base::directory;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::cluster::member::Id;
-use crate::etcd_files::{BackupSource, How, Manifest, WantedDigests};
+use crate::etcd_files::{BackupSource, How, Inspected, Manifest, WantedDigests};
 use crate::op::library::Fetch;
 use crate::op::{CallError, Fault, Watch};
 use crate::transport::host::Hosts;
@@ -29,8 +29,15 @@ impl Library {
             let why = format!("its SHA-256 is {sha256}, on the host it was {}", fetch.sha256);
             return Err(CallError::new(Fault::Refused, what, &fetch.host, why));
         }
-        let found =
-            read(&path, fetch.form, WantedDigests::Blake3).await?.map_err(|damage| unreadable(&path, damage))?;
+        let (found, damage) = match read(&path, fetch.form, WantedDigests::Blake3).await? {
+            Ok(found) => (found, None),
+            Err(damage) if fetch.keep_damaged => {
+                let size = path.metadata().map_err(|error| unreadable(&path, error))?.len();
+                let stored = digest(&path).await?.map_err(|damage| unreadable(&path, damage))?;
+                (Inspected::unread(fetch.form, size, stored), Some(damage.to_string()))
+            }
+            Err(damage) => return Err(unreadable(&path, damage)),
+        };
         check_written(found.blake3 == blake3, &what, &path)?;
         let now = clock::now();
         let mut manifest = Manifest {
@@ -41,6 +48,10 @@ impl Library {
             source: with_identity(&fetch.source, found.identity),
             ..self.new_manifest(&fetch.name, How::Cold, fetch.run.as_ref(), (ARCHIVE, found))
         };
+        if damage.is_some() {
+            // Without `reader`, a later verification reads the content again instead of trusting the digest.
+            manifest = Manifest { damage, verified: None, reader: None, ..manifest };
+        }
         if let Some(file) = &hidden {
             tokio::task::block_in_place(|| self.store((file, draft.folder(), &[]), &mut manifest, &what, watch))?;
         }

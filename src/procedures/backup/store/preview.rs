@@ -4,7 +4,6 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use super::{Library, SNAPSHOT};
-use crate::etcd_files::wal::Unapplied;
 use crate::etcd_files::{BackupContent, ClientData, Form, How, Inspected, StoredBackup};
 use crate::op::{Call, CopySeen, LibraryAnswer, LibraryOp, Reply, To, Watch};
 use crate::transport::{FutureLogin, FutureReply, Transport};
@@ -20,17 +19,7 @@ impl Library {
             clients: Some(ClientData { kubernetes: copy.kubernetes, ..ClientData::default() }),
             ..BackupContent::default()
         };
-        let found = Inspected {
-            form: Form::Database,
-            size: copy.db_size,
-            sha256: None,
-            blake3: String::new(),
-            content,
-            identity: None,
-            v2_data: false,
-            forced: None,
-            unapplied: Unapplied::default(),
-        };
+        let found = Inspected { content, ..Inspected::unread(Form::Database, copy.db_size, String::new()) };
         let name = format!("database-{host}");
         let mut manifest = self.new_manifest(&name, How::Cold, None, (SNAPSHOT, found));
         (manifest.source.cluster_id, manifest.source.member_id) = (copy.cluster, copy.member);

@@ -32,7 +32,7 @@ impl Library {
     ) -> Result<StoredBackup, CallError> {
         let what = "salvage damaged data";
         let draft = self.begin(&wanted.name, what)?;
-        let wrecks = collect(wanted, (hosts, draft.folder()), what, watch).await?;
+        let wrecks = self.collect(wanted, (hosts, draft.folder()), what, watch).await?;
         watch.line("reads every page that can be read");
         let path = draft.folder().join(SNAPSHOT);
         let failed = |error: &io::Error| disk_error(what, &path, error);
@@ -55,27 +55,40 @@ impl Library {
         tokio::task::block_in_place(|| self.store((&made.file, draft.folder(), &[]), &mut manifest, what, watch))?;
         publish(draft, manifest, what)
     }
-}
 
-/// The damaged files, copied from their hosts.
-async fn collect(
-    wanted: &Salvage,
-    (hosts, folder): (Option<&Hosts>, &Path),
-    what: &str,
-    watch: &dyn Watch,
-) -> Result<Vec<DamagedCopy>, CallError> {
-    let mut wrecks = Vec::new();
-    for from in &wanted.from {
-        wrecks.push(match (&from.host, hosts) {
-            (None, _) => local(from).map_err(|why| refused(what, why))?,
-            (Some(host), Some(hosts)) => {
-                let copier = HostCopier { folder, host, hosts, watch };
-                copier.copy(from).await?
-            }
-            (Some(host), None) => return Err(hosts_missing(what, host)),
-        });
+    pub(super) fn open_damaged(&self, kept: &StoredBackup) -> Result<DamagedCopy, CallError> {
+        let plain = self.plain(kept)?;
+        let opened = directory::open(plain.path()).and_then(|file| DamagedCopy::of_file(&kept.manifest.name, file));
+        opened.map_err(|error| unreadable(Path::new(&kept.path), error))
     }
-    Ok(wrecks)
+
+    /// The damaged files, copied from their hosts.
+    async fn collect(
+        &self,
+        wanted: &Salvage,
+        (hosts, folder): (Option<&Hosts>, &Path),
+        what: &str,
+        watch: &dyn Watch,
+    ) -> Result<Vec<DamagedCopy>, CallError> {
+        let mut wrecks = Vec::new();
+        for from in &wanted.from {
+            wrecks.push(match (&from.host, hosts) {
+                (None, _) => match shelf::outside(Path::new(&from.data)).ok().flatten() {
+                    Some(kept) if kept.manifest.encrypted.is_some() || kept.manifest.form.is_archive() => {
+                        tokio::task::block_in_place(|| self.open_damaged(&kept))?
+                    }
+                    kept => local(from, kept.as_ref().map_or(&from.data, |kept| &kept.path))
+                        .map_err(|why| refused(what, why))?,
+                },
+                (Some(host), Some(hosts)) => {
+                    let copier = HostCopier { folder, host, hosts, watch };
+                    copier.copy(from).await?
+                }
+                (Some(host), None) => return Err(hosts_missing(what, host)),
+            });
+        }
+        Ok(wrecks)
+    }
 }
 
 fn source(wanted: &Salvage, made: &SalvagedBackup) -> BackupSource {
@@ -87,22 +100,9 @@ fn source(wanted: &Salvage, made: &SalvagedBackup) -> BackupSource {
     }
 }
 
-/// Damaged data on this machine: a data directory, its `member`, a database file, or a backup of etcdops. Files that cannot be opened count as
-/// missing.
-fn local(from: &Damaged) -> Result<DamagedCopy, String> {
-    let backup = shelf::outside(Path::new(&from.data)).ok().flatten();
-    if let Some(kept) = &backup {
-        let path = &kept.path;
-        if kept.manifest.encrypted.is_some() {
-            return Err(format!("{path} is encrypted: decrypt it (age --decrypt), then salvage the file"));
-        }
-        if kept.manifest.form.is_archive() {
-            return Err(format!(
-                "{path} is the archive of a data directory: unpack it (tar -xf), then salvage the folder"
-            ));
-        }
-    }
-    let given = Path::new(backup.as_ref().map_or(&from.data, |backup| &backup.path));
+/// Damaged data on this machine: a data directory, its `member`, or a database file. Files that cannot be opened count as missing.
+fn local(from: &Damaged, path: &str) -> Result<DamagedCopy, String> {
+    let given = Path::new(path);
     let metadata = std::fs::metadata(given).map_err(|error| format!("{}: {error}", from.data))?;
     let (database, folder) = if metadata.is_dir() {
         let root = if given.ends_with("member") { given.parent().unwrap_or(given) } else { given };

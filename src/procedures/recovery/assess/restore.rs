@@ -127,6 +127,12 @@ impl Assessment<'_> {
         (is_ahead && copies.quorum(survivor).is_none()).then_some(RestoreReason::DatabaseAhead)
     }
 
+    /// The highest revision that a restore from this host's data can give, WAL replay included. `None`: nothing can be restored from it.
+    pub fn restorable_revision(&self, copy: &CopySeen) -> Option<u64> {
+        let replayed = if copy.is_restored_with_log() { copy.unapplied } else { 0 };
+        copy.sound_database.then(|| copy.revision.max(1) + replayed)
+    }
+
     /// What is lost if all members are restored from this copy.
     pub fn restore_loss(&self, copy: &CopySeen) -> Loss {
         let (applied, dropped) = if copy.is_restored_with_log() { (copy.unapplied, 0) } else { (0, copy.unapplied) };
