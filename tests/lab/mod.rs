@@ -13,6 +13,7 @@ mod configure;
 mod containers;
 mod create;
 mod daily;
+mod dead_ends;
 mod diagnose;
 mod examples;
 mod faulty_hosts;

@@ -5,6 +5,7 @@ mod causes;
 mod cold;
 mod converge;
 mod corrupt;
+mod dead_ends;
 mod defrag;
 mod doubt;
 mod findings;

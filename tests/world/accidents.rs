@@ -24,6 +24,12 @@ impl World {
         });
     }
 
+    /// The bastion does not reach the host for this many seconds.
+    pub fn cut_from_bastion_for(&self, host: &str, seconds: u64) {
+        self.cut_from_bastion(host);
+        self.touch(host, |state, place| state.later(seconds * 1000, super::state::Later::Heal(place)));
+    }
+
     /// Isolates the host from its peers for good.
     pub fn wall_off(&self, host: &str) {
         self.touch(host, |state, place| state.walled = Some(place));

@@ -19,7 +19,7 @@ use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::op::host::Tag;
-use crate::op::{Call, CallError, FIND_OUT, Observations, To};
+use crate::op::{Call, CallError, FIND_OUT, Look, Observations, To};
 use crate::step::{Action, Named, Probe, Site, Undone, deferred};
 
 use self::doubt::is_change_on_host;
@@ -30,6 +30,7 @@ use self::reply::check_exit_status;
 pub(super) use self::revert::{ELECTION, why_not_start};
 use super::driver::{Driver, Halt};
 use super::state::CallState;
+use super::watchdog::{DeadEnd, Needs, Watchdog};
 
 /// The first pause between two looks, and the longest.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
@@ -60,6 +61,7 @@ pub(super) struct Attempt<'d, 'a, 'r> {
     blind_since: Option<jiff::Timestamp>,
     /// What the call has given, for its own expectations: it is recorded only when they hold.
     output: Value,
+    watchdog: Watchdog<'d, 'a, 'r>,
 }
 
 /// The result of one turn of the loop.
@@ -96,11 +98,24 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
             progress_shown: Mutex::default(),
             blind_since: None,
             output: Value::Null,
+            watchdog: Watchdog::new(driver, step),
         })
     }
 
     /// Makes the call, and waits for its end and the step's expectations.
     pub(super) async fn carry_out(mut self) -> Result<CallEnd, Halt> {
+        let mut end = self.run_to_end().await?;
+        // A guard refuses, and a new member exits, if other members have died.
+        if let CallEnd::Failed { why, hint } = &mut end
+            && let Some(lost) = self.watchdog.explain_lost_quorum().await
+        {
+            *why = format!("{}\n{why}", lost.why);
+            *hint = Some(lost.hint);
+        }
+        Ok(end)
+    }
+
+    async fn run_to_end(&mut self) -> Result<CallEnd, Halt> {
         loop {
             if let Some(end) = self.drain().await? {
                 return Ok(end);
@@ -157,7 +172,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         if !matches!(probe, Err(Undone::Unknown(_))) {
             self.blind_since = None;
         }
-        match probe {
+        let turn = match probe {
             Ok(output) => {
                 let already = so_far.attempts == 0 && self.action.risk() > crate::step::Risk::Look;
                 Ok(Turn::End(CallEnd::Done { output, already }))
@@ -165,7 +180,22 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
             Err(Undone::Conflict(why)) => Ok(Turn::End(CallEnd::Failed { why, hint: None })),
             Err(Undone::Unknown(why)) => Ok(self.unknown(why, &so_far, &seen)),
             Err(Undone::NotYet(saw)) => self.not_yet(saw, &so_far, &seen, early_guards).await,
+        }?;
+        // A call that was just made is probed first.
+        if matches!(turn, Turn::Again) && !self.pause.is_zero() {
+            return Ok(self.check_dead_end(&seen).await.map_or(turn, Turn::End));
         }
+        Ok(turn)
+    }
+
+    /// The end of the call if its host has died, or if its probe reads a cluster that has lost quorum.
+    async fn check_dead_end(&mut self, seen: &Observations) -> Option<CallEnd> {
+        let quorum = seen.has(&Look::Cluster) && self.step.keeps_quorum() && !self.step.gives_back();
+        let host = self.call.host.clone().filter(|_| seen.all().any(|(look, _)| seen.has_failed(look)));
+        let needs = Needs { host, quorum, ..Needs::default() };
+        let DeadEnd { why, hint } = self.watchdog.check(|_| needs).await?;
+        let is_in_doubt = self.with_so_far(CallState::in_doubt) && !self.refused;
+        Some(if is_in_doubt { CallEnd::InDoubt { why } } else { CallEnd::Failed { why, hint: Some(hint) } })
     }
 
     /// The probe cannot see the state: waits for at most [`SILENCE`]. After that a started call is in doubt, and any other has failed.

@@ -27,6 +27,7 @@ use super::lock::{self, LockLost, Locked};
 use super::next::{Next, next};
 use super::recorder::Recorder;
 use super::verify::Outage;
+use super::watchdog::FailedHosts;
 use super::{left, summary};
 
 /// Carries out one consented plan.
@@ -41,6 +42,7 @@ pub struct Driver<'a, 'r> {
     pub(super) locked: Locked,
     pub(super) promises: Promises,
     pub(super) outage: Outage,
+    pub(super) failed_hosts: FailedHosts,
     /// By host: the part of the journal that its copy still lacks, as first sequence number and lines. The mutex is held while copies are
     /// sent, so that they arrive in order.
     missing_copies: tokio::sync::Mutex<BTreeMap<String, (u64, String)>>,
@@ -64,6 +66,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             locked,
             promises: Promises::of(consent.plan()),
             outage: Outage::default(),
+            failed_hosts: FailedHosts::default(),
             missing_copies: tokio::sync::Mutex::default(),
             recent: recent::Recent::default(),
         }

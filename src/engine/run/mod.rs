@@ -25,3 +25,4 @@ pub mod store;
 pub mod summary;
 mod transition;
 mod verify;
+mod watchdog;

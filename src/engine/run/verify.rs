@@ -13,11 +13,12 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use self::judge::{Expected, Gravity, Issue};
+use self::judge::{AT_ONCE, Expected, Gravity, Issue};
 use super::attempt::{ELECTION, later};
 use super::driver::{Driver, Halt};
 use super::next::Next;
 use super::state::State;
+use super::watchdog::{Needs, Watchdog};
 use crate::base::duration::Span;
 use crate::cluster::observed::Observed;
 use crate::engine::event::{EventKind, RunOutcome};
@@ -150,9 +151,10 @@ impl Driver<'_, '_> {
     async fn lasting_issues(&self, expected: &Expected<'_>, progress: &mut Progress) -> Result<Vec<Issue>, Halt> {
         let (limit, mut pause) = (later(self.transport.now(), TIME_LIMIT), FIRST_PAUSE);
         let mut first_seen: BTreeMap<(Promise, Gravity), Timestamp> = BTreeMap::new();
+        let mut watchdog = Watchdog::new(self, expected.step());
         loop {
             let now = self.transport.now();
-            let issues = Box::pin(self.compare(expected, progress)).await;
+            let mut issues = Box::pin(self.compare(expected, progress)).await;
             let kinds = issues.iter().map(|issue| (issue.promise, issue.gravity));
             first_seen = kinds.map(|kind| (kind, first_seen.get(&kind).copied().unwrap_or(now))).collect();
             let is_overdue =
@@ -166,6 +168,14 @@ impl Driver<'_, '_> {
             }
             let text = open.found.trim_end_matches('.').to_owned();
             self.recorder.show(EventKind::Waiting { step: expected.path().to_owned(), host: None, text });
+            let broken = || issues.iter().filter(|issue| issue.gravity == Gravity::Broken);
+            let members: Vec<String> = broken().flat_map(|issue| issue.suspects.clone()).collect();
+            if let Some(last) = broken().next_back().cloned()
+                && let Some(end) = watchdog.check(|_| Needs { host: None, members, quorum: true }).await
+            {
+                issues.push(Issue { found: format!("{}.", end.why), timeout: AT_ONCE, ..last });
+                return Ok(issues);
+            }
             self.transport.pause(pause).await;
             pause = (pause * 3 / 2).min(LONGEST_PAUSE);
         }

@@ -53,6 +53,10 @@ impl Condition for ClusterIs {
         Some(WaitProgress::of_cluster(Watch { site, seen, watched }, seen.cluster().ok()?, &|_| self.healthy))
     }
 
+    fn awaited_hosts(&self, _site: &Site<'_>, model: &Model) -> Vec<String> {
+        model.voters().filter(|voter| self.healthy && voter.up).filter_map(|voter| voter.host.clone()).collect()
+    }
+
     fn on_model(&self, _site: &Site<'_>, model: &Model) -> Option<Verdict> {
         if model.has_quorum() {
             return None;

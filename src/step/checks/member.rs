@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::size::bytes;
+use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::cluster::upgrade::WantedVersion;
 use crate::op::Observations;
@@ -95,6 +96,12 @@ impl Condition for MemberIs {
             Some(saw) => refuse(saw, "check it with etcdops health, then try again"),
             None => Ok(format!("{who} {}", describe(found))),
         }
+    }
+
+    fn awaited_hosts(&self, site: &Site<'_>, model: &Model) -> Vec<String> {
+        let planned = model.find_at(self.is.known_text()).ok().flatten();
+        let host = planned.map_or_else(|| self.host(site), |member| member.host.as_deref());
+        host.filter(|_| self.started || self.healthy || self.caught_up).map(str::to_owned).into_iter().collect()
     }
 
     fn polls(&self) -> u32 {

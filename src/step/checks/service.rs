@@ -139,6 +139,10 @@ impl Condition for ServiceIs {
         Some(WaitProgress::of_member(Watch { site, seen, watched }, self.host(site), [None, None], Some(unit)))
     }
 
+    fn awaited_hosts(&self, site: &Site<'_>, _model: &Model) -> Vec<String> {
+        (self.running == Some(true)).then(|| self.host(site).to_owned()).into_iter().collect()
+    }
+
     fn on_model(&self, site: &Site<'_>, model: &Model) -> Option<Verdict> {
         let host = self.host(site);
         let only_whether_it_runs =

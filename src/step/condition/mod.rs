@@ -73,6 +73,10 @@ pub trait Condition: Send + Sync {
     fn progress(&self, _site: &Site<'_>, _seen: &Observations, _watched: &Observations) -> Option<WaitProgress> {
         None
     }
+    /// The hosts on which etcd must run for the condition to hold. A wait ends when one of them fails.
+    fn awaited_hosts(&self, _site: &Site<'_>, _model: &Model) -> Vec<String> {
+        Vec::new()
+    }
     /// The verdict from the plan's model; `None`: observations are needed.
     fn on_model(&self, _site: &Site<'_>, _model: &Model) -> Option<Verdict> {
         None

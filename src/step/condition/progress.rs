@@ -169,7 +169,7 @@ impl Watch<'_> {
         }
     }
 
-    fn exited(&self, host: &str, unit: &ServiceSeen) -> Obstacle {
+    pub(crate) fn exited(&self, host: &str, unit: &ServiceSeen) -> Obstacle {
         let state = if unit.is_active() { "crash-looping" } else { unit.active.as_str() };
         let (ending, cause) = self.exit(host, unit);
         let by_hand = || match self.site.cluster.host(host) {

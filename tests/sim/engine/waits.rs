@@ -45,14 +45,14 @@ fn a_joiner_that_ends_while_it_catches_up_is_not_waited_for() {
 }
 
 #[test]
-fn a_joiner_whose_host_falls_while_it_catches_up_is_waited_for_two_minutes() {
+fn a_joiner_whose_host_falls_while_it_catches_up_is_not_waited_for() {
     let (world, plan) = joining("3.5.35", Duration::from_secs(1200));
     let told = told(&world, &plan, RECEIVES, |world| world.power_off("etcd-4"));
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
-    assert!((120..300).contains(&told.seconds), "waited {} s", told.seconds);
+    assert!((30..90).contains(&told.seconds), "waited {} s", told.seconds);
     let (why, hint) = told.failed.unwrap();
-    assert!(why.contains("timed out after 2m while waiting until the new member on etcd-4 has started"), "{why}");
-    assert_eq!(hint.as_deref(), Some("etcdops health"));
+    assert!(why.contains("has started: etcd-4 is down or unreachable"), "{why}");
+    assert!(hint.unwrap().contains("power and network of etcd-4"));
     assert!(told.ending.text().contains("etcdops resume"), "{:?}", told.ending);
 }
 
@@ -63,9 +63,9 @@ fn a_host_that_falls_before_its_restore_is_not_waited_for_an_hour() {
     let plan = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap();
     let told = told(&world, &plan, At::Begins("/restore"), |world| world.power_off("etcd-2"));
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
-    assert!((120..300).contains(&told.seconds), "waited {} s", told.seconds);
+    assert!((30..90).contains(&told.seconds), "waited {} s", told.seconds);
     let (why, _) = told.failed.unwrap();
-    assert!(why.contains("no response for 2m: "), "{why}");
+    assert!(why.contains("etcd-2 is down or unreachable"), "{why}");
     assert_eq!(world.model().healthy_voters(), 2, "nothing had been stopped");
 }
 
@@ -76,12 +76,12 @@ fn a_member_that_stands_still_is_not_waited_for_until_the_bound() {
     let plan = planned(&world, &cluster, "restart", &hosts).unwrap_or_else(|why| panic!("{why:#?}"));
     let bound = plan.steps.iter().find(|step| step.path.ends_with("/back")).unwrap().within;
     assert!(bound.unwrap().0 >= Duration::from_secs(600));
-    let told = told(&world, &plan, At::Begins("/back"), |world| world.power_off("etcd-3"));
+    let told = told(&world, &plan, At::Begins("/back"), |world| world.isolate_from_peers("etcd-3"));
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
-    assert!((120..240).contains(&told.seconds), "waited {} s", told.seconds);
+    assert!((300..360).contains(&told.seconds), "waited {} s", told.seconds);
     let (why, hint) = told.failed.unwrap();
-    assert!(why.contains("no progress for 2m"), "{why}");
-    assert_eq!(hint.as_deref(), Some("etcdops health"));
+    assert!(why.contains("no progress for 5m"), "{why}");
+    assert_eq!(hint.as_deref(), Some("etcdops logs etcd-3"));
 }
 
 #[test]

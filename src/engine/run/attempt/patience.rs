@@ -9,8 +9,10 @@ use jiff::Timestamp;
 use super::holding::{Conditions, Objection};
 use super::{Attempt, later};
 use crate::base::duration::Span;
+use crate::cluster::model::Model;
 use crate::engine::registry;
-use crate::op::Observations;
+use crate::engine::run::watchdog::{DeadEnd, Needs};
+use crate::op::{Look, Observations};
 use crate::step::condition::WaitProgress;
 use crate::step::condition::progress::{Obstacle, Outlook};
 
@@ -136,7 +138,7 @@ impl Patience {
 impl Attempt<'_, '_, '_> {
     /// Whether to wait on, by the progress of the unmet expectations. `saw`: why they are unmet. `Ok`: the text to show while waiting.
     pub(super) async fn check_progress(
-        &self,
+        &mut self,
         patience: &mut Patience,
         conditions: &Conditions,
         seen: &Observations,
@@ -154,8 +156,16 @@ impl Attempt<'_, '_, '_> {
         let unmet = conditions.0.iter().enumerate().filter(|(_, one)| one.judge(&site, seen, earlier).is_err());
         let reports: UnmetConditions =
             unmet.map(|(place, one)| (place, one.progress(&site, seen, &patience.watched.0))).collect();
-        let obstacle = worst_obstacle(&reports);
-        if let Some(end) = patience.give_up(now, &reports) {
+        let needs = |model: &Model| Needs {
+            host: self.call.host.clone().filter(|host| seen.has_failed(&Look::service(host))),
+            members: reports.iter().flat_map(|(place, _)| conditions.0[*place].awaited_hosts(&site, model)).collect(),
+            quorum: seen.has(&Look::Cluster),
+        };
+        let dead_end = self.watchdog.check(needs).await;
+        let dead_end = dead_end.map(|DeadEnd { why, hint }| Obstacle { text: why, hint, outlook: Outlook::CannotRun });
+        let obstacle = dead_end.as_ref().or_else(|| worst_obstacle(&reports));
+        let end = if dead_end.is_some() { Some(End::Blocked) } else { patience.give_up(now, &reports) };
+        if let Some(end) = end {
             // The words of the plan, which names a new member by its host and not by its ID.
             let planned = |place: usize| registry::condition(self.call.expect.get(place)?).ok();
             let goal = |place: usize| planned(place).as_ref().unwrap_or(&conditions.0[place]).text(&site);

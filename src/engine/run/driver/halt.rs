@@ -270,13 +270,13 @@ impl Driver<'_, '_> {
             .hints(self.resume_hints("check the step and continue"))
     }
 
-    /// The runbook's advice for the first failed step.
+    /// The runbook's advice for the first failed step, unless another host is at fault.
     fn if_stuck(&self) -> Option<String> {
         let failed = |step: &&PlannedStep| {
             let end = self.recorder.with_state(|state| state.steps.get(&step.path).copied());
             end.is_some_and(|end| end != Outcome::Done)
         };
-        self.plan.steps.iter().find(failed)?.if_stuck.clone()
+        self.plan.steps.iter().find(failed).filter(|step| !self.failed_hosts.are_outside(step))?.if_stuck.clone()
     }
 }
 

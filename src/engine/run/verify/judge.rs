@@ -88,8 +88,13 @@ impl<'p> Expected<'p> {
         Self { plan, promises, checkpoint, before, model, started, is_thorough: checkpoint.change.is_some() }
     }
 
+    /// The step after which the checkpoint is due.
+    pub(super) fn step(&self) -> &'p PlannedStep {
+        &self.plan.steps[self.checkpoint.after]
+    }
+
     pub(super) fn path(&self) -> &'p str {
-        &self.plan.steps[self.checkpoint.after].path
+        &self.step().path
     }
 
     /// The step that has changed a member since the last checkpoint.
