@@ -33,7 +33,8 @@ parameters:
     default: "'locks'"
     help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
 facts:
-  etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: "${{ host.name not in without }}"}}}
+  etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {}}}
+  units: {hosts: "${{ inventory.alive | rejectattr('name', 'in', without) | list }}", do: {service.inspect: {by_unit: true}}}
   plane: {do: {control_plane.inspect: {among: "${{ inventory.alive }}"}}}
   restore:
     do:
@@ -56,7 +57,7 @@ let:
   named: ${{ members | map(attribute='name') | list }}
 requires:
   - backup: {is: "${{ backup }}", verified: true, restorable: true}
-  - parts/replaceable: {backup: "${{ backup }}"}
+  - parts/replaceable: {backup: "${{ backup }}", without: "${{ without }}"}
   - v2_data: {on: "${{ inventory.alive }}", backup: "${{ backup }}"}
   # The database and its first growth; a log file of 64 MB, and the next one; the upload.
   - disk:
@@ -205,11 +206,7 @@ steps:
                   revision: ${{ facts.restore.revision }}
                   keys: ${{ backup.keys }}
             within: 5m
-          - id: reclaim
-            when: defragment
-            phase: {title: Defragment the full database, running: Defragmenting the full database, done: Defragmented the full database}
-            include: defrag
-            with: {compact: true, recovering: true}
+          - {id: reclaim, when: defragment, include: parts/reclaim-space}
           - {id: disarm, when: "'NOSPACE' in backup.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
           # The alarm was about the old members. All new ones start from the same database.
           - {id: disarm_corrupt, when: "'CORRUPT' in backup.alarms", do: {etcd.alarm_disarm: {alarm: corrupt}}}

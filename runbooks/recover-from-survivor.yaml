@@ -24,7 +24,8 @@ parameters:
 facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {}}}
   dead: {do: {recovery.dead: {copies_on: "${{ inventory.alive }}", known: "${{ cluster.known }}"}}}
-  etcd: {hosts: "${{ inventory.alive }}", unreachable: skip, do: {service.inspect: {by_unit: "${{ host.name not in without }}"}}}
+  etcd: {hosts: "${{ inventory.alive }}", unreachable: skip, do: {service.inspect: {}}}
+  units: {hosts: "${{ inventory.alive | rejectattr('name', 'in', without) | list }}", unreachable: skip, do: {service.inspect: {by_unit: true}}}
   plane: {do: {control_plane.inspect: {among: "${{ inventory.alive }}"}}}
   rebuild:
     do:
@@ -175,11 +176,7 @@ steps:
                   - {id: aside, when: host.name in facts.rebuild.empty, do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
                   - {id: ready, do: {etcd.configure: {initial_cluster: "${{ with_host }}", state: existing}}}
               - {id: back, do: {wait: {}}, expect: [{cluster: {healthy: true}}], within: 5m}
-              - id: reclaim
-                when: defragment
-                phase: {title: Defragment the full database, running: Defragmenting the full database, done: Defragmented the full database}
-                include: defrag
-                with: {compact: true, recovering: true}
+              - {id: reclaim, when: defragment, include: parts/reclaim-space}
               - {id: disarm, when: "'NOSPACE' in facts.copies.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
               - {id: disarm_corrupt, when: "'CORRUPT' in facts.copies.alarms", do: {etcd.alarm_disarm: {alarm: corrupt}}}
               - id: peer_url

@@ -43,19 +43,7 @@ requires:
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ inventory.alive }}", members: "${{ facts.dead.members }}"}
 steps:
   - {id: warnings, do: {plan.warn: {text: "${{ warnings }}"}}}
-  - id: unforce
-    phase:
-      title: Remove force-new-cluster from ${{ item.name }}
-      running: Removing force-new-cluster from ${{ item.name }}
-      done: Removed force-new-cluster from ${{ item.name }}
-    for_each: unforce
-    steps:
-      - {id: drop, hosts: "${{ item }}", do: {service.override: {name: force-new-cluster, "off": true}}}
-      - id: running
-        when: quorum == 'kept' and item.up
-        steps:
-          - {id: unforced, include: parts/restart-unforced, with: {host: "${{ item }}"}}
-          - {id: elected, do: {wait: {}}, expect: [{cluster: {quorum: true}}], within: 5m}
+  - {id: unforce, when: unforce | length > 0, include: parts/drop-force, with: {hosts: "${{ unforce }}", restart: "${{ quorum == 'kept' }}"}}
   - id: returned
     phase:
       title: Fence ${{ save | map(attribute='name') | join(', ') }} and save the old data as a backup
@@ -130,16 +118,10 @@ steps:
           - id: out
             include: remove-member
             with: {member: "${{ item }}", take_backup: false, tell: false, recovering: "${{ was_down }}", abandon: "${{ item in without }}"}
-  - id: history
-    when: defragment and quorum in ['kept', 'start'] and remove | length == 0
-    phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
-    include: backup
-    with: {copies: false, prune: false, purpose: before-recovery}
   - id: reclaim
     when: defragment and quorum in ['kept', 'start']
-    phase: {title: Defragment the full database, running: Defragmenting the full database, done: Defragmented the full database}
-    include: defrag
-    with: {compact: true, recovering: true}
+    include: parts/reclaim-space
+    with: {take_backup: "${{ remove | length == 0 }}"}
   - id: promote
     for_each: promote
     steps:
@@ -162,11 +144,9 @@ steps:
           several: true
           compacted: ${{ defragment }}
   - id: retire
-    phase: {title: "Remove and fence ${{ item.name }}", running: "Removing ${{ item.name }}", done: "Removed and fenced ${{ item.name }}"}
     for_each: retire
     steps:
-      - {id: keep, include: backup, with: {copies: false, prune: false, purpose: "before-remove-${{ item.name }}"}}
-      - {id: depart, include: remove-member, with: {member: "${{ item.name }}", take_backup: false, tell: false, abandon: true}}
+      - {id: depart, include: remove-member, with: {member: "${{ item.name }}", tell: false, abandon: true}}
   - id: replace
     phase:
       title: Replace ${{ item.name }}, which could not start again
@@ -178,14 +158,8 @@ steps:
       - {id: leave, include: remove-member, with: {member: "${{ item.name }}", take_backup: false, tell: false}}
       - {id: rejoin, include: join-member, with: {host: "${{ item }}", dialled: true, several: true}}
   - id: release
-    phase:
-      title: Resume what the earlier recovery has paused
-      running: Resuming what the earlier recovery has paused
-      done: Resumed what the earlier recovery had paused
-    steps:
-      - {id: planes, when: control_planes | length > 0, hosts: "${{ control_planes }}", do: {control_plane.start: {}}}
-      - {id: start_clients, when: "start_clients and quorum in ['kept', 'start']", do: {clients.start: {}}}
-      - {id: thaw, when: thaw | length > 0, hosts: "${{ thaw }}", do: {config.thaw: {}}}
+    include: parts/release-holds
+    with: {thaw: "${{ thaw }}", control_planes: "${{ control_planes }}", start_clients: "${{ start_clients and quorum in ['kept', 'start'] }}"}
   - id: final
     phase: {title: Take a backup, running: Taking a backup, done: Took a backup}
     include: backup

@@ -23,7 +23,8 @@ facts:
         departed: "${{ [member.host] if member.host is not none else [] }}"
 let:
   # A newly installed host may not have etcd yet; or the unit was masked on purpose.
-  bare: ${{ facts.left.all | rejectattr('exists') | list | length > 0 }}
+  bare: ${{ facts.left.all | rejectattr('exists') | list | length > 0 and not (abandon and masked) }}
+  masked: ${{ facts.left.all | selectattr('masked') | list | length > 0 }}
   active: ${{ facts.left.all | selectattr('active') | list | length > 0 }}
   with_data: ${{ facts.left.all | rejectattr('data_dir_empty') | list | length > 0 }}
   leftovers: ${{ active or with_data }}
@@ -68,7 +69,7 @@ steps:
         within: 1m
   - id: left
     phase:
-      title: Stop and fence etcd on ${{ member.host }}, and rename its data directory
+      title: Stop and fence etcd on ${{ member.host }}${{ '' if abandon else ', and rename its data directory' }}
       running: Stopping and fencing etcd on ${{ member.host }}
       done: Stopped and fenced etcd on ${{ member.host }}
     when: fences

@@ -4,6 +4,7 @@ description: |
   and fenced, or declared dead and unreachable.
 parameters:
   backup: {type: backup, help: The backup.}
+  without: {type: text, many: true, default: "${{ [] }}", help: The abandoned hosts.}
 facts:
   dead: {do: {recovery.dead: {copies_on: "${{ inventory.alive }}", backup: "${{ backup }}", known: "${{ cluster.known }}"}}}
 requires:
@@ -18,6 +19,7 @@ requires:
       backup: ${{ backup }}
       seen: ${{ cluster.known_members }}
       of_cluster: ${{ cluster.known_id }}
+      without: ${{ without }}
       revision: ${{ cluster.revision }}
   - dead:
       hosts: ${{ run.dead }}

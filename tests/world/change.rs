@@ -111,7 +111,8 @@ impl State {
     }
 
     fn change_unit(&mut self, host: usize, op: &HostOp) -> Result<(), (Fault, String)> {
-        if !self.hosts[host].unit.exists {
+        let ignores_mask = self.hosts[host].unit.masked && matches!(op, HostOp::Fence(_));
+        if !self.hosts[host].unit.exists && !ignores_mask {
             let unit = &self.hosts[host].unit.name;
             return Err((Fault::Missing, format!("Unit {unit}.service could not be found.")));
         }

@@ -30,6 +30,7 @@ impl SimHost {
         let left = self.files.get(DATA_DIR);
         ServiceSeen {
             masked: self.unit.masked.then(|| format!("{}.service", self.unit.name)),
+            fenced: self.unit.masked && self.unit.fenced,
             active: "inactive".to_owned(),
             sub: "dead".to_owned(),
             traces: Traces { kubeadm: self.unit.kind == ServiceKind::StaticPod, ..Traces::default() },

@@ -44,9 +44,9 @@ impl ServiceStop {
         op::Stop { disable: self.disable, start_again: self.timer() }.into()
     }
 
-    /// A masked unit can be stopped, but neither fenced nor started again.
+    /// A masked unit can be stopped and fenced, but not started again.
     fn accepts_mask(&self, service: &ServiceSeen) -> bool {
-        service.masked.is_some() && self.keep_stopped && !self.fence
+        service.masked.is_some() && (self.keep_stopped || self.fence)
     }
 
     fn must_disable(&self, service: &ServiceSeen) -> bool {

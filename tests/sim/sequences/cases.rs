@@ -187,6 +187,8 @@ fn a_recovery_after_which_writes_are_refused_does_not_succeed() {
     play(Setup::THREE, &[("NOSPACE", 0), ("CORRUPT", 10)], |cluster, (alarm, code)| {
         cluster.testbed.world.raise_alarm("etcd-1", alarm);
         cluster.given(&[On(vec![3], Stop)]);
-        cluster.expect(0, "recover --full", code, "");
+        let ran = cluster.testbed.run(0, &["recover", "--full", "--yes"]);
+        assert_eq!(ran.code, Some(code), "{}", ran.output);
+        assert_eq!(cluster.testbed.run(0, &["alarms"]).output.contains(alarm), code != 0);
     });
 }

@@ -85,7 +85,7 @@ impl Builder<'_> {
         };
         for call in planned.calls.iter().filter(needs_unit) {
             let Some(host) = call.host.as_deref() else { continue };
-            if call.action.with["keep_stopped"] == true
+            if ["keep_stopped", "fence"].iter().any(|key| call.action.with[key] == true)
                 && self.service(host).and_then(Result::ok).is_some_and(|service| service.masked.is_some())
             {
                 continue;

@@ -9,7 +9,7 @@ use crate::base::quote::{join, quote};
 use crate::cluster::model;
 
 /// The advice for a unit with another name than in the inventory.
-pub const UNIT_HINT: &str = "set the name of the etcd unit in the inventory (`service: {unit: …}`)";
+pub const UNIT_HINT: &str = "unmask the etcd unit, or set its name in the inventory (`service: {unit: …}`)";
 
 /// The advice for a host without etcd.
 pub const GONE_HINT: &str = "if etcd was uninstalled there, set its `data_dir:` and move the contents away";

@@ -33,6 +33,9 @@ pub struct Strangers {
     /// The last seen revision. A data directory that reaches it takes precedence over `seen`.
     #[serde(default)]
     pub revision: u64,
+    /// The abandoned hosts, which are fenced even if their unit is masked.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without: Vec<String>,
 }
 
 pub const KIND: ConditionKind = ConditionKind::of::<Strangers>("strangers").acceptable();
@@ -46,8 +49,8 @@ pub struct UnmanagedVoters {
     unnamed: Vec<String>,
     /// Hosts on which the unit is masked, so that their data cannot be read: each with advice.
     masked: Vec<(String, String)>,
-    /// Together with voters on dead hosts they are a quorum.
-    serve: bool,
+    /// This many of them are a quorum, together with the voters on dead hosts.
+    enough: usize,
     /// Hosts of voters on which no data was found: it is gone, or its disk is not mounted.
     pub bare: Vec<String>,
     /// Only the backup names the voters, and no host has data: the backup may come from another cluster, which keeps running next to this
@@ -105,8 +108,7 @@ impl UnmanagedVoters {
                 loose.bare.push(host.clone());
             }
         }
-        let free = loose.names().len();
-        loose.serve = free > 0 && free + given_up >= needed(voters.len());
+        loose.enough = needed(voters.len()).saturating_sub(given_up);
         loose
     }
 
@@ -118,12 +120,12 @@ impl UnmanagedVoters {
 
     /// They could keep serving next to a restored cluster.
     pub fn could_serve(&self) -> bool {
-        self.serve
+        self.names().len() >= self.enough.max(1)
     }
 
     /// Why the backup must not be restored, and what to do.
     pub fn refusal(&self) -> Option<(String, String)> {
-        if !self.serve {
+        if !self.could_serve() {
             return None;
         }
         let (mut why, mut hint) = (Vec::new(), Vec::new());
@@ -167,7 +169,13 @@ impl Strangers {
             members: self.seen.clone(),
             ..Remembered::default()
         };
-        Ok(UnmanagedVoters::of(site.cluster, site.dead, &copies, &before, backup.unwrap_or_default()))
+        let mut voters = UnmanagedVoters::of(site.cluster, site.dead, &copies, &before, backup.unwrap_or_default());
+        let is_fenced = |host: &String| {
+            self.without.contains(host) && seen.service(host).is_ok_and(|service| service.masked.is_some())
+        };
+        voters.unnamed.retain(|host| !is_fenced(host));
+        voters.masked.retain(|(host, _)| !is_fenced(host));
+        Ok(voters)
     }
 }
 
@@ -236,9 +244,9 @@ mod tests {
         let dead: Vec<String> = dead.iter().map(ToString::to_string).collect();
         let mut found = UnmanagedVoters::default();
         site_of(|site| found = UnmanagedVoters::of(site.cluster, &dead, &copies, &before, &members(backup)));
-        assert_eq!(found.refusal().is_some(), found.serve);
+        assert_eq!(found.refusal().is_some(), found.could_serve());
         assert_eq!(found.elsewhere, copy.is_none() && seen.is_empty());
-        (found.names().len(), found.serve)
+        (found.names().len(), found.could_serve())
     }
 
     #[test]

@@ -72,7 +72,9 @@ impl HostFault {
 
 impl Planner<'_> {
     pub(super) fn find_host_faults(self) -> Vec<HostFault> {
-        let alive = self.found.services.iter().filter(|(host, _)| !self.goal.dead.contains(host));
+        // A spare host that another cluster uses has no entry in `copies`.
+        let hosts = self.found.copies.iter().map(|(host, _)| host).filter(|host| !self.goal.dead.contains(host));
+        let alive = hosts.filter_map(|host| self.found.services.get_key_value(host));
         let faults = alive.filter_map(|(host, service)| {
             if self.goal.without.contains(host) {
                 return Some(HostFault::new(host, Basis::Operator, "", ""));

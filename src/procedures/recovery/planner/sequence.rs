@@ -111,8 +111,8 @@ impl Sequence {
         }
         sequence.spares = situation.spares.iter().filter(|host| sequence.voters.contains(host)).cloned().collect();
         sequence.abandoned = situation.list_faults_on(&sequence.departed);
-        let unused = situation.faults.iter().map(|fault| &fault.host).filter(|host| !sequence.voters.contains(host));
-        sequence.without = unused.cloned().collect();
+        sequence.without = [situation.names(MemberState::is_managed), situation.spares.clone()].concat();
+        sequence.without.retain(|host| situation.is_blocked(host) && !sequence.voters.contains(host));
         sequence.retried = situation.list_faults_on(&sequence.voters);
         sequence.retried.retain(|fault| fault.basis == Basis::FailedRun);
         Ok(sequence)

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::enable_auth::etcdctl_words;
-use super::remains::{HostRemains, Remains};
+use super::remains::Remains;
 use crate::base::counted::{counted, grouped};
 use crate::base::quote::{join, quote};
 use crate::cluster::observed::{Authentication, Remembered};
@@ -117,8 +117,8 @@ impl<'a> Briefing<'a> {
     }
 
     /// The hosts that cannot be fenced. `quorum`: the dead hosts alone would have one.
-    pub(super) fn unfenced_hosts(&mut self, quorum: bool) {
-        let without_unit = self.remains.names(HostRemains::lacks_unit);
+    pub(super) fn unfenced_hosts(&mut self, quorum: bool, abandoned: &[String]) {
+        let without_unit = self.remains.names(|host| host.lacks_unit() && !host.is_abandoned(abandoned));
         if !without_unit.is_empty() {
             self.warn(format!(
                 "The etcd unit is missing or masked on {}, so nothing is fenced there.",

@@ -140,8 +140,9 @@ impl Restoration<'_> {
 
     fn output(&self, seen: &Observations) -> Probe {
         let others_with = |path: fn(&ServiceSeen) -> bool| {
-            self.remains
-                .names(|host| self.is_other(host) && !self.is_abandoned(host.name) && host.service.is_some_and(path))
+            self.remains.names(|host| {
+                self.is_other(host) && !self.keeps_data_in_place(host.name) && host.service.is_some_and(path)
+            })
         };
         let entries = self.units().map(|(service, site)| as_member(service, &site));
         let loss = self.loss();
@@ -185,10 +186,11 @@ impl Restoration<'_> {
 
     /// Whether the host is left out of the new cluster, and must be stopped and fenced.
     fn is_other(&self, host: &HostRemains<'_>) -> bool {
-        (self.remains.may_serve(host) || self.is_abandoned(host.name)) && !self.is_member(host) && !host.lacks_unit()
+        !self.is_member(host)
+            && (self.remains.may_serve(host) && !host.lacks_unit() || host.is_abandoned(&self.wanted.without))
     }
 
-    fn is_abandoned(&self, host: &str) -> bool {
+    fn keeps_data_in_place(&self, host: &str) -> bool {
         self.wanted.without.iter().any(|name| name == host)
     }
 
@@ -319,7 +321,10 @@ impl Restoration<'_> {
             let v2_default = self.units().filter_map(|(service, _)| service.version).any(|it| it.series() < (3, 4));
             enable_auth::next_steps(briefing, self.site.cluster, members.first().copied(), v2_default);
         }
-        briefing.unfenced_hosts(recovery_dead::have_quorum(self.site, known, Some(self.backup), self.remains.copies()));
+        briefing.unfenced_hosts(
+            recovery_dead::have_quorum(self.site, known, Some(self.backup), self.remains.copies()),
+            &self.wanted.without,
+        );
         if !self.revisions.passes_clients() {
             briefing.restart_clients(self.clients.kubernetes);
         } else if self.clients.kubernetes {
@@ -344,7 +349,7 @@ impl Restoration<'_> {
         let staying: Vec<&str> = members
             .into_iter()
             .chain(others)
-            .filter(|host| !leaving.contains(host) && !self.is_abandoned(host))
+            .filter(|host| !leaving.contains(host) && !self.keeps_data_in_place(host))
             .collect();
         briefing.old_data(&staying);
     }

@@ -180,7 +180,9 @@ impl<'a> Rebuild<'a> {
             !carries && host.copy.is_ok_and(|copy| copy.is_empty() && !copy.running)
         };
         let is_listed = |name: &str| wanted.onto.iter().any(|host| host == name);
-        let stopped = remains.names(|host| is_listed(host.name) || !host.lacks_unit() && !is_idle(host));
+        let stopped = remains.names(|host| {
+            is_listed(host.name) || host.is_abandoned(&wanted.without) || !host.lacks_unit() && !is_idle(host)
+        });
         let is_member = |name: &str| if wanted.onto.is_empty() { homes.contains(&name) } else { is_listed(name) };
         let members = stopped.iter().copied().filter(|host| is_member(host) && *host != survivor.name).collect();
         let is_rolled_back = assessment.is_rolled_back();
@@ -259,7 +261,10 @@ impl<'a> Rebuild<'a> {
                 self.highest
             ));
         }
-        briefing.unfenced_hosts(recovery_dead::have_quorum(self.site, &self.wanted.known, None, self.remains.copies()));
+        briefing.unfenced_hosts(
+            recovery_dead::have_quorum(self.site, &self.wanted.known, None, self.remains.copies()),
+            &self.wanted.without,
+        );
         leases.brief(&mut briefing);
         if !then.is_empty() {
             briefing.warn("A backup and a restore of all members follow, which causes a second outage.");

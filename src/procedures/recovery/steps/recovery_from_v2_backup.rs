@@ -75,7 +75,7 @@ impl Action for RecoveryFromV2Backup {
         let loss = remains.backup_loss(site, &self.known, backup);
         let mut briefing = Briefing::new(site, &remains, &loss);
         briefing.replaces_data(backup, &self.known);
-        briefing.unfenced_hosts(recovery_dead::have_quorum(site, &self.known, Some(backup), remains.copies()));
+        briefing.unfenced_hosts(recovery_dead::have_quorum(site, &self.known, Some(backup), remains.copies()), &[]);
         let assessment = remains.assess(site, &self.known);
         let last = LastState::of(&assessment, remains.model.has_quorum(), None);
         let leased = leases::of_backup(seen, backup, self.leases, &last)?;

@@ -37,6 +37,12 @@ impl HostRemains<'_> {
         self.service.is_some_and(|service| !service.exists)
     }
 
+    /// An abandoned host is fenced even if its unit is masked, because somebody may lift the mask.
+    pub(super) fn is_abandoned(&self, without: &[String]) -> bool {
+        without.iter().any(|name| name == self.name)
+            && self.service.is_some_and(|service| service.exists || service.masked.is_some())
+    }
+
     pub(super) fn has_data(&self) -> bool {
         self.service.is_some_and(|service| service.data_dir_exists && !service.data_dir_empty)
     }
