@@ -1,10 +1,11 @@
-title: Salvage the corrupt data on ${{ hosts | map(attribute='name') | join(', ') }}
+title: ${{ 'Replay the WAL of ' ~ wal_of if wal_of else 'Salvage the corrupt data on ' ~ hosts | map(attribute='name') | join(', ') }}
 description: |
   The last resort if no data directory and no backup is intact. Copies all readable data and builds a new backup from the valid pages. Gaps are
   filled from other hosts and from the WAL, and the backup lists what is still missing. The corrupt data is not modified.
   etcd stays stopped where its data is corrupt or it cannot start. On other hosts it is started again if it was running.
 parameters:
   hosts: {type: host, many: true, help: The hosts whose data is read.}
+  wal_of: {type: text, default: "''", help: Only replay the WAL of this host onto an intact database or backup. `recover --from-copy` sets this.}
   notice: {type: text, default: "''", help: A warning for the plan. `recover` uses it to announce the restore that follows.}
 facts:
   etcd: {hosts: "${{ hosts }}", do: {service.inspect: {}}}
@@ -24,11 +25,12 @@ requires:
   - disk: {of: ["${{ hosts | first }}"], own: 1048576, library: "${{ size * 2 + 536870912 }}"}
 steps:
   - id: impact
+    when: not wal_of
     do: {plan.impact: {data_loss: "once the salvaged backup is restored, keys on unreadable pages and the latest changes of other keys"}}
   - id: needless
-    when: whole | length > 0
+    when: whole | length > 0 and not wal_of
     do: {plan.warn: {text: "The data on ${{ whole | join(', ') }} is intact. To recover without salvaging, run: etcdops recover"}}
-  - {id: last_resort, do: {plan.warn: {text: Continue only if no host has intact data and there is no usable backup.}}}
+  - {id: last_resort, when: not wal_of, do: {plan.warn: {text: Continue only if no host has intact data and there is no usable backup.}}}
   - {id: notice, do: {plan.warn: {text: "${{ notice }}"}}}
   - {id: result, do: {plan.result: {text: Saved the readable data as a backup}}}
   - id: host_work
@@ -52,5 +54,9 @@ steps:
         allow: [quorum_loss]
         steps:
           - id: read
-            do: {backup.salvage: {from: "${{ named }}", cluster_id: "${{ known[0] if known | length == 1 else none }}"}}
+            do:
+              backup.salvage:
+                from: ${{ (named | select('eq', wal_of) | list) + (named | reject('eq', wal_of) | list) }}
+                replay: ${{ wal_of in named }}
+                cluster_id: ${{ known[0] if known | length == 1 else none }}
             timeout: 2h

@@ -51,7 +51,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[ArchiveFile], prefix: &st
         && !entries.iter().any(|entry| entry.path.ends_with(".snap.db"))
     {
         return Err(Damage::file(format!(
-            "{prefix}{DATABASE}: it ends at entry {applied}, before the raft snapshot at {}: the entries between them are lost",
+            "{prefix}{DATABASE}: it ends at entry {applied}, before the raft snapshot at {}",
             snap.at.index
         )));
     }

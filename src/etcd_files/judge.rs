@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use super::leased::{KeyList, Leased, Lock, Patroni};
 use super::source::FileSource;
 use super::summary::{self, ReadingDepth, Summary};
-use super::wal::{Demand, MemberChange, Position, ReplayedLog, SegmentName, SegmentReader};
+use super::wal::{Demand, MemberChange, Position, ReplayedLog, SegmentName, SegmentReader, WalSpan};
 
 /// The number of bytes of a file that are read at a time.
 const STRIDE: usize = 1 << 20;
@@ -259,6 +259,9 @@ fn log_json(log: &ReplayedLog) -> String {
     let change = |MemberChange { index, kind, member, context }: &MemberChange| {
         object(&[("index", index), ("kind", kind), ("member", member), ("context", &quoted(context))])
     };
+    let span = |WalSpan { after, writes }: &WalSpan| {
+        object(&[("after", after), ("writes", &list(writes, |(first, last)| format!("[{first},{last}]")))])
+    };
     let (state, unapplied) = (log.state, log.unapplied);
     object(&[
         ("identity", &optional(log.identity, |(member, cluster)| format!("[{member},{cluster}]"))),
@@ -272,6 +275,7 @@ fn log_json(log: &ReplayedLog) -> String {
         ("last_request", &log.last_request),
         ("end", &pair_json(&log.end)),
         ("crc", &log.crc),
+        ("span", &optional(log.span.as_ref(), span)),
         ("changes", &list(&log.changes, change)),
         ("unapplied", &object(&[("committed", &unapplied.committed), ("uncertain", &unapplied.uncertain)])),
         ("torn", &optional(log.torn.as_ref(), pair_json)),

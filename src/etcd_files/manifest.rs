@@ -263,6 +263,19 @@ impl Manifest {
         ))
     }
 
+    /// The raft index from which a WAL of its cluster can be replayed onto it. A database that etcdops has rewritten keeps an outdated index.
+    pub fn replay_index(&self) -> Option<u64> {
+        let is_unchanged = self.salvaged.is_none() && self.extracted.is_none() && self.content.alarms.is_empty();
+        Some(self.content.applied_index)
+            .filter(|index| *index > 0 && is_unchanged && self.is_good() && !self.is_suspect())
+    }
+
+    /// Whether it was made from data that had more writes than could be read or replayed.
+    pub fn lacks_writes(&self) -> bool {
+        self.extracted.as_ref().is_some_and(|made| made.missing_entries + made.uncertain_entries > 0)
+            || self.salvaged.as_ref().is_some_and(|salvaged| !salvaged.is_complete())
+    }
+
     /// Whether it has only the keys of another backup, in the form that every version of etcd reads.
     pub fn is_logical(&self) -> bool {
         self.extracted.as_ref().is_some_and(|extracted| extracted.logical)

@@ -103,6 +103,21 @@ impl Voters {
     }
 }
 
+/// The JSON with which each member was last added or updated, without the removed ones.
+pub fn added_members(changes: &[MemberChange]) -> BTreeMap<u64, String> {
+    let mut members = BTreeMap::new();
+    for change in changes {
+        if change.kind == 1 {
+            members.remove(&change.member);
+        } else if serde_json::from_str(&change.context).is_ok_and(|context: ChangeContext| !context.promotes) {
+            members.insert(change.member, change.context.clone());
+        } else if let Some(json) = members.get_mut(&change.member) {
+            *json = json.replace("\"isLearner\":true", "\"isLearner\":false");
+        }
+    }
+    members
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

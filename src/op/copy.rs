@@ -13,6 +13,7 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::summary::WriteDigest;
+use crate::etcd_files::wal::WalSpan;
 
 /// The content of a host's data directory. Read without changing it; while etcd runs it may be a moment old.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -77,6 +78,8 @@ pub struct CopySeen {
     /// The leased keys in the database and in the unapplied requests.
     pub leased: Leased,
     pub wal_end: WalEnd,
+    /// Set if the WAL is intact, but etcd cannot apply it to the database next to it.
+    pub wal_span: Option<WalSpan>,
     /// The members that the database lists as removed.
     pub removed: Vec<Id>,
     /// It was made by a restore. etcd purges the evidence after some raft snapshots.
@@ -204,8 +207,14 @@ impl CopySeen {
     /// A restore of this copy also applies what only its log has. An alarm may have made etcd refuse that, and data of the v2 API is restored in
     /// another way.
     pub fn is_restored_with_log(&self) -> bool {
-        let is_usual = self.alarms.is_empty() && !self.v2_data && self.revision > 0;
-        self.intact() && self.sound_database && self.unapplied > 0 && is_usual
+        let is_usual = self.intact() && !self.v2_data && self.revision > 0;
+        let has_entries = is_usual || self.consistent_index > 0 && self.wal_continues(self.consistent_index);
+        has_entries && self.sound_database && self.unapplied > 0 && self.alarms.is_empty()
+    }
+
+    /// Whether [`Self::wal_span`] has every entry that follows this index.
+    pub fn wal_continues(&self, index: u64) -> bool {
+        self.wal_span.as_ref().is_some_and(|span| (span.after..=self.last_index).contains(&index))
     }
 
     /// The index up to which entries are known to be committed.

@@ -108,6 +108,8 @@ pub struct Fetch {
 pub struct Salvage {
     pub name: String,
     pub from: Vec<Damaged>,
+    /// Use only the WAL of the first copy, and the newest intact database or backup that it continues.
+    pub replay: bool,
     pub source: BackupSource,
     pub run: Option<RunId>,
     pub step: Option<String>,

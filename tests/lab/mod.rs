@@ -57,4 +57,5 @@ mod team;
 mod units;
 mod upgrade;
 mod v2;
+mod wal_replay;
 mod ways;

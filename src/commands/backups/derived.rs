@@ -30,7 +30,7 @@ impl BackupCommands<'_> {
         let data = stored.map_or_else(|| path.display().to_string(), |kept| kept.path.clone());
         let source = stored.map(|kept| kept.manifest.source.clone()).unwrap_or_default();
         let from = vec![Damaged { host: None, data: data.clone(), log: log.map(|log| log.display().to_string()) }];
-        let salvage = Salvage { name, from, source, run: None, step: None };
+        let salvage = Salvage { name, from, replay: false, source, run: None, step: None };
         self.derive(LibraryOp::Salvage(salvage), &data).await
     }
 

@@ -6,7 +6,7 @@
 use serde_json::json;
 
 use super::chain::{Agreement, Restore, stopped_between_runs};
-use super::from_copy::{self, ChosenCopy};
+use super::from_copy::ChosenCopy;
 use super::{RecoverArgs, Restorer, survey};
 use crate::base::quote::join;
 use crate::session::act::given;
@@ -53,7 +53,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     restore.parameters.insert("copy_of".to_owned(), json!(chosen.host));
     // A copy that lacks writes was not in the first plan.
     let agreement = Agreement::ToAnnouncement.unless(!chosen.loss.is_nothing());
-    from_copy::finish(&restore, &plan, (agreement, found.loss_limit())).await
+    chosen.finish(&restore, &plan, (agreement, found.loss_limit())).await
 }
 
 /// The warning in the first plan.

@@ -10,17 +10,46 @@ use crate::engine::plan::types::Plan;
 use crate::etcd_files::StoredBackup;
 use crate::op::copy::CopySeen;
 use crate::procedures::recovery::assess::text::MENU_HINT;
-use crate::procedures::recovery::assess::{Loss, LossLimit};
+use crate::procedures::recovery::assess::{Loss, LossLimit, ReplayBase, Restorable};
 use crate::procedures::recovery::planner::Findings;
 use crate::session::act::given;
 use crate::session::act_options::Parameters;
+use crate::session::remembered::last_known;
 use crate::session::{Exit, Failure};
+
+/// How the data of the host becomes a backup.
+enum Capture {
+    Database,
+    /// The WAL is applied when the database is extracted from the archive.
+    Archive,
+    /// The data of `hosts` is read, and the WAL is replayed onto the database that `base` describes.
+    Replay {
+        hosts: Vec<String>,
+        base: String,
+    },
+}
+
+impl Capture {
+    fn of(host: &str, restorable: &Restorable) -> Self {
+        let Restorable { base, data } = restorable;
+        // Up to 3.4 an archive is a v2 backup, which is restored in another way.
+        let has_v2_archive = data.version.is_some_and(|version| version.series() < (3, 5));
+        let hosts = match base {
+            _ if !restorable.replays_wal() => return Self::Database,
+            ReplayBase::Own if data.wal_span.is_none() && !has_v2_archive => return Self::Archive,
+            ReplayBase::Host(other) if other != host => vec![host.to_owned(), other.clone()],
+            _ => vec![host.to_owned()],
+        };
+        Self::Replay { hosts, base: restorable.describe_base() }
+    }
+}
 
 pub(super) struct ChosenCopy {
     pub(super) host: String,
     pub(super) copy: CopySeen,
-    /// Its WAL has entries that its database lacks.
-    with_log: bool,
+    capture: Capture,
+    /// A backup below this revision loses more than `loss`.
+    promised_revision: u64,
     /// The hosts of its voters.
     pub(super) members: Vec<String>,
     /// All hosts on which etcd could start, including those of learners.
@@ -54,10 +83,18 @@ impl ChosenCopy {
             None => complete.or_else(|| assessment.copy_to_restore()),
             Some(host) => copies.read.iter().find(|(name, _)| *name == host.name).copied(),
         };
-        let Some((host, copy)) = chosen.filter(|(_, copy)| copy.sound_database) else {
+        let Some(((host, on_disk), mut restorable)) =
+            chosen.zip(chosen.and_then(|(_, copy)| assessment.restorable(copy)))
+        else {
             let place = named.map_or("no host has".to_owned(), |host| format!("{} does not have", host.name));
             return Err(Failure::refused(format!("{place} an intact database; nothing was changed")).hint(MENU_HINT));
         };
+        if restorable.data.members.is_empty() {
+            restorable.data.members = last_known(&restorer.settings.cluster.name).members;
+            restorable.data.members.retain(|member| on_disk.voters.contains(&member.id));
+        }
+        let (copy, loss) = (&restorable.data, assessment.restore_loss(on_disk));
+        let kept = assessment.highest_revision_for(copy.cluster).saturating_sub(loss.revisions);
         if let Some(choice) =
             assessment.history_choice((host, copy), &restorer.options.dead).filter(|_| named.is_none())
         {
@@ -74,11 +111,12 @@ impl ChosenCopy {
         Ok(Self {
             host: host.to_owned(),
             copy: copy.clone(),
-            with_log: !is_complete && copy.is_restored_with_log(),
+            capture: if is_complete { Capture::Database } else { Capture::of(host, &restorable) },
+            promised_revision: if copy.wal_span.is_some() { kept } else { 0 },
             members: copies.voter_hosts(copy, &restorer.settings.cluster),
             with_data: alive(|copy| copy.unit && (copy.there || copy.running)),
             running: alive(|copy| copy.running),
-            loss: assessment.restore_loss(copy),
+            loss,
         })
     }
 
@@ -97,7 +135,7 @@ impl ChosenCopy {
         match preview {
             None => Ok(restore.name_rest(&restore.command(None))),
             Some(_) if restore.args.act.only_shows() => Ok(Exit::Done),
-            Some(preview) => finish(&restore, &plan, (Agreement::ToPreview, preview.loss)).await,
+            Some(preview) => self.finish(&restore, &plan, (Agreement::ToPreview, preview.loss)).await,
         }
     }
 
@@ -107,34 +145,49 @@ impl ChosenCopy {
 
     /// The backup that this copy is expected to give.
     pub(super) fn forecast(&self, restorer: &Restorer<'_>) -> Result<StoredBackup, Failure> {
-        Ok(restorer.library()?.expected_database(&self.host, &self.copy))
+        let mut expected = restorer.library()?.expected_database(&self.host, &self.copy);
+        let content = &mut expected.manifest.content;
+        content.revision = content.revision.max(self.promised_revision);
+        Ok(expected)
     }
 
     /// The runbook that backs up this copy, and its parameters.
     pub(super) fn backup(&self, notice: &str) -> (&'static str, Parameters) {
-        let runbook = if self.with_log { "backup-offline" } else { "backup-database" };
+        let runbook = match &self.capture {
+            Capture::Database => "backup-database",
+            Capture::Archive => "backup-offline",
+            Capture::Replay { hosts, base } => {
+                let notice =
+                    format!("The WAL of {} is replayed onto {base}. Key history is not kept. {notice}", self.host);
+                let notice = json!(notice.trim_end());
+                return ("salvage", given([("hosts", json!(hosts)), ("wal_of", json!(self.host)), ("notice", notice)]));
+            }
+        };
         (runbook, given([("host", json!(self.host)), ("notice", json!(notice))]))
     }
-}
 
-/// Restores the backup that the run of `plan` has taken. If its WAL could not be replayed, the operator is asked again.
-pub(super) async fn finish(
-    restore: &Restore<'_>,
-    plan: &Plan,
-    (agreement, limit): (Agreement, LossLimit),
-) -> Result<Exit, Failure> {
-    let (args, manifest) = (restore.args, restore.backup_of(plan).await?.manifest);
-    let name = &manifest.name;
-    let is_complete = manifest.extracted.as_ref().is_none_or(|made| made.missing_entries + made.uncertain_entries == 0);
-    if args.act.yes && !is_complete {
-        let failure = Failure::new(
-            Exit::Stopped,
-            format!("backup {name} lacks WAL entries that could not be replayed"),
-        )
-        .cause("--yes does not cover a loss that was not in the plan. The backup was taken, and no data was replaced.")
-        .hint(restore.command(Some(name)));
-        return Err(if args.disable_auth { failure.cause(STOPPED) } else { failure });
+    /// Restores the backup that the run of `plan` has taken. If its WAL could not be replayed, the operator is asked again.
+    pub(super) async fn finish(
+        &self,
+        restore: &Restore<'_>,
+        plan: &Plan,
+        (agreement, limit): (Agreement, LossLimit),
+    ) -> Result<Exit, Failure> {
+        let (args, manifest) = (restore.args, restore.backup_of(plan).await?.manifest);
+        let name = &manifest.name;
+        let is_complete = !manifest.lacks_writes() && manifest.content.store_revision() >= self.promised_revision;
+        if args.act.yes && !is_complete {
+            let failure = Failure::new(
+                Exit::Stopped,
+                format!("backup {name} lacks WAL entries that could not be replayed"),
+            )
+            .cause(
+                "--yes does not cover a loss that was not in the plan. The backup was taken, and no data was replaced.",
+            )
+            .hint(restore.command(Some(name)));
+            return Err(if args.disable_auth { failure.cause(STOPPED) } else { failure });
+        }
+        let done = if args.disable_auth { STOPPED.to_owned() } else { format!("backup {name} was taken") };
+        restore.finish(name, (agreement.unless(!is_complete), limit), &done).await
     }
-    let done = if args.disable_auth { STOPPED.to_owned() } else { format!("backup {name} was taken") };
-    restore.finish(name, (agreement.unless(!is_complete), limit), &done).await
 }

@@ -58,6 +58,13 @@ async fn choose(restorer: &Restorer<'_>, from: &[Host]) -> Result<ChosenHosts, F
     let assessment = survey::assess(restorer, &found, from.first().map(|host| host.name.as_str()));
     let copies = assessment.copies();
     if let Some(host) = assessment.host_with_intact_data().filter(|_| from.is_empty()) {
+        if let Some((host, _)) = assessment.copy_to_restore().filter(|(_, copy)| !copy.intact()) {
+            return Err(Failure::refused(format!(
+                "the data on {host} is corrupt, but can be restored without salvaging"
+            ))
+            .cause("nothing was changed")
+            .hint(format!("etcdops recover --from-copy {}", quote(host))));
+        }
         return Err(Failure::refused(format!("the data on {host} is intact, so there is nothing to salvage"))
             .cause("nothing was changed")
             .hint(MENU_HINT));

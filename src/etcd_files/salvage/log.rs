@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::super::key_value::KeyValue;
 use super::super::source::FileSource;
+use super::super::voters::added_members;
 use super::super::wal::Entries;
 use super::copy::{AllEntries, AppliedIndex, Copy, Latest, digest};
 use super::replay::{Base, KeyLookup, Replay};
@@ -42,6 +43,8 @@ pub(super) struct FromLog {
     /// Granted leases, with their seconds.
     pub(super) granted: BTreeMap<i64, i64>,
     pub(super) revoked: Vec<i64>,
+    /// The JSON of each member. Only set if there is no database, and the log has the whole history.
+    pub(super) members: Option<BTreeMap<u64, String>>,
 }
 
 impl FromLog {
@@ -188,6 +191,7 @@ pub(super) fn from_log(
         let before_log = databases.revision.map(|revision| revision.saturating_sub(replay.changes));
         result.covered_from = if replay.whole { Some(0) } else { before_log };
     }
+    result.members = (replay.whole && copies.is_empty()).then(|| added_members(&entries.changes));
     result.added.sort_by_key(|(index, _)| *index);
     result.granted = std::mem::take(&mut replay.granted);
     result.revoked = replay.revoked.keys().copied().collect();
@@ -249,7 +253,7 @@ fn replayed<'k>(
     whole.filter(leads_there).unwrap_or_else(|| run(false))
 }
 
-fn nothing_known(_: &[u8]) -> Option<KeyState> {
+pub(super) fn nothing_known(_: &[u8]) -> Option<KeyState> {
     None
 }
 

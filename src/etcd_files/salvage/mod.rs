@@ -6,6 +6,7 @@
 
 mod compare;
 mod copy;
+mod history;
 mod holes;
 mod log;
 mod replay;
@@ -33,6 +34,7 @@ use report::{MAX_LISTED, USER_CHANGES};
 use spans::{RevisionRange, intersect, merge, subtract};
 use unreferenced::add_unreferenced;
 
+pub use history::{applied_index, continues};
 pub use report::Salvaged;
 pub(super) use write::{BUCKETS, with_digest};
 

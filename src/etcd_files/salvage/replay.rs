@@ -334,10 +334,12 @@ impl<'k> Replay<'k> {
     }
 }
 
-/// Whether the request changes users or roles (fields 1000 to 1299). A log-in has the field 1012, and a look at the status 1013.
+/// Whether the request changes users or roles (fields 1000 to 1299).
 fn changes_users(message: &[u8]) -> bool {
+    /// A login, the status, and queries of users and roles.
+    const READS: [u64; 6] = [1012, 1013, 1102, 1106, 1107, 1202];
     let mut numbers = fields(message).map_while(|field| field.map(|(number, _)| number));
-    numbers.any(|number| (1000..1300).contains(&number) && !(1012..=1013).contains(&number))
+    numbers.any(|number| (1000..1300).contains(&number) && !READS.contains(&number))
 }
 
 /// Whether one of them is true; `None`: unknown.

@@ -53,6 +53,12 @@ pub(super) fn write(
     let entries = entries(found, log);
     let last = entries.keys().next_back().map_or(1, |(revision, _)| revision.main);
     let mut small = small_buckets(copies, parts);
+    if let Some(members) = &log.members {
+        let entries = members.iter().map(|(id, json)| (format!("{id:x}").into_bytes(), json.clone().into_bytes()));
+        small.entry(b"members".to_vec()).or_default().entries.extend(entries);
+        // The log has everything else, but changes of users are not replayed.
+        parts.retain(|part| part == "users" && log.user_changes > 0);
+    }
     update_leases(small.entry(b"lease".to_vec()).or_default(), log);
     mark_compacted(small.entry(b"meta".to_vec()).or_default(), last.saturating_sub(1));
     let mut writer = Writer::new(to)?;

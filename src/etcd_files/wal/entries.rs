@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::super::crc;
 use super::super::proto::numbers;
 use super::super::source::ReadAt;
-use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, LogRecord, frame_size, kind};
+use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, LogRecord, MemberChange, frame_size, kind};
 use super::reader::{has_other_length, is_torn};
 
 /// Bytes that hold a frame's length.
@@ -36,6 +36,8 @@ pub struct Entries<'a, S> {
     pub last: (u64, u64),
     /// The last segment was read up to its end. What a crash has left of a record there does not count.
     pub whole: bool,
+    /// The proposed changes of membership.
+    pub changes: Vec<MemberChange>,
     /// A raft snapshot came before the first request. `None`: there was neither.
     began_with_snapshot: Option<bool>,
 }
@@ -49,6 +51,7 @@ impl<'a, S: ReadAt> Entries<'a, S> {
             committed: 0,
             last: (0, 0),
             whole: segments.is_empty(),
+            changes: Vec::new(),
             began_with_snapshot: None,
             segments,
         };
@@ -89,7 +92,10 @@ impl<'a, S: ReadAt> Entries<'a, S> {
             kind::STATE => self.committed = HardState::read(record.data)?.commit,
             kind::ENTRY => {
                 let entry = LogEntry::read(record.data)?;
-                if entry.kind != ENTRY_CONF_CHANGE {
+                self.changes.retain(|change| change.index < entry.index);
+                if entry.kind == ENTRY_CONF_CHANGE {
+                    self.changes.extend(MemberChange::read(entry.index, entry.data));
+                } else {
                     self.began_with_snapshot = self.began_with_snapshot.or(Some(false));
                 }
                 // An entry replaces an earlier one with its index, and all after it.
@@ -136,6 +142,10 @@ impl<'a, S: ReadAt> Entries<'a, S> {
             first = index;
         }
         Some(first)
+    }
+
+    pub fn term_of(&self, index: u64) -> Option<u64> {
+        self.found.get(&index).map(|spot| spot.term)
     }
 
     /// Passes on all requests from the index `from` on, each with its index.

@@ -17,6 +17,7 @@ mod reader;
 mod replay;
 #[cfg(not(etcdops_reader))]
 mod snap;
+mod span;
 mod v2_keys;
 
 #[cfg(test)]
@@ -34,3 +35,4 @@ pub use reader::{Broken, Demand, SegmentReader};
 pub use replay::{Position, ReplayedLog, Unapplied};
 #[cfg(not(etcdops_reader))]
 pub use snap::{Snap, read_snap};
+pub use span::WalSpan;

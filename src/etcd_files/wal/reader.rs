@@ -6,6 +6,7 @@ use super::super::crc;
 use super::message::{LogRecord, frame_size, kind};
 use super::name::SegmentName;
 use super::replay::ReplayedLog;
+use super::span::WalSpan;
 
 /// A log that etcd would not start with.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +59,12 @@ impl SegmentReader {
     /// that etcd starts from has them.
     pub fn new(covered: u64, applied: u64) -> Self {
         Self {
-            log: ReplayedLog { covered, applied: applied.max(covered), ..ReplayedLog::default() },
+            log: ReplayedLog {
+                covered,
+                applied: applied.max(covered),
+                span: (applied == 0).then(WalSpan::default),
+                ..ReplayedLog::default()
+            },
             ..Self::default()
         }
     }

@@ -3,6 +3,7 @@
 use super::super::proto::numbers;
 use super::leases;
 use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
+use super::span::WalSpan;
 use super::v2_keys::V2Names;
 
 /// The number of unapplied leased keys after which no more are collected. A database lacks only a moment's writes.
@@ -68,6 +69,8 @@ pub struct ReplayedLog {
     pub end: (String, u64),
     /// The checksum of that record.
     pub crc: u32,
+    /// Only collected if no database has applied an entry.
+    pub span: Option<WalSpan>,
 }
 
 impl ReplayedLog {
@@ -113,7 +116,12 @@ impl ReplayedLog {
                 if found.index > 0 {
                     self.snapshot = Some(found);
                 }
-                if self.last.is_none_or(|last| last.index < found.index) && found.index > 0 {
+                let is_ahead = self.last.is_none_or(|last| last.index < found.index) && found.index > 0;
+                // The data came from a leader or, in term 1, from a restore.
+                if let Some(span) = self.span.as_mut().filter(|_| is_ahead || term == 1) {
+                    span.after = span.after.max(index);
+                }
+                if is_ahead {
                     self.last = Some(found);
                 }
             }
@@ -137,6 +145,12 @@ impl ReplayedLog {
             && entry.term < last.term
         {
             return Err(format!("entry {next} of term {} follows one of term {}", entry.term, last.term));
+        }
+        if let Some(span) = &mut self.span {
+            if self.first.is_none() || entry.index > next {
+                span.after = span.after.max(entry.index.saturating_sub(1));
+            }
+            span.push(entry.index, entry.kind != ENTRY_CONF_CHANGE && may_create_revision(entry.data));
         }
         self.first = Some(self.first.map_or(entry.index, |first| first.min(entry.index)));
         // An entry replaces an earlier one with its index, and all after it.
@@ -174,6 +188,13 @@ impl ReplayedLog {
 /// entry of a new leader.
 fn is_v3_request(data: &[u8]) -> bool {
     !data.is_empty() && OldRequest::within(data).is_ok_and(|old| old.is_none())
+}
+
+/// Whether the entry is a put, a deletion, a transaction that writes, or the revocation of a lease.
+fn may_create_revision(data: &[u8]) -> bool {
+    is_v3_request(data)
+        && leases::messages(data).any(|(field, _)| matches!(field, 4..=6 | 9))
+        && !is_read_only_transaction(data)
 }
 
 /// Up to etcd 3.4, the consistent index is saved only with a write, so a test write would look like data that the database lacks.

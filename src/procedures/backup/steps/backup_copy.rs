@@ -103,7 +103,7 @@ mod tests {
             keep_damaged: false,
             purpose: None,
         };
-        let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None, purpose: None };
+        let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None, replay: false, purpose: None };
         let seen = "unit is inactive, but data directory held by 4711 rsync";
         site_on("etcd-1", |site| {
             let stop = ServiceStop::default().probed(site, None, std::slice::from_ref(&service));

@@ -21,6 +21,9 @@ pub struct BackupSalvage {
     /// The cluster ID in hex, used if no WAL has it.
     #[serde(default)]
     pub cluster_id: Option<String>,
+    /// Only replay the WAL of the first host, onto the newest intact database or backup of the same history.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replay: bool,
     /// The end of the backup's name, after the run ID (default: `salvaged`). A number is appended if the run uses it twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<String>,
@@ -43,6 +46,9 @@ fn services<'s>(hosts: &'s [String], seen: &'s Observations) -> Result<Vec<(&'s 
 
 impl Action for BackupSalvage {
     fn describe(&self, _site: &Site<'_>) -> String {
+        if self.replay {
+            return format!("copy the data of {} and build a backup by replaying the WAL", self.from.join(", "));
+        }
         format!("copy the corrupt data of {} and build a backup from its readable pages", self.from.join(", "))
     }
 
@@ -69,6 +75,7 @@ impl Action for BackupSalvage {
         let salvage = Salvage {
             name: name(site, self.purpose.as_deref()),
             from: from.collect(),
+            replay: self.replay,
             source: BackupSource {
                 cluster_id: self.cluster_id.as_ref().and_then(|id| id.parse().ok()),
                 host: self.from.first().cloned(),

@@ -23,6 +23,7 @@ mod outside;
 mod pack;
 mod pins;
 mod preview;
+mod replay;
 mod rewind;
 mod rewrite;
 mod salvage;

@@ -32,16 +32,22 @@ impl Library {
     ) -> Result<StoredBackup, CallError> {
         let what = "salvage damaged data";
         let draft = self.begin(&wanted.name, what)?;
-        let wrecks = self.collect(wanted, (hosts, draft.folder()), what, watch).await?;
+        let mut wrecks = self.collect(wanted, (hosts, draft.folder()), what, watch).await?;
+        if wanted.replay {
+            wrecks = self.pair_wal_with_database(wrecks).await?;
+        }
         watch.line("reads every page that can be read");
         let path = draft.folder().join(SNAPSHOT);
         let failed = |error: &io::Error| disk_error(what, &path, error);
         let made = tokio::task::block_in_place(|| salvage(&wrecks, unnamed_file::create(draft.folder())?));
-        let made = made.map_err(|error| failed(&error))?;
+        let mut made = made.map_err(|error| failed(&error))?;
         let copy = made.file.try_clone().map_err(|error| failed(&error))?;
         let found = tokio::task::block_in_place(|| inspect(copy, WantedDigests::Both));
         let found = found.map_err(|damage| unreadable(&path, damage))?;
-        if found.content.keys == 0 {
+        if wanted.replay && wrecks.iter().all(|wreck| wreck.log.is_empty()) {
+            made.salvaged.revisions.push((found.content.store_revision() + 1, None));
+        }
+        if found.content.keys == 0 && !wanted.replay {
             let places: Vec<&str> = wrecks.iter().map(|wreck| wreck.name.as_str()).collect();
             let why = format!("no key could be read on {}: nothing is left that could be restored", places.join(", "));
             return Err(refused(what, why));

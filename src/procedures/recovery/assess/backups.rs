@@ -28,6 +28,8 @@ pub struct BackupRevision {
     pub cluster: Option<Id>,
     pub revision: u64,
     pub standing: BackupStanding,
+    /// The raft index from which a WAL can be replayed onto it.
+    pub replay_index: Option<u64>,
 }
 
 impl BackupRevision {
@@ -37,6 +39,7 @@ impl BackupRevision {
             cluster: kept.manifest.source.cluster_id,
             revision: kept.manifest.content.store_revision(),
             standing: BackupStanding::Other,
+            replay_index: kept.manifest.replay_index(),
         }
     }
 

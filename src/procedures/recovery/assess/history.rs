@@ -18,7 +18,7 @@ pub struct History {
     pub(super) last_revision: u64,
     /// A revision that the present cluster is known to have reached.
     reached: u64,
-    backups: Vec<BackupRevision>,
+    pub(super) backups: Vec<BackupRevision>,
     /// The hosts that runs have left behind, with their members at that time.
     pub(super) retired: BTreeMap<String, Vec<Id>>,
 }

@@ -2,7 +2,7 @@
 
 use super::backups::{BackupRevision, BackupStanding};
 use super::loss::{BackupGap, Loss, OtherLoss};
-use super::{Assessment, owned};
+use super::{Assessment, Restorable, owned};
 use crate::etcd_files::manifest::Rewound;
 use crate::op::copy::CopySeen;
 
@@ -11,7 +11,7 @@ use crate::op::copy::CopySeen;
 pub enum RestoreReason {
     /// The members dial these peer URLs, which no host has any more.
     PeerUrlsGone(Vec<String>),
-    /// etcd cannot start from the copy, but its database has more than any intact copy.
+    /// etcd cannot start from the copy, but its database or its WAL has more than any intact copy.
     DatabaseAhead,
 }
 
@@ -80,12 +80,18 @@ impl Assessment<'_> {
         RevisionsLost { count, highest: highest.max(backup.revision), gap }
     }
 
-    /// The copy whose restore on all hosts loses least: the survivor, unless a copy with a damaged log has more in its database.
+    /// The copy whose restore on all hosts loses least: the survivor, unless a damaged copy has more in its database or in its WAL.
     pub fn copy_to_restore(&self) -> Option<(&str, &CopySeen)> {
         let database = self.candidates().newest_intact_database();
         let survivor = self.survivor().filter(|(_, copy)| copy.sound_database);
         let has_less = |copy: &CopySeen| database.is_some_and(|(_, other)| copy.committed() < other.consistent_index);
-        survivor.filter(|(_, copy)| !has_less(copy)).or(database)
+        let best = survivor.filter(|(_, copy)| !has_less(copy)).or(database);
+        let to_beat = best.and_then(|(_, best)| self.restorable_revision(best));
+        let replayed = self.candidates().most_advanced(|_, copy| {
+            let is_related = best.is_none_or(|(_, best)| !best.is_separate_from(copy));
+            copy.wal_span.is_some() && is_related && self.restorable_revision(copy) > to_beat
+        });
+        replayed.or(best)
     }
 
     /// The host of the survivor or of the newest database, if not all of its pages were read.
@@ -123,20 +129,39 @@ impl Assessment<'_> {
         if let Some(urls) = copies.unreachable_peer_urls(survivor) {
             return Some(RestoreReason::PeerUrlsGone(owned(&urls)));
         }
-        let is_ahead = survivor.committed() < copy.consistent_index;
+        let replays_more =
+            copy.wal_span.is_some() && self.restorable_revision(copy) > self.restorable_revision(survivor);
+        let is_ahead = survivor.committed() < copy.consistent_index || replays_more;
         (is_ahead && copies.quorum(survivor).is_none()).then_some(RestoreReason::DatabaseAhead)
     }
 
     /// The highest revision that a restore from this host's data can give, WAL replay included. `None`: nothing can be restored from it.
     pub fn restorable_revision(&self, copy: &CopySeen) -> Option<u64> {
-        let replayed = if copy.is_restored_with_log() { copy.unapplied } else { 0 };
-        copy.sound_database.then(|| copy.revision.max(1) + replayed)
+        let revision = self.restorable(copy)?.revision();
+        if copy.wal_span.is_none() {
+            return Some(revision);
+        }
+        // Not every request creates a revision, so a replay must not outrank intact data that has the same entries.
+        let has_all = |other: &CopySeen| {
+            let has_later_wal =
+                other.intact() && (other.last_term, other.last_index) >= (copy.last_term, copy.last_index);
+            other.revision >= copy.revision && (has_later_wal || other.consistent_index >= copy.last_index)
+        };
+        let complete = self.databases_related_to(copy).into_iter().filter(|(_, other)| has_all(other));
+        Some(
+            complete
+                .map(|(_, other)| other.revision.max(1) + other.unapplied)
+                .max()
+                .map_or(revision, |most| revision.min(most)),
+        )
     }
 
     /// What is lost if all members are restored from this copy.
     pub fn restore_loss(&self, copy: &CopySeen) -> Loss {
-        let (applied, dropped) = if copy.is_restored_with_log() { (copy.unapplied, 0) } else { (0, copy.unapplied) };
-        let kept = copy.store_revision().unwrap_or_default() + applied;
+        let kept = self.restorable_revision(copy).or(copy.store_revision()).unwrap_or_default();
+        let restorable = self.restorable(copy);
+        let dropped = if restorable.as_ref().is_some_and(Restorable::replays_wal) { 0 } else { copy.unapplied };
+        let copy = restorable.as_ref().map_or(copy, |restorable| &restorable.data);
         let revisions = self.highest_revision_for(copy.cluster).saturating_sub(kept);
         let other = [self.lost_with_other_voters(copy), self.lost_histories(copy, |_, _| true)].concat();
         // Entries that are known to have become revisions are counted only once.

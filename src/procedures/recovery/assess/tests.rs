@@ -76,7 +76,9 @@ fn a_first_key_that_is_only_in_the_log_counts() {
 #[test]
 fn blank_copies_are_not_started_if_any_source_shows_keys() {
     let (cluster, copies) = (cluster(), [1, 2, 3].map(|number| copy(number, 0)));
-    let backup = |standing| seen_at(1).with_backups([BackupRevision { cluster: OURS, revision: 40, standing }]);
+    let backup = |standing| {
+        seen_at(1).with_backups([BackupRevision { cluster: OURS, revision: 40, standing, replay_index: None }])
+    };
     for history in [seen_at(40), backup(BackupStanding::Current), History::summarized(None, 40)] {
         let start = assess(&cluster, &copies, history).start();
         assert_eq!(start.running, [""; 0]);
@@ -95,7 +97,7 @@ fn the_revision_of_a_host_that_a_restore_left_out_counts_only_for_its_own_cluste
     let assessment = assess(&cluster, &copies, seen_at(41));
     assert_eq!(assessment.survivor().map(|(host, _)| host), Some("etcd-1"));
     assert_eq!(assessment.survivor_loss(&copies[0]).revisions, 0);
-    let backup = BackupRevision { cluster: former, revision: 450, standing: BackupStanding::Other };
+    let backup = BackupRevision { cluster: former, revision: 450, standing: BackupStanding::Other, replay_index: None };
     assert_eq!(assessment.revisions_lost_by(backup).count, 50);
 
     // Without a fence the other cluster may be the newer one.
@@ -133,4 +135,36 @@ fn after_a_shutdown_the_furthest_database_has_every_acknowledged_write() {
     assert_eq!(complete(&copies, &[]), None);
     copies[2].running = true;
     assert_eq!(complete(&copies, &HOSTS), None);
+}
+
+/// A member without a database, whose WAL has the entries after `after` up to 50. Each one from 11 on is a write.
+fn only_wal(after: u64) -> CopySeen {
+    CopySeen {
+        damage: vec!["the database is missing".to_owned()],
+        sound_database: false,
+        consistent_index: 0,
+        wal_span: Some(crate::etcd_files::wal::WalSpan { after, writes: vec![(11, 50)] }),
+        ..copy(1, 0)
+    }
+}
+
+#[test]
+fn a_wal_counts_only_with_a_database_of_its_history_that_it_reaches() {
+    let older = CopySeen { commit: 30, consistent_index: 30, last_index: 30, ..copy(2, 21) };
+    let cluster = cluster();
+    for (case, after, other, revision, source) in [
+        ("reached", 30, older.clone(), Some(41), Some("etcd-1")),
+        ("gap", 31, older.clone(), None, Some("etcd-2")),
+        ("other cluster", 30, CopySeen { cluster: Some(Id(8)), ..older.clone() }, None, Some("etcd-2")),
+        ("forced", 30, CopySeen { removed: vec![Id(1)], ..older }, None, Some("etcd-2")),
+        ("bootstrap", 0, CopySeen::default(), Some(41), Some("etcd-1")),
+        ("restored", 3, CopySeen::default(), None, None),
+        ("no gain", 0, CopySeen { consistent_index: 51, last_index: 51, ..copy(2, 35) }, Some(35), Some("etcd-2")),
+    ] {
+        let copies = [only_wal(after), other];
+        let assessment = assess(&cluster, &copies, seen_at(41));
+        assert_eq!(assessment.restorable_revision(&copies[0]), revision, "{case}");
+        assert_eq!(assessment.restore_loss(&copies[0]).revisions, 41 - revision.unwrap_or(0), "{case}");
+        assert_eq!(assessment.copy_to_restore().map(|(host, _)| host), source, "{case}");
+    }
 }

@@ -83,7 +83,7 @@ fn backup(revision: u64) -> BackupFound {
         name: "b1".to_owned(),
         taken: "2026-11-20T03:00:00Z".parse().unwrap(),
         age: "41 minutes".to_owned(),
-        revision: BackupRevision { cluster: None, revision, standing: BackupStanding::Current },
+        revision: BackupRevision { cluster: None, revision, standing: BackupStanding::Current, replay_index: None },
         v2: false,
         doubt: None,
         fell: None,

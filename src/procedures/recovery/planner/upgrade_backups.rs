@@ -51,6 +51,7 @@ impl Findings {
                 cluster: copy.cluster,
                 revision: copy.revision,
                 standing: BackupStanding::Other,
+                replay_index: None,
             },
             v2: false,
             doubt: foreign

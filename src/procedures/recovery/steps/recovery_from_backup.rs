@@ -249,8 +249,7 @@ impl Restoration<'_> {
         }
         loss.revisions = loss.revisions.max(of_backup.revisions);
         // A database without history, or with fewer keys than an earlier backup, still has every write of its host.
-        let extracted = self.backup.manifest.extracted.as_ref();
-        let lacks_writes = extracted.is_some_and(|made| made.missing_entries + made.uncertain_entries > 0);
+        let lacks_writes = self.backup.manifest.lacks_writes();
         let still_applies = |other: &OtherLoss| {
             *other == OtherLoss::V2Data || lacks_writes && matches!(other, OtherLoss::IncompleteBackup(_))
         };

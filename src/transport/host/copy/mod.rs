@@ -14,8 +14,9 @@ mod verdict;
 mod tests;
 
 use super::HostCall;
+use crate::etcd_files::judge::Judged;
 use crate::etcd_files::voters::Voters;
-use crate::etcd_files::wal::{self, Position, Snap};
+use crate::etcd_files::wal::{self, Position, SegmentName, Snap};
 use crate::host::service::{ServiceSeen, manager};
 use crate::op::copy::CopySeen;
 use crate::op::host::read_copy;
@@ -75,6 +76,12 @@ impl HostCall<'_> {
                 }
             }
             is_young = folder.covered() == 0;
+            let is_behind = copy.consistent_index < copy.last_index || !copy.sound_database;
+            // etcd replaces a missing database with an empty one before it fails.
+            let is_replaced = copy.consistent_index == 0 && copy.revision == 0 && !is_young;
+            if copy.member.is_some() && is_behind && (!copy.intact() || is_replaced) {
+                self.read_whole_wal(&mut copy, folder).await;
+            }
             copy.lost_address = self.lost_address(&copy, &service).await?;
         }
         // etcd creates new data if `data-dir` leads to another folder by mistake, and the old data is still there. The same is true of a restore
@@ -102,17 +109,48 @@ impl HostCall<'_> {
             names.sort_unstable();
             names.drain(..names.len().saturating_sub(1));
         }
-        let mut judged = match self.on_host(&folder, &names).await? {
-            Some(judged) => judged,
-            None => {
-                let (judged, note) = self.through_ssh(&folder, &names).await?;
-                copy.notes.extend(note);
-                judged
-            }
-        };
+        let (mut judged, note) = self.judge_files(&folder, &names).await?;
+        copy.notes.extend(note);
         self.apply_download(&folder, &mut judged);
         verdict::fill(copy, &folder, &judged);
         Ok(folder)
+    }
+
+    /// The result, and a note on parts that were not read.
+    async fn judge_files(
+        &self,
+        folder: &MemberFolder<'_>,
+        names: &[SegmentName],
+    ) -> Result<(Judged, Option<String>), CallError> {
+        match self.on_host(folder, names).await? {
+            Some(judged) => Ok((judged, None)),
+            None => self.through_ssh(folder, names).await,
+        }
+    }
+
+    /// Finds out how far the WAL reaches back. etcd itself reads it only from the last raft snapshot on.
+    async fn read_whole_wal(&self, copy: &mut CopySeen, mut folder: MemberFolder<'_>) {
+        folder.listing.database = None;
+        // The cached result is that of the database.
+        folder.listing.database_state.clear();
+        let mut names: Vec<SegmentName> = folder.listing.segments.keys().copied().collect();
+        while !names.is_empty() {
+            let judged = match self.judge_files(&folder, &names).await {
+                Ok((judged, _)) => judged,
+                Err(error) => {
+                    return copy.notes.push(format!("failed to read the older WAL entries: {}", error.message));
+                }
+            };
+            let Some(damage) = judged.log_damage else {
+                if copy.running || judged.log.last.is_some_and(|last| last.index == copy.last_index) {
+                    verdict::add_span(copy, judged.log);
+                }
+                return;
+            };
+            // A segment also fails if the one before it is missing.
+            let broken = names.iter().position(|name| damage.starts_with(&name.to_string()));
+            names.drain(..broken.unwrap_or_default().max(1));
+        }
     }
 
     async fn listing(&self, member: &str, log: &str) -> Result<Listing, CallError> {

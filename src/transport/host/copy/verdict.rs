@@ -7,7 +7,7 @@ use super::listing::Listing;
 use crate::cluster::member::{Id, Member};
 use crate::etcd_files::judge::Judged;
 use crate::etcd_files::summary::Summary;
-use crate::etcd_files::voters::{AppliedMembers, Voters};
+use crate::etcd_files::voters::{AppliedMembers, Voters, added_members};
 use crate::etcd_files::wal::FIRST_TERM;
 use crate::etcd_files::wal::ReplayedLog;
 use crate::op::copy::{CopySeen, MemberRole, WalEnd};
@@ -46,11 +46,30 @@ pub(super) fn fill(copy: &mut CopySeen, folder: &MemberFolder<'_>, judged: &Judg
     copy.db_size = folder.listing.database.unwrap_or_default();
     match (&judged.database, &judged.database_damage) {
         (Some(summary), _) => database(copy, folder, log, summary),
-        (None, Some(why)) => {
-            copy.damage.push(format!("database: {why}"));
+        (None, why) => {
+            copy.damage.push(
+                why.as_ref().map_or_else(|| "the database is missing".to_owned(), |why| format!("database: {why}")),
+            );
             parts(copy, folder, log, AppliedMembers::default(), &[]);
         }
-        (None, None) => copy.damage.push("the database is missing".to_owned()),
+    }
+}
+
+/// Adds what the whole WAL has, including the entries before the raft snapshot.
+pub(super) fn add_span(copy: &mut CopySeen, log: ReplayedLog) {
+    let Some(span) = log.span else { return };
+    if copy.sound_database {
+        copy.unapplied = span.writes_after(copy.consistent_index);
+    }
+    if copy.members.is_empty() {
+        let added = added_members(&log.changes);
+        // Only the first members are added with their names.
+        let named = |id: &Id| Member::from_json(added.get(&id.0)?.as_bytes()).ok().filter(Member::started);
+        copy.members = copy.voters.iter().map(named).collect::<Option<_>>().unwrap_or_default();
+    }
+    copy.wal_span = Some(span);
+    if copy.is_restored_with_log() {
+        copy.notes.push("the WAL has every entry that the database lacks".to_owned());
     }
 }
 
@@ -93,9 +112,7 @@ fn database(copy: &mut CopySeen, folder: &MemberFolder<'_>, log: &ReplayedLog, s
 fn between(copy: &CopySeen, folder: &MemberFolder<'_>, applied: u64) -> Option<String> {
     let covered = folder.covered();
     if covered > applied && applied > 0 && !folder.listing.received.contains_key(&covered) {
-        return Some(format!(
-            "the database ends at entry {applied}, before the raft snapshot at {covered}: the entries between them are lost"
-        ));
+        return Some(format!("the database ends at entry {applied}, before the raft snapshot at {covered}"));
     }
     // An entry is written to the log before the database has it. Here the log has lost entries, and with them what this member
     // promised to the others.

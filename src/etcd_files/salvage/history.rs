@@ -1,0 +1,72 @@
+//! Decides whether a WAL continues a database.
+//!
+//! IDs, terms and indexes repeat if a cluster is bootstrapped again or rolled back, so the writes are compared too.
+
+use std::time::{Duration, Instant};
+
+use prost::Message;
+
+use super::super::source::FileSource;
+use super::super::summary::{self, ReadingDepth, big_endian};
+use super::super::wal::Entries;
+use super::copy::{AllEntries, Copy, digest};
+use super::log::nothing_known;
+use super::replay::{Base, Replay};
+use super::request::{Put, RaftRequest, Txn};
+use super::state::UncertainEffect;
+
+/// The last entry that a database has applied. `None`: it is corrupt, or has an alarm, which may have made etcd refuse later entries.
+pub fn applied_index(database: &FileSource) -> Option<u64> {
+    let found = summary::read(database, ReadingDepth::All(Instant::now() + Duration::from_hours(1))).ok()?;
+    found.alarms.is_empty().then_some(found.applied_index)
+}
+
+/// Whether the WAL reaches back to this intact database, and agrees with it on the entries that both have.
+pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
+    let mut found = AllEntries::default();
+    let copy = Copy::read(database, 0, &mut found);
+    let stored = |bucket: &str, key: &str| copy.small.get(bucket.as_bytes())?.entries.get(key.as_bytes());
+    let Some(begins) = wal.begins() else { return false };
+    // etcd stores the term from 3.5 on.
+    let term = stored("meta", "term").and_then(|term| big_endian(term)).filter(|term| *term > 0);
+    if !(begins.saturating_sub(1).max(1)..=wal.last.1).contains(&copy.applied)
+        || term.zip(wal.term_of(copy.applied)).is_some_and(|(stored, logged)| stored != logged)
+    {
+        return false;
+    }
+    found.latest.retain(|_, latest| !latest.deleted);
+    let newest = found.latest.iter().max_by_key(|(_, latest)| latest.revision);
+    let is_newest = |put: &Put| {
+        newest.is_some_and(|(key, latest)| {
+            **key == *put.key && (put.keep_value || digest(&put.value, latest.lease) == latest.digest)
+        })
+    };
+    let mut has_newest = newest.is_none();
+    let mut replay =
+        Replay::new(wal.has_whole_history(), Base { applied: u64::MAX, revision: None, known: &nothing_known });
+    wal.each(begins, |index, request| {
+        if index <= copy.applied {
+            replay.apply(index, request);
+            let RaftRequest { put, txn, .. } = RaftRequest::decode(request).unwrap_or_default();
+            has_newest |= has_put(put.as_ref(), txn.as_ref(), &is_newest);
+        }
+    });
+    // The WAL also has requests that etcd refused, for lack of a login or of their lease.
+    let has_auth = stored("auth", "authEnabled").is_some_and(|flag| *flag == [1]);
+    let mut certain = replay.keys.iter().filter(|(_, state)| !has_auth && state.doubt == UncertainEffect::None);
+    let differs = certain.any(|(key, state)| {
+        let latest = found.latest.get(key.as_slice());
+        match (state.exists, &state.value, state.lease) {
+            (Some(true), Some(value), Some(0)) => latest.is_none_or(|latest| latest.digest != digest(value, 0)),
+            (Some(false), ..) => latest.is_some(),
+            _ => false,
+        }
+    });
+    let overlaps = replay.whole || replay.keys.values().any(|state| state.value.is_some());
+    !differs && (has_newest || !overlaps)
+}
+
+fn has_put(put: Option<&Put>, txn: Option<&Txn>, is_wanted: &dyn Fn(&Put) -> bool) -> bool {
+    let mut steps = txn.into_iter().flat_map(|txn| txn.success.iter().chain(&txn.failure));
+    put.is_some_and(is_wanted) || steps.any(|step| has_put(step.put.as_ref(), step.txn.as_ref(), is_wanted))
+}

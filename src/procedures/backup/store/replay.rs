@@ -1,0 +1,61 @@
+//! Finds the database onto which a WAL is replayed.
+
+use std::cmp::Reverse;
+
+use super::{Library, refused, shelf};
+use crate::cluster::member::Id;
+use crate::etcd_files::salvage::{DamagedCopy, applied_index, continues};
+use crate::etcd_files::wal::Entries;
+use crate::op::CallError;
+
+impl Library {
+    /// Reduces the copies to the WAL of the first one and a database that it continues: the newest of these hosts, or else the newest backup.
+    /// If there is none, only the first host's own database is left.
+    pub(super) async fn pair_wal_with_database(
+        &self,
+        mut copies: Vec<DamagedCopy>,
+    ) -> Result<Vec<DamagedCopy>, CallError> {
+        let Some(first) = copies.first_mut() else { return Ok(copies) };
+        let source = DamagedCopy { name: first.name.clone(), database: None, log: std::mem::take(&mut first.log) };
+        let wal = Entries::read(source.log.iter().collect());
+        let is_continued = |copy: &DamagedCopy| {
+            tokio::task::block_in_place(|| copy.database.as_ref().is_some_and(|database| continues(&wal, database)))
+        };
+        let intact = copies.into_iter().filter_map(|copy| Some((applied_index(copy.database.as_ref()?)?, copy)));
+        let mut intact: Vec<(u64, DamagedCopy)> = tokio::task::block_in_place(|| intact.collect());
+        intact.sort_by_key(|(index, _)| Reverse(*index));
+        let mut base = intact.iter().position(|(_, copy)| is_continued(copy)).map(|at| intact.remove(at).1);
+        let mut unreadable = None;
+        let (cluster, reach) =
+            (wal.identity.map(|(_, id)| Id(id)), wal.begins().unwrap_or(u64::MAX).saturating_sub(1)..=wal.last.1);
+        for kept in shelf::list(&self.folder)?.backups {
+            let manifest = &kept.manifest;
+            let may_fit = manifest.source.cluster_id == cluster
+                && manifest.replay_index().is_some_and(|index| reach.contains(&index));
+            if base.is_none()
+                && may_fit
+                && self
+                    .find_checked(&manifest.name)
+                    .await
+                    .is_ok_and(|checked| checked.is_some_and(|kept| kept.manifest.is_good()))
+            {
+                match tokio::task::block_in_place(|| self.open_damaged(&kept)) {
+                    Ok(backup) => base = Some(backup).filter(is_continued),
+                    Err(error) => unreadable = Some(error),
+                }
+            }
+        }
+        match base {
+            Some(base) if base.name == source.name => Ok(vec![DamagedCopy { database: base.database, ..source }]),
+            Some(base) => Ok(vec![source, DamagedCopy { log: Vec::new(), ..base }]),
+            None if wal.has_whole_history() => Ok(vec![source]),
+            None => {
+                let (host, why) = (&source.name, "no database or backup has the same history");
+                let own = intact.into_iter().find(|(index, copy)| *index > 0 && copy.name == *host);
+                let why = format!("{why}. To save the readable keys, run: etcdops recover --salvage {host}");
+                let refusal = || unreadable.unwrap_or_else(|| refused(&format!("replay the WAL of {host}"), why));
+                own.map(|(_, own)| vec![own]).ok_or_else(refusal)
+            }
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Chooses the database onto which a WAL is replayed. The backup store compares their writes before it does so.
+
+use super::{Assessment, BackupStanding};
+use crate::op::copy::CopySeen;
+
+/// The database from which a restore of one host's data starts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReplayBase {
+    Own,
+    Host(String),
+    Backup,
+    /// The WAL has every write since the bootstrap.
+    Empty,
+}
+
+/// What can be restored from one host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Restorable {
+    pub base: ReplayBase,
+    /// The host's data directory as if it contained that database.
+    pub data: CopySeen,
+}
+
+impl Restorable {
+    pub fn replays_wal(&self) -> bool {
+        self.base != ReplayBase::Own || self.data.is_restored_with_log()
+    }
+
+    /// An upper bound, because a request in the WAL may have changed nothing.
+    pub(super) fn revision(&self) -> u64 {
+        self.data.revision.max(1) + if self.replays_wal() { self.data.unapplied } else { 0 }
+    }
+
+    /// As in `onto the database of etcd-2`.
+    pub fn describe_base(&self) -> String {
+        match &self.base {
+            ReplayBase::Own => "its database".to_owned(),
+            ReplayBase::Host(host) => format!("the database of {host}"),
+            ReplayBase::Backup => format!("the backup at revision {}", self.data.revision),
+            ReplayBase::Empty => "an empty database".to_owned(),
+        }
+    }
+}
+
+impl Assessment<'_> {
+    /// `None`: the host has neither an intact database nor a WAL that reaches back to one.
+    pub fn restorable(&self, copy: &CopySeen) -> Option<Restorable> {
+        let own = copy.sound_database.then(|| Restorable { base: ReplayBase::Own, data: copy.clone() });
+        if copy.is_restored_with_log() || copy.unread.is_some() {
+            return own;
+        }
+        let replayed = self.replay_onto_other(copy);
+        replayed.filter(|replayed| replayed.revision() > own.as_ref().map_or(1, Restorable::revision)).or(own)
+    }
+
+    fn replay_onto_other(&self, copy: &CopySeen) -> Option<Restorable> {
+        let span = copy.wal_span.as_ref()?;
+        let database = |consistent_index, revision| CopySeen { consistent_index, revision, ..copy.clone() };
+        let backups = self
+            .history
+            .backups
+            .iter()
+            .filter(|backup| backup.cluster == copy.cluster && backup.standing != BackupStanding::Earlier);
+        let backups =
+            backups.filter_map(|backup| Some((ReplayBase::Backup, database(backup.replay_index?, backup.revision))));
+        let peers = self.databases_related_to(copy);
+        let hosts = peers.iter().map(|(host, other)| (ReplayBase::Host((*host).to_owned()), (*other).clone()));
+        // Of equal ones the last is chosen, and a backup needs no other host.
+        let bases = hosts.chain(backups).chain([(ReplayBase::Empty, database(0, 1))]);
+        let bases = bases.filter(|(_, base)| base.alarms.is_empty() && copy.wal_continues(base.consistent_index));
+        let (base, database) = bases.max_by_key(|(_, base)| base.consistent_index)?;
+        let mut lists = [copy, &database].into_iter().chain(peers.iter().map(|(_, other)| *other));
+        let data = CopySeen {
+            members: lists.find(|data| !data.members.is_empty()).map(|data| data.members.clone()).unwrap_or_default(),
+            sound_database: true,
+            consistent_index: database.consistent_index,
+            revision: database.revision.max(1),
+            unapplied: span.writes_after(database.consistent_index),
+            db_size: database.db_size,
+            auth: database.auth,
+            kubernetes: database.kubernetes,
+            leased: database.leased.clone(),
+            recent_writes: database.recent_writes.clone(),
+            ..copy.clone()
+        };
+        Some(Restorable { base, data })
+    }
+
+    /// The intact databases that nothing shows to be of another history.
+    pub(super) fn databases_related_to(&self, copy: &CopySeen) -> Vec<(&str, &CopySeen)> {
+        let mut others = self.copies().read;
+        others.retain(|(_, other)| {
+            // Without its WAL, a data directory does not name its cluster.
+            let is_listed =
+                other.cluster.is_some() || other.members.iter().any(|member| Some(member.id) == copy.member);
+            other.sound_database && other.consistent_index > 0 && is_listed && !other.is_separate_from(copy)
+        });
+        others
+    }
+}
