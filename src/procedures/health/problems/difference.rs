@@ -23,7 +23,11 @@ pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Pr
     }
     let mut problem = current(evidence, raised_by)?;
     if let Some(hint) = sides::hint(evidence, &Shelf::default()) {
-        problem.text.push_str(" The cluster has lost data before, so the majority may be wrong.");
+        problem.text.push_str(if sides::is_leader_rolled_back(evidence) {
+            " The leader was rolled back, and its followers have newer data."
+        } else {
+            " The cluster has lost data before, so the majority may be wrong."
+        });
         problem.hint = hint;
     }
     Some(problem)

@@ -7,6 +7,7 @@ use crate::cluster::doubt::KnownLoss;
 use crate::cluster::observed::Standing;
 use crate::etcd_files::Shelf;
 use crate::observe::losses::{Lost, UnexplainedLoss};
+use crate::op::comparison::votes;
 use crate::step::sides::Side;
 
 /// The loss that makes the majority doubtful.
@@ -23,8 +24,20 @@ pub(super) fn of(evidence: &Evidence) -> Option<(KnownLoss, Vec<Side>)> {
     (sides.len() > 1).then_some((loss, sides))
 }
 
+/// Whether the leader has lost a recorded revision that a majority of followers still serves.
+pub(super) fn is_leader_rolled_back(evidence: &Evidence) -> bool {
+    let observed = &evidence.observed;
+    let leader = observed.leader.and_then(|id| observed.by_id(id)?.revision);
+    let Some((leader, recorded)) = leader.zip(observed.recorded_revision) else { return false };
+    let ahead = observed.members.iter().filter(|seen| votes(seen) && seen.revision >= Some(recorded));
+    leader < recorded && ahead.count() >= observed.model().needed()
+}
+
 /// The backups that `store` still lacks, then one option for each side.
 pub(super) fn hint(evidence: &Evidence, store: &Shelf) -> Option<Hint> {
+    if is_leader_rolled_back(evidence) {
+        return Some(etcdops("recover").into());
+    }
     let (loss, sides) = of(evidence)?;
     let (off, on): (Vec<&Side>, Vec<&Side>) =
         sides.iter().filter(|side| side.backup(store, &loss).is_none()).partition(|side| is_off(evidence, side));

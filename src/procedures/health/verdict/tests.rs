@@ -10,6 +10,7 @@ use crate::op::{CallError, Fault};
 mod advice;
 mod causes;
 mod codes;
+mod rolled_back;
 mod running;
 mod separate;
 mod writes;

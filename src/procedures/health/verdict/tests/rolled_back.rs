@@ -1,0 +1,26 @@
+use super::*;
+use crate::op::StoreSeen;
+use crate::op::comparison::Comparison;
+
+#[test]
+fn a_rolled_back_leader_needs_a_recovery_and_a_follower_only_a_replacement() {
+    for (revisions, hint) in [([11, 21, 21], "etcdops recover"), ([21, 11, 21], "etcdops replace-member h2")] {
+        let numbered = || (1..).zip(revisions);
+        let store = |revision| Ok(StoreSeen { keys: revision, revision, ..StoreSeen::default() });
+        let stores = numbered().map(|(number, revision)| (format!("h{number}"), store(revision)));
+        let observed = Observed {
+            members: numbered()
+                .map(|(number, revision)| MemberSeen { revision: Some(revision), ..row(number) })
+                .collect(),
+            leader: Some(Id(1)),
+            quorum_proved: true,
+            member_list_known: true,
+            recorded_revision: Some(21),
+            ..Observed::default()
+        };
+        let evidence =
+            Evidence { observed, compared: Some(Comparison::of(11, stores.collect())), ..Evidence::default() };
+        let problems = crate::procedures::health::problems::of_alarms(&evidence, &cluster());
+        assert_eq!(problems[0].hint.to_string(), hint);
+    }
+}
