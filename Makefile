@@ -10,9 +10,9 @@ try:
 	tests/setup try
 	CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=none cargo build
 	$(ETCDOPS) playground up
-	$(ETCDOPS) health --timeout 30s
+	$(ETCDOPS) --cluster playground health --timeout 30s
 	@echo
-	@echo "Now try:  $(ETCDOPS) members        $(ETCDOPS) --help"
+	@echo "Now try:  $(ETCDOPS) --cluster playground members        $(ETCDOPS) --help"
 	@echo "At last:  $(ETCDOPS) playground down"
 
 # The inner loop: unit, repository and command-line tests, and a sample of the simulation. It skips the tests that need root or etcd.
