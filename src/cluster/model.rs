@@ -84,6 +84,13 @@ impl Model {
     /// for people, and no guard may measure the quorum by it.
     #[must_use]
     pub fn forecast(&self) -> Self {
+        let then = self.with_waiting_up();
+        if then.has_quorum() { then } else { self.clone() }
+    }
+
+    /// The cluster with the waiting voters counted as up, as `health` counts them.
+    #[must_use]
+    pub fn with_waiting_up(&self) -> Self {
         let mut then = self.clone();
         let still_waits = |member: &ModelMember| {
             let is_stopped = member.host.as_ref().is_some_and(|host| self.stopped.contains(host));
@@ -92,7 +99,7 @@ impl Model {
         for member in &mut then.members {
             member.up |= still_waits(member);
         }
-        if then.has_quorum() { then } else { self.clone() }
+        then
     }
 
     pub fn on_host(&self, host: &str) -> Option<&ModelMember> {

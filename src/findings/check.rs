@@ -113,6 +113,7 @@ impl Check {
             Code::PeerUrlWrong
             | Code::NextStartUnsafe
             | Code::ServiceNotEnabled
+            | Code::ServiceNotReady
             | Code::AuthenticationDisabled
             | Code::InventoryMismatch
             | Code::MemberOutsideUnit

@@ -86,7 +86,7 @@ impl Code {
             Self::MemberIsolated => Effect::PreventsStart(Override::Peers),
             Self::DataFilesLost => Effect::StopLosesData,
             Self::DataNotPersistent => Effect::RebootLosesData,
-            Self::ServiceNotEnabled => Effect::DownAfterBoot,
+            Self::ServiceNotEnabled | Self::ServiceNotReady => Effect::DownAfterBoot,
             Self::CertificateExpired | Self::CertificateNotYetValid => Effect::PreventsStart(Override::Certificates),
 
             // `step::majority` guards membership changes, because it knows which member has which data.

@@ -108,6 +108,25 @@ pub fn killed(service: &ServiceSeen) -> Option<&'static str> {
     })
 }
 
+/// The cause if SIGKILL has ended etcd under a memory limit, or repeatedly. systemd does not log an OOM kill in a container.
+fn find_oom_kill(service: &ServiceSeen) -> Option<Explanation> {
+    let logged = |words: &str| service.last_finished_log().iter().any(|line| line.contains(words));
+    let was_killed = service.exit_status == Some(137) || service.has_just_crashed() && logged("status=137/");
+    if !was_killed || STOPPING.into_iter().chain([STOP_TIMED_OUT, START_TIMED_OUT]).any(logged) {
+        return None;
+    }
+    let text = match service.config.container.as_ref().and_then(|container| container.memory_limit.as_ref()) {
+        Some(limit) => format!("etcd was killed, probably at the memory limit of its container (--memory {limit})"),
+        None if service.hit_start_limit() || service.restarts > 1 && service.is_active() => {
+            "etcd keeps being killed, probably because it runs out of memory".to_owned()
+        }
+        None => return None,
+    };
+    let hint = then_start("Raise the memory limit of etcd on {host} or free memory there")
+        .line("`journalctl -k` on {host} shows whether the OOM killer ran.");
+    Some(because(Reason::CannotStart, text, hint))
+}
+
 /// How etcd ended: its exit status, its last message, and the meaning if known.
 pub fn how_it_ended(service: &ServiceSeen, host: &str) -> String {
     ending(service).replace(HOST, &quote(host))
@@ -118,6 +137,9 @@ fn ending(service: &ServiceSeen) -> String {
     let mut status = service.exit_status.map_or_else(String::new, |status| format!(" with status {status}"));
     if service.hit_start_limit() {
         status.push_str(" and hit systemd's start limit");
+    }
+    if let Some(cause) = find_oom_kill(service).filter(|_| known_sign(service).is_none()) {
+        return format!("{status}: {}", cause.text);
     }
     let newest_first = || service.last_finished_log().iter().rev().map(|line| line.trim());
     let is_specific = |line: &&str| !line.is_empty() && !GENERIC_LINES.iter().any(|words| line.contains(words));
@@ -142,7 +164,7 @@ pub fn hangs(seen: &MemberSeen, service: &ServiceSeen) -> bool {
 
 /// The cause that the files on the host or the log of the last start show.
 pub fn specific_cause(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
-    found_on_disk(service, is_new).or_else(|| logged_cause(service, is_new))
+    found_on_disk(service, is_new).or_else(|| logged_cause(service, is_new)).or_else(|| find_oom_kill(service))
 }
 
 /// The cause that the log of the last start shows.
@@ -279,6 +301,9 @@ fn stopped(service: &ServiceSeen, is_new: bool) -> Explanation {
         Some(status) => format!("etcd exited with status {status}"),
         None => format!("etcd is stopped (unit {})", service.active),
     };
+    if service.hit_start_limit() {
+        return because(Reason::Stopped, text, Hint::when("Find the cause", logs()).line(then_start("Fix the cause")));
+    }
     because(Reason::Stopped, text, start())
 }
 

@@ -187,7 +187,16 @@ pub fn diagnose(links: &[&Broken]) -> (Option<String>, Hint) {
         LinkFault::TimedOut => return (None, network_hint(links)),
         LinkFault::Refused => ("Connections are refused.".to_owned(), network_hint(links)),
         LinkFault::NoRoute => ("There is no route to the host.".to_owned(), network_hint(links)),
-        LinkFault::Silent => (format!("{url} accepts connections but does not respond."), network_hint(links)),
+        LinkFault::LargePackets => {
+            ("Small packets pass, but large ones are dropped, so writes do not replicate.".to_owned(), mtu_hint(&to))
+        }
+        LinkFault::Silent => {
+            let mut hint = network_hint(links);
+            if url.starts_with("https:") {
+                hint = hint.line("A wrong MTU also stalls the TLS handshake.");
+            }
+            (format!("{url} accepts connections but does not respond."), hint)
+        }
         LinkFault::OnlyForEtcd => (
             "A probe as root connects, but etcd logs that it cannot.".to_owned(),
             Hint::when("To see the error", etcdops("logs").args(&sources).args(["--grep", "peer"])),
@@ -244,6 +253,10 @@ pub fn closed_after_handshake(from: &str, address: Option<IpAddr>) -> String {
 
 pub fn source_address_hint(from: &str) -> String {
     format!("Add the source address to the peer certificate of {from}, or correct its routes.")
+}
+
+pub fn mtu_hint(hosts: &str) -> Hint {
+    Hint::text(format!("Correct the MTU of {hosts} and of the network path from the other members."))
 }
 
 fn network_hint(links: &[&Broken]) -> Hint {

@@ -24,6 +24,7 @@ mod guards;
 mod guided;
 mod health;
 mod hidden_faults;
+mod hint_loops;
 mod hints;
 mod init_routes;
 mod installers;

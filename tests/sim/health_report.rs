@@ -21,6 +21,8 @@ use crate::world::World;
 
 const LIMIT: Span = Span::seconds(10);
 const FOREVER: Duration = Duration::from_hours(1);
+/// A call with this delay times out by itself.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(3500);
 
 /// A simulated cluster in which some calls take longer, and time out if that exceeds their limit.
 struct Delayed {
@@ -63,7 +65,7 @@ impl Transport for Delayed {
             if !delay.is_zero() {
                 self.world.pause(delay.min(call.timeout.0)).await;
             }
-            if delay > call.timeout.0 {
+            if delay > call.timeout.0 || delay == CONNECT_TIMEOUT {
                 return Err(CallError::new(Fault::Timeout, "wait", "test", "no response"));
             }
             self.world.perform(call, watch).await
@@ -213,4 +215,11 @@ fn a_tried_write_goes_through_every_voter() {
     assert!(health.has(Code::WriteFailed));
     assert_eq!(health.state(), "refuses all writes: the test write failed");
     assert_eq!(health.alert.unwrap().predicate(), "failed a test write");
+}
+
+#[test]
+fn an_early_ssh_timeout_does_not_claim_the_time_limit() {
+    let prod = Delayed::new("3.5.35", 0, |to| on_host(to, "etcd-3", CONNECT_TIMEOUT));
+    let found = prod.examine(Request::new(Span::seconds(30), Depth::Thorough));
+    assert_eq!(found.hosts[2].1.as_ref().err(), Some(&Gap::Failed("SSH timed out".to_owned())));
 }

@@ -125,7 +125,7 @@ pub(super) async fn examine(
     add_runs(context, settings, transport, (&evidence, &mut health), left, &runs).await;
     let errors = old_copies.iter().filter_map(|(host, found)| Some((host, found.as_ref().err()?)));
     let errors = errors.filter(|(host, _)| health.report.of(Check::Runs).all(|known| !known.hosts.contains(host)));
-    let errors: Vec<_> = errors.map(|(host, error)| search_gap(&evidence, host, host_gap(error, bound))).collect();
+    let errors: Vec<_> = errors.map(|(host, error)| search_gap(&evidence, host, host_gap(error))).collect();
     health
         .report
         .add(errors.into_iter().chain(unread.into_iter().map(|(host, gap)| search_gap(&evidence, &host, gap))));

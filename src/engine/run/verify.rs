@@ -197,10 +197,15 @@ impl Driver<'_, '_> {
         let has_data_passed = progress.has_data_passed;
         let data = async { if has_data_passed { Vec::new() } else { self.data_issues(expected, &evidence).await } };
         let writes = self.write_issues(expected, &evidence, alarms.as_deref());
-        let (data, links, clients, writes) =
-            tokio::join!(data, self.link_issues(expected, &evidence), self.client_issues(expected), writes);
+        let (data, links, clients, writes, units) = tokio::join!(
+            data,
+            self.link_issues(expected, &evidence),
+            self.client_issues(expected),
+            writes,
+            self.unit_issues(expected)
+        );
         progress.has_data_passed = data.is_empty();
-        issues.extend([data, links, clients, writes].into_iter().flatten());
+        issues.extend([data, links, clients, writes, units].into_iter().flatten());
         issues
     }
 

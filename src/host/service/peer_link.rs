@@ -52,6 +52,8 @@ pub enum LinkFault {
     /// The port uses TLS although the URL has `http`, or the reverse.
     Scheme,
     NotEtcd,
+    /// Small requests pass and large ones time out.
+    LargePackets,
     /// The port accepts the connection and does not respond.
     Silent,
     Unresolved,
@@ -94,6 +96,7 @@ impl LinkFault {
             Self::OtherCluster => "the peer URL leads to another cluster",
             Self::Scheme => "http and https do not match",
             Self::NotEtcd => "the peer URL leads to another service",
+            Self::LargePackets => "large packets are dropped",
             Self::Silent => "no response",
             Self::Unresolved => "the name does not resolve",
             Self::Refused => "connection refused",

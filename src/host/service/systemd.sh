@@ -169,7 +169,8 @@ op_leftovers() {
     put fenced yes
     systemctl is-enabled --quiet "$unit.service" 2>/dev/null || put departed yes
   fi
-  [ ! -e "$drop_in/zz-etcdops-start.conf" ] || put no_start_limit yes
+  # A unit that is still starting needs the drop-in.
+  [ ! -e "$drop_in/zz-etcdops-start.conf" ] || [ "$(show SubState)" = start ] || put no_start_limit yes
   left_behind
 }
 # Without Type=notify, a unit counts as running as soon as it has a process, even in a crash loop.

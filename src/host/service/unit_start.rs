@@ -1,6 +1,7 @@
 //! What systemd reports about starts that fail or repeat.
 
 use super::ServiceSeen;
+use crate::cluster::host::ServiceKind;
 
 /// systemd's messages about a start that it did not attempt.
 const NOT_ATTEMPTED: [&str; 5] = [
@@ -27,6 +28,12 @@ impl ServiceSeen {
         let is_unstable = self.active == "activating" || self.age.is_some_and(|age| age < STABLE_AFTER);
         let is_young = self.restarts > 1 && self.is_active() && is_unstable;
         (self.is_restarting() || self.has_just_crashed() || is_young) && !self.start_timed_out()
+    }
+
+    /// systemd still waits for the notification that etcd is ready.
+    pub fn awaits_readiness(&self) -> bool {
+        let is_unit_of_etcd = matches!(self.kind, ServiceKind::Systemd | ServiceKind::Container);
+        is_unit_of_etcd && self.active == "activating" && self.sub == "start"
     }
 
     /// systemd has given up restarting etcd.

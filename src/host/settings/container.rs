@@ -35,6 +35,8 @@ pub struct Container {
     pub passed: Vec<String>,
     /// The engine restarts it, independently of systemd.
     pub restarts: bool,
+    /// The value of `--memory`.
+    pub memory_limit: Option<String>,
     /// The host's port for each published port. Only known for a standalone container.
     pub ports: BTreeMap<u16, u16>,
     /// etcd's working directory, without a trailing slash. Only known for a standalone container.

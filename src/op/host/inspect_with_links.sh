@@ -42,12 +42,22 @@ resolve_peer() {
   # The resolver of the host may be unreachable from the network of the container.
   [ -z "$enter" ] || pinned=$resolved
 }
+# After a successful probe: whether a request that is larger than a jumbo frame times out, while a small one still works.
+drops_large_packets() (
+  padding="X-Padding: $(printf %010000d 0)"
+  "probe_by_$tool" "$longest"
+  case $tool:$code:$out in *X-Etcd-Cluster-I*) return 1 ;; curl:28:* | bash:124:connected* | openssl:0:connected*'timed out') ;; *) return 1 ;; esac
+  padding='' longest=1
+  "probe_by_$tool" 1
+  case $out in *X-Etcd-Cluster-I*) ;; *) return 1 ;; esac
+)
 # Prints one line: index of the URL, network, files, address, tool, exit status, output.
 probe_url() {
   index=$1 scheme=$2 address=$3 port=$4
   [ "$scheme" = https ] || cert='' key='' ca=''
   resolve_peer
   probe_peer
+  case $out in *X-Etcd-Cluster-I*) ! drops_large_packets || out='large request lost' ;; esac
   [ -n "$resolved" ] || [ ! -e "/proc/$pid/root/etc/resolv.conf" ] || cmp -s "/proc/$pid/root/etc/resolv.conf" /etc/resolv.conf || network=other
   # shellcheck disable=SC2086 # splitting joins the lines
   set -- $out

@@ -10,6 +10,7 @@ const LONGEST_EVIDENCE: usize = 160;
 
 /// The messages of the tools, in lower case. The first match decides.
 const FAULTS: &[(&[&str], LinkFault)] = &[
+    (&["large request lost"], LinkFault::LargePackets),
     (&["alert internal error", "fatal:internal error"], LinkFault::ServerKey),
     (&["key values mismatch", "private key", "could not load pem client", "error setting cert"], LinkFault::ClientKey),
     (&["certificate has expired"], LinkFault::Expired),

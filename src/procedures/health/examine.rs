@@ -258,6 +258,8 @@ fn with_services(mut evidence: Evidence, hosts: &[(String, ServiceSeen)]) -> Evi
         let is_unhealthy = evidence.observed.on_host(host).is_some_and(|seen| seen.standing != Standing::Healthy);
         if (is_unhealthy || is_split) && !matches!(evidence.services.get(host), Some(Ok(_))) {
             evidence.services.insert(host.clone(), Ok(service.clone()));
+        } else if let Some(Ok(known)) = evidence.services.get_mut(host) {
+            known.peer_links.clone_from(&service.peer_links);
         }
     }
     evidence

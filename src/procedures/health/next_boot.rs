@@ -4,10 +4,13 @@ use super::next_start::UnitOnHost;
 use super::problems::and_list;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
-use crate::cluster::observed::Observed;
+use crate::cluster::observed::{Observed, Standing};
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::host::service::boot::{BootFault, StorageFault};
+
+/// A younger process may have become ready between the queries of its unit and of its status.
+const READY_SECONDS: u64 = 20;
 
 /// Hosts with the same fault share a problem.
 pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResult> {
@@ -23,7 +26,25 @@ pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResu
             }
         }
     }
-    shared.iter().map(|(fault, hosts)| CheckResult::failed(hosts.clone(), problem(fault, &and_list(hosts)))).collect()
+    let faults =
+        shared.iter().map(|(fault, hosts)| CheckResult::failed(hosts.clone(), problem(fault, &and_list(hosts))));
+    faults.chain(check_readiness(observed, units)).collect()
+}
+
+/// The members that serve although systemd still waits for their start.
+fn check_readiness(observed: &Observed, units: &[&UnitOnHost]) -> Option<CheckResult> {
+    let stuck = units.iter().filter(|(host, service)| {
+        let serves = observed.on_host(host).is_some_and(|seen| seen.standing == Standing::Healthy);
+        serves && service.awaits_readiness() && service.age.is_some_and(|age| age >= READY_SECONDS)
+    });
+    let hosts: Vec<String> = stuck.map(|(host, _)| host.clone()).collect();
+    let names = and_list(&hosts);
+    let text = format!(
+        "etcd serves on {names}, but its unit is still activating. systemd is not notified that etcd is ready, and kills it whenever a start timeout applies."
+    );
+    let hint = Hint::text(format!("On {names}: start etcd with `exec` in the wrapper script, or set NotifyAccess=all in the unit and reload systemd."))
+        .line(Hint::when("Then run", etcdops("restart").args(&hosts)));
+    (!hosts.is_empty()).then(|| CheckResult::failed(hosts, warning(Code::ServiceNotReady, text, hint)))
 }
 
 fn problem(fault: &BootFault, hosts: &str) -> Problem {

@@ -132,9 +132,12 @@ enum Family<'a> {
 
 fn family(link: &Broken) -> Family<'_> {
     match link.fault {
-        LinkFault::TimedOut | LinkFault::Refused | LinkFault::NoRoute | LinkFault::Silent | LinkFault::OnlyForEtcd => {
-            Family::Network
-        }
+        LinkFault::TimedOut
+        | LinkFault::Refused
+        | LinkFault::NoRoute
+        | LinkFault::Silent
+        | LinkFault::LargePackets
+        | LinkFault::OnlyForEtcd => Family::Network,
         LinkFault::Unresolved => Family::Names,
         _ if link.fault.is_of_certificate() => Family::Certificates,
         _ => Family::Listener(&link.to),
@@ -224,7 +227,7 @@ impl Survey<'_> {
         }
         let cuts_a_pair =
             group.iter().any(|link| matches!(self.links.between(&link.from, &link.to), Outcome::Failed(_)));
-        if !cuts_a_pair && isolated.is_empty() {
+        if !cuts_a_pair && isolated.is_empty() && group.iter().all(|link| link.fault != LinkFault::LargePackets) {
             sentences.push("Elections and snapshots can fail even if the opposite direction works.".to_owned());
         }
         sentences.extend(self.quorum_risk());

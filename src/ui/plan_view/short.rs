@@ -63,7 +63,7 @@ pub fn is_worth_showing(note: &str) -> bool {
 
 /// `●●○ 2 of 3`.
 pub(super) fn voters(model: &Model) -> String {
-    let (voters, up) = (model.voter_count(), model.healthy_voters());
+    let (voters, up) = (model.voter_count(), model.with_waiting_up().healthy_voters());
     let dots =
         if voters <= MOST_DOTS { format!("{}{} ", "●".repeat(up), "○".repeat(voters - up)) } else { String::new() };
     format!("{dots}{up} of {voters}")

@@ -344,3 +344,15 @@ fn a_failed_hash_query_before_or_after_an_outage_is_reported_as_not_verified() {
         assert!(warnings(&kept).iter().any(is_reported), "{:?}", warnings(&kept));
     }
 }
+
+#[test]
+fn different_data_that_shows_only_after_a_stop_is_a_warning() {
+    let (world, cluster) = cluster("3.5.35", 3);
+    world.make_leader("etcd-1");
+    let plan = plan(&world, &cluster, "stop", json!({ "hosts": "etcd-3" }));
+    let kept = killed_after(&world, &plan, "/stop");
+    world.corrupt("etcd-2");
+    assert_finishes(&world, &plan, &kept);
+    assert!(warnings(&kept).iter().any(|warning| warning.contains("differs")));
+    assert_eq!(world.model().healthy_voters(), 2);
+}

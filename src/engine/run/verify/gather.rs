@@ -139,6 +139,14 @@ impl Driver<'_, '_> {
         self.observe(judged).await.0
     }
 
+    pub(super) async fn unit_issues(&self, expected: &Expected<'_>) -> Vec<Issue> {
+        let judged = |seen: &Observations| -> Vec<Issue> {
+            let units = seen.ask_each(&expected.started, &op::InspectService).into_iter();
+            units.filter_map(|(host, unit)| expected.unit(host, unit.ok()?)).collect()
+        };
+        self.observe(judged).await.0
+    }
+
     async fn hashes(&self, evidence: &Evidence) -> Option<Comparison> {
         compare::compare_healthy(evidence, &self.plan.cluster, self.transport, self.plan.cluster.call_timeout).await
     }

@@ -9,6 +9,7 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, Standing, Symptom};
 use crate::engine::plan::promises::{Before, Checkpoint, Content, Data, Promise, Promises, Shortfall};
 use crate::engine::plan::types::{Plan, PlannedStep};
+use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
 use crate::observe::alarms::Alarm;
 use crate::observe::streams::{Stream, StreamState};
@@ -224,6 +225,20 @@ impl<'p> Expected<'p> {
             .then(|| broken(START, format!("{name} has applied {applied} of {goal} entries.")))
     }
 
+    /// The issue if a started member serves, but its unit does not become active.
+    pub(super) fn unit(&self, host: &str, unit: &ServiceSeen) -> Option<Issue> {
+        self.model.on_host(host).filter(|member| member.up && unit.awaits_readiness())?;
+        let found =
+            format!("The unit on {host} is still activating, because systemd is not notified that etcd is ready.");
+        // A recovery continues, because the member serves and the cluster still needs the others.
+        let is_recovery = self.promises.replacement.is_some() || !self.plan.baseline.model.has_quorum();
+        Some(if is_recovery {
+            Issue::unverified(Promise::Quorum, RETRY, found)
+        } else {
+            Issue::broken(Promise::Quorum, SETTLE, found)
+        })
+    }
+
     fn revision(&self, observed: &Observed) -> Option<Issue> {
         let unverified = |found: &str| Some(Issue::unverified(Promise::Data, AT_ONCE, found.to_owned()));
         let on_disk = self.before.on_disk.map(|data| data.revision);
@@ -315,12 +330,18 @@ impl<'p> Expected<'p> {
             && (then.members.is_empty() || then.on_host(host).is_some_and(is_same_and_down))
     }
 
+    /// Whether the plan only stops members. That cannot change the data of the others, but can reveal a difference.
+    fn only_stops(&self) -> bool {
+        let changes = self.plan.steps.iter().filter(|step| self.plan.changes_member(step));
+        changes.flat_map(|step| &step.calls).all(|call| call.action.name == "service.stop")
+    }
+
     pub(super) fn hashes(&self, found: &Comparison) -> Option<Issue> {
         if found.differs() {
             let groups: Vec<String> = found.groups.iter().map(|group| and_list(&group.places)).collect();
             let differ = format!("The data on {} differs from the data on {}", groups[1..].join(", "), groups[0]);
             let known = found.groups.iter().filter(|group| !group.places.iter().all(|place| self.was_down(place)));
-            let is_new = self.before.hashes_agree != Some(false) && known.count() > 1;
+            let is_new = self.before.hashes_agree != Some(false) && known.count() > 1 && !self.only_stops();
             return Some(if is_new {
                 Issue::broken(Promise::Data, DIAL, format!("{differ}."))
             } else {

@@ -138,6 +138,9 @@ impl ContainerLine {
                 container.restarts = value != "no";
                 value.clone_into(&mut self.restart_policy);
             }
+            ("memory" | "m", _) if value != "0" && !value.contains(COMPUTED) => {
+                container.memory_limit = Some(value.to_owned());
+            }
             ("name", _) => self.is_named = !value.contains(COMPUTED),
             ("entrypoint", _) => self.entrypoint = Some(value.to_owned()),
             ("env-host", _) => self.passes_environment = value != "false",

@@ -2,12 +2,13 @@
 # Input: $scheme, $address, $port, $cert, $key, $ca, and $longest (seconds to wait for a response).
 # With the scheme `tcp`, only the connection is tested.
 # Optional: $pinned (the address to use for a name), $enter (a command prefix), $first_wait (seconds for the first attempt),
-# and $system_ca (without $ca, verify the server against the host's trust store).
+# $padding (a header that enlarges the request), and $system_ca (without $ca, verify the server against the host's trust store).
 # Output: $tool, its exit status $code, and its output $out, which etcdops interprets.
 probe_by_curl() {
   set -- -q -s -S -g --http1.1 --noproxy '*' -o /dev/null -D - --connect-timeout "$1" --max-time "$longest"
   # Skip the body: before 7.66, curl would take the echo of the test listener for a body and wait for its end.
   set -- "$@" --head -X GET -w ' remote=%{remote_ip} local=%{local_ip} '
+  [ -z "${padding:-}" ] || set -- "$@" -H "$padding"
   [ -z "${pinned:-}" ] || set -- "$@" --resolve "$address:$port:$pinned"
   # With a CA file, etcd ignores the host's CA directory.
   if [ -n "$ca" ]; then set -- "$@" --cacert "$ca" --capath /dev/null; elif [ -z "${system_ca:-}" ]; then set -- "$@" -k; fi
@@ -46,7 +47,7 @@ probe_by_openssl() {
   [ -z "$cert" ] || set -- "$@" -cert "$cert" -cert_chain "$cert" -key "$key"
   tool=openssl code=0 client=
   out=$({
-    printf 'GET /members HTTP/1.0\r\n\r\n' | ${enter:-} timeout "$limit" openssl s_client "$@" 2>&1 &
+    printf 'GET /members HTTP/1.0\r\n%b\r\n' "${padding:+$padding\r\n}" | ${enter:-} timeout "$limit" openssl s_client "$@" 2>&1 &
     echo "pid $!"
     wait "$!"; [ $? != 124 ] || echo 'timed out'
   } 2>/dev/null | until_reply)
@@ -56,9 +57,9 @@ probe_by_bash() {
   tool=bash
   # shellcheck disable=SC2016 # bash expands these
   out=$(${enter:-} timeout "$1" bash -c 'exec 3<>"/dev/tcp/$0/$1" || exit; echo connected; [ "$2" = http ] || exit 0
-    printf "GET /members HTTP/1.0\r\n\r\n" >&3
+    printf "GET /members HTTP/1.0\r\n%b\r\n" "$3" >&3
     for _ in 1 2 3 4 5 6 7 8 9 10 11 12; do read -r l <&3 && [ ${#l} -gt 1 ] || break; echo "$l"; done' \
-    "${pinned:-$address}" "$port" "$scheme" 2>&1); code=$?
+    "${pinned:-$address}" "$port" "$scheme" "${padding:+$padding\r\n}" 2>&1); code=$?
 }
 # A busy host or resolver gets a second, longer attempt. A connection that is dropped does not.
 probe_with() {

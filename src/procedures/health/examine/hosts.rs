@@ -30,10 +30,10 @@ const DOWN_WAIT: Duration = Duration::from_secs(1);
 /// A host with its service, or with the reason why it was not inspected.
 pub type HostAnswer = (String, Result<ServiceSeen, Gap>);
 
-/// The gap that a failed query to a host leaves. `limit` is the time limit that the operator knows.
-pub fn host_gap(error: &CallError, limit: Span) -> Gap {
+/// The gap that a failed query to a host leaves. SSH may time out long before the time limit of the command.
+pub fn host_gap(error: &CallError) -> Gap {
     match error.fault {
-        Fault::Timeout | Fault::Silent => timed_out(limit.0),
+        Fault::Timeout | Fault::Silent => Gap::Failed("SSH timed out".to_owned()),
         Fault::Unsupported => Gap::Unavailable(error.message.clone()),
         _ => Gap::Failed(error.message.clone()),
     }
@@ -102,13 +102,18 @@ impl<'a> Inspection<'a> {
         }
         self.peer_urls = Some(peer_urls);
         self.pending.clear();
-        let leftovers = self.request.runs.is_some();
+        let (leftovers, started) = (self.request.runs.is_some(), self.started);
         for &host in &self.wanted {
             self.answers.remove(host);
             let members = members.to_vec();
             self.pending.push(Box::pin(async move {
                 let answer = inspect(host, cluster, &members, transport, (Span(remaining), leftovers)).await;
-                (host.to_owned(), answer.map_err(|error| host_gap(&error, limit)))
+                let has_expired = transport.now().duration_since(started).unsigned_abs() >= limit.0 / 10 * 9;
+                let gap = |error: CallError| match error.fault {
+                    Fault::Timeout | Fault::Silent if has_expired => timed_out(limit.0),
+                    _ => host_gap(&error),
+                };
+                (host.to_owned(), answer.map_err(gap))
             }));
         }
     }

@@ -5,8 +5,10 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::MemberSeen;
 use crate::findings::Outcome;
+use crate::host::service::LinkFault;
 use crate::observe::Evidence;
-use crate::step::explain::{Case, Explanation, Party, Reason};
+use crate::step::explain::{Case, Explanation, HOST, Party, Reason};
+use crate::step::peer_links::mtu_hint;
 
 /// `None`: the member has no host.
 pub(super) fn case<'a>(evidence: &'a Evidence, cluster: &'a ClusterConfig, seen: &'a MemberSeen) -> Option<Case<'a>> {
@@ -34,10 +36,17 @@ pub(super) fn case<'a>(evidence: &'a Evidence, cluster: &'a ClusterConfig, seen:
 pub(super) fn cut_link(evidence: &Evidence, case: &Case<'_>) -> Option<Explanation> {
     let own = case.subject.host;
     case.others.iter().filter(|other| other.is_witness(case.observed)).find_map(|other| {
-        let Outcome::Failed(text) = evidence.links.between(own.min(other.host), own.max(other.host)) else {
-            return None;
+        let incoming = evidence.links.connection(other.host, own);
+        let (text, hint) = match evidence.links.between(own.min(other.host), own.max(other.host)) {
+            // Unlike a blocked port, this also stalls the connections that the member opens itself.
+            _ if matches!(incoming, Outcome::Failed(cause) if cause == LinkFault::LargePackets.summary()) => {
+                (format!("large packets from {} are dropped", other.host), mtu_hint(HOST))
+            }
+            Outcome::Failed(text) => {
+                (text, Hint::when("Fix the connection between their peer ports, then run", etcdops("health")))
+            }
+            Outcome::Passed | Outcome::NotChecked(_) => return None,
         };
-        let hint = Hint::when("Fix the connection between their peer ports, then run", etcdops("health"));
         Some(Explanation { text, hint, reason: Reason::LinkFails, is_permanent: false, evidence: None })
     })
 }

@@ -5,9 +5,10 @@ use super::limits::has_expired;
 use super::{and_list, host_or_name, is_ssh_down, moved, name, subject};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
+use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberSeen, Role, Standing, Symptom};
 use crate::findings::problem::{Code, Problem, critical};
-use crate::host::service::ServiceSeen;
+use crate::host::service::{LinkFault, PeerLinkSeen, PeerReply, ServiceSeen};
 use crate::observe::Evidence;
 use crate::procedures::health::verdict::{Quorum, answers_without_leader, voters};
 use crate::step::explain::Reason;
@@ -27,7 +28,8 @@ pub(super) fn no_quorum(
         ill.retain(|group| !is_about_connections(group));
         return moved;
     }
-    if let Some(explained) = failed_connections(evidence, quorum, ill) {
+    if let Some(explained) = blocked_ports(evidence, cluster, ill).or_else(|| failed_connections(evidence, quorum, ill))
+    {
         return explained;
     }
     let silent: Vec<&MemberSeen> = voters(evidence).filter(|seen| may_run(evidence, seen)).collect();
@@ -94,11 +96,48 @@ fn power_on(subject: &str, count: usize, missing: usize) -> String {
         (_, ..=1) => ("are", "one of them".to_owned()),
         _ => ("are", format!("{missing} of them")),
     };
-    format!("If {subject} {are} powered off, start {which}. No data is lost.")
+    format!("If {subject} {are} powered off, start {which}.")
 }
 
 fn is_about_connections(group: &TroubledMembers) -> bool {
     matches!(group.reason(), Some(Reason::LinkFails | Reason::PeerUrlWrong | Reason::EndpointWrong))
+}
+
+/// The problem if etcd runs on all voters, and the network blocks the peer ports of so many that no leader is elected.
+fn blocked_ports(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledMembers>) -> Option<Problem> {
+    let runs = |seen: &MemberSeen| evidence.service_of(seen).is_some_and(|service| service.main_pid.is_some());
+    if !voters(evidence).all(runs) || ill.iter().any(|group| group.reason() != Some(Reason::LinkFails)) {
+        return None;
+    }
+    let blocked: Vec<String> =
+        voters(evidence).filter(|seen| is_peer_port_blocked(evidence, cluster, seen)).map(host_or_name).collect();
+    if blocked.len() * 2 < voters(evidence).count().max(1) {
+        return None;
+    }
+    ill.clear();
+    let hosts = and_list(&blocked);
+    Some(critical(
+        Code::QuorumLost,
+        format!("{QUORUM_LOST} etcd is running, but its peer port is blocked on {hosts}."),
+        Hint::when(format!("Open the peer port in the firewall of {hosts}, then run"), etcdops("health"))
+            .line("If the port is open, check the routes between the hosts, and listen-peer-urls."),
+    ))
+}
+
+/// Whether etcd listens on its peer port, and the probes of all other members fail to connect to it.
+fn is_peer_port_blocked(evidence: &Evidence, cluster: &ClusterConfig, seen: &MemberSeen) -> bool {
+    let leads_here = |link: &&PeerLinkSeen| match &seen.member {
+        Some(member) => member.peer_urls.contains(&link.url),
+        None => cluster.host_of_url(&link.url).map(|host| &host.name) == seen.host.as_ref(),
+    };
+    let is_blocked = |link: &PeerLinkSeen| {
+        let listener = evidence.service_of(seen).zip(parse_url(&link.url));
+        matches!(link.reply, PeerReply::Failed(LinkFault::Refused | LinkFault::NoRoute | LinkFault::TimedOut))
+            && listener.is_some_and(|(service, url)| service.ports_open.contains(&url.port))
+    };
+    let probes = evidence.services.values().flatten().flat_map(|service| &service.peer_links);
+    let mut probes = probes.filter(leads_here).peekable();
+    probes.peek().is_some() && probes.all(is_blocked)
 }
 
 /// The problem if enough voters run, and it is known why connections to them fail. That cause is moved out of `ill`.
