@@ -143,6 +143,11 @@ impl SetAsideData {
         (self.commit, self.last_term, self.last_index)
     }
 
+    /// Whether a restore has built it, and has not put it in place yet.
+    pub fn is_staged(&self) -> bool {
+        self.path.rsplit_once('.').is_some_and(|(stem, suffix)| suffix == "new" && stem.contains(".etcdops-"))
+    }
+
     /// The revision that it certainly has. Requests such as lease grants and failed transactions create none.
     pub fn stored_revision(&self) -> u64 {
         self.revision.saturating_sub(self.unapplied)

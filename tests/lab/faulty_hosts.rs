@@ -82,7 +82,7 @@ fn repaired_hosts_are_started_instead_of_replaced() {
 #[test]
 fn a_recovery_in_which_a_host_dies_is_taken_over() {
     let (lab, keys) = with_keys(&["--spare", "1"]);
-    catalog::cause(&lab, &[Sound, Wiped, WalDeleted]);
+    catalog::cause(&lab, &[Sound, Wiped, WalDamaged]);
     wait_for_lost_quorum(&lab);
     let mut run = begun(lab.bastion(), &FULL, "next_ready");
     stilled(&run, || lab.kill("etcd-2"));
@@ -95,7 +95,7 @@ fn a_recovery_in_which_a_host_dies_is_taken_over() {
 #[test]
 fn a_recovery_that_was_killed_in_its_forced_start_is_taken_over() {
     let (lab, keys) = with_keys(&[]);
-    catalog::cause(&lab, &[Stopped, Wiped, WalDeleted]);
+    catalog::cause(&lab, &[Stopped, Wiped, WalDamaged]);
     killed(begun(lab.bastion(), &FULL, "forced/start"));
     ends(&lab, &FULL, 0);
     lab.exec("etcd-1", "systemctl restart etcd");
@@ -116,8 +116,8 @@ fn a_full_database_is_defragmented() {
     for faults in [
         [Sound, Sound, Stopped],
         [Sound, Sound, WalDeleted],
-        [Stopped, WalDeleted, Wiped],
-        [WalDeleted, Wiped, ReadOnlyDisk],
+        [Stopped, DatabaseDamaged, DatabaseDamaged],
+        [DatabaseDamaged, DatabaseDamaged, ReadOnlyDisk],
     ] {
         exceed_quota(&lab, "key-0");
         catalog::cause(&lab, &faults);

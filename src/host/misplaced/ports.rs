@@ -56,7 +56,7 @@ impl Homes<'_> {
         let is_elsewhere = || !service.ports_open.is_empty() || has_other_ports(service, &ports);
         let does = if runs_another(service, &ports) {
             format!("has port {}", listed(&ports_of(service)))
-        } else if service.exists && is_stopped && answers() && is_elsewhere() {
+        } else if service.exists && is_stopped && answers() && is_elsewhere() && !service.has_foreign_listener() {
             format!("is {}", service.active)
         } else {
             return None;

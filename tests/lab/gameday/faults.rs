@@ -73,7 +73,7 @@ impl Trial {
         assert!(keys.is_superset(&required), "lost: {:?}\n{output}", required.difference(&keys));
         let mut problems = lab.problem_codes();
         problems.retain(|code| !EXPECTED.contains(&code.as_str()));
-        assert!(problems.is_empty(), "{:#?}\n{output}", lab.etcdops(&["health"]));
+        assert!(problems.is_empty(), "{output}\n{problems:?}\n{}", lab.etcdops(&["health"]).stdout);
         recovered.len()
     }
 

@@ -61,6 +61,10 @@ impl<'a> Assessment<'a> {
         history: History,
     ) -> Self {
         let mut hosts: Vec<_> = copies.into_iter().map(|(host, copy)| (host, copy.cloned())).collect();
+        // An unfinished restore leaves directories that have never been in use.
+        for copy in hosts.iter_mut().filter_map(|(_, copy)| copy.as_mut().ok()) {
+            copy.beside.retain(|old| !old.is_staged());
+        }
         // Ties go to the first host, so the order in which a caller lists them must not matter.
         hosts.sort_by_key(|(name, _)| cluster.hosts.iter().position(|host| host.name == *name));
         let mut assessment =

@@ -1,6 +1,7 @@
 //! The survey of the members and hosts that a recovery is planned from.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 
@@ -19,6 +20,7 @@ use crate::procedures::recovery::assess::{Assessment, Footprint, History, LossLi
 use crate::step::explain::hangs;
 use crate::transport::{Transport, ask_host};
 
+const ELECTION: Duration = Duration::from_secs(3);
 const NOSPACE: &str = "NOSPACE";
 const FORCE: &str = "force-new-cluster";
 
@@ -64,6 +66,17 @@ pub async fn find_without(
     transport: &dyn Transport,
     bound: Span,
 ) -> Findings {
+    let found = survey(cluster, dead, transport, bound).await;
+    let Evidence { observed, read_denied, login_failure, .. } = &found.evidence;
+    if observed.leader.is_none() || observed.quorum_proved || *read_denied || login_failure.is_some() {
+        return found;
+    }
+    // A leader was lost or elected a moment ago.
+    transport.pause(ELECTION).await;
+    Box::pin(survey(cluster, dead, transport, bound)).await
+}
+
+async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transport, bound: Span) -> Findings {
     let read = cluster.hosts.iter().filter(|host| !dead.contains(&host.name)).map(async |host| {
         let copy = ask_host(&host.name, op::ReadCopy, transport, READING_BOUND);
         // Both queries share one inspection of the host.

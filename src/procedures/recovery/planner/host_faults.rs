@@ -152,7 +152,7 @@ impl Planner<'_> {
         let is_ignored = why.evidence.iter().any(|line| IGNORED_MESSAGES.iter().any(|words| line.contains(words)));
         let has_exited = service.main_pid.is_none() || service.is_in_restart_loop();
         match why.reason {
-            Reason::CannotStart => has_exited && !is_ignored && why.evidence.is_some(),
+            Reason::CannotStart => has_exited && !is_ignored,
             Reason::CrashLoop => service.restarts > 1 && service.is_in_restart_loop() && self.has_intact_data(host),
             // An unexplained exit counts only once a run has failed too.
             Reason::Stopped => {

@@ -181,7 +181,9 @@ impl Planner<'_> {
 /// Whether a restore from `copy` keeps writes that a rebuild from `survivor` loses.
 fn is_ahead(assessment: &Assessment<'_>, copy: &CopySeen, survivor: &CopySeen) -> bool {
     let has_later_writes = copy.eligible() || assessment.restorable_revision(copy) > survivor.store_revision();
-    copy.revision > survivor.reaches() || copy.committed() > survivor.committed() && has_later_writes
+    let replays_more =
+        copy.wal_span.is_some() && assessment.restorable_revision(copy) > assessment.restorable_revision(survivor);
+    replays_more || copy.revision > survivor.reaches() || copy.committed() > survivor.committed() && has_later_writes
 }
 
 /// The silent hosts of this copy's voters.

@@ -42,11 +42,31 @@ impl Findings {
             revision.is_some_and(|revision| fallen.is_none_or(|fallen| revision < fallen.highest))
         };
         let read = self.copies.iter().filter_map(|(host, copy)| Some((host.as_str(), copy.as_ref().ok()?)));
-        read.filter(move |(host, copy)| copy.there && !(copy.running && serves(host)))
+        read.filter(move |(host, copy)| copy.there && (!(copy.running && serves(host)) || self.is_past_log(copy)))
     }
 
-    /// The revision of the leader. A follower may have kept a later one.
+    /// Members that have lost their WAL can bootstrap a new log next to their old database. They then skip all writes
+    /// until that log has passed the database.
+    pub(super) fn has_restarted_log(&self) -> bool {
+        self.copies.iter().any(|(_, copy)| copy.as_ref().is_ok_and(|copy| self.is_past_log(copy)))
+    }
+
+    fn is_past_log(&self, copy: &CopySeen) -> bool {
+        let observed = &self.evidence.observed;
+        let is_past = |index: u64| copy.consistent_index > index.max(copy.last_index);
+        let leader = observed.leader.and_then(|id| observed.by_id(id)?.raft_index);
+        copy.running
+            && !copy.intact()
+            && copy.cluster == observed.cluster_id
+            && leader.is_some_and(is_past)
+            && copy.member.and_then(|id| observed.by_id(id)?.raft_index).is_some_and(|own| own <= copy.last_index + 1)
+    }
+
+    /// The revision that a recovery must exceed: that of the leader, unless the cluster skips writes.
     pub(super) fn served_revision(&self) -> u64 {
+        if self.has_restarted_log() {
+            return 1;
+        }
         let observed = &self.evidence.observed;
         let leader = observed.leader.and_then(|id| observed.by_id(id)?.revision);
         leader.or(observed.read_revision).unwrap_or_default()

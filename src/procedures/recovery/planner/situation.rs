@@ -83,7 +83,10 @@ impl Planner<'_> {
             observed.read_revision.is_some_and(|revision| revision <= 1) && self.backups.iter().any(had_keys);
         if !observed.quorum_proved {
             Service::Down
-        } else if is_emptied || self.found.revision_drop(self.cluster, self.record).is_some() {
+        } else if is_emptied
+            || self.found.has_restarted_log()
+            || self.found.revision_drop(self.cluster, self.record).is_some()
+        {
             Service::RolledBack
         } else {
             Service::Up
@@ -230,7 +233,8 @@ impl Reading<'_> {
         let voters = members.iter().filter(|member| member.role == Role::Voter && member.is_intact()).filter_map(copy);
         let stored = voters.clone().map(|voter| voter.revision).max().unwrap_or_default();
         let databases = members.iter().filter(|member| member.data != Data::Foreign).filter_map(copy);
-        let sources = voters.chain(databases.filter(|copy| copy.sound_database && copy.revision > stored));
+        let sources = voters
+            .chain(databases.filter(|copy| copy.sound_database && copy.revision > stored || copy.wal_span.is_some()));
         let committed = sources.clone().map(CopySeen::committed).max().unwrap_or_default();
         let revision = sources.map(|copy| copy.revision).fold(self.assessment.expected_revision(self.id), u64::max);
         let is_stale = |member: &MemberState, copy: &CopySeen| match self.service {
