@@ -31,6 +31,8 @@ parameters:
     help: Compact the key history first. Watches on older revisions must start over.
   recovering: {type: bool, default: false, help: Earlier steps of the same plan restore the quorum and save the key history.}
 let:
+  # Members that the same plan creates have no ID yet.
+  order: ${{ 'name' if recovering else 'id' }}
   reached: ${{ facts.etcd.all | selectattr('exists') | map(attribute='host') | list }}
   # Hosts that report how much room there is next to the database.
   measured: ${{ facts.disks.all | selectattr('data_dir') | map(attribute='host') | list }}
@@ -87,11 +89,11 @@ steps:
       title: Compact the key history
       running: Compacting the key history
       done: Compacted the key history
-    for_each: members | sort(attribute='id')
+    for_each: members | sort(attribute=order)
     when: compact
     steps:
       - id: free
-        do: {etcd.compact: {member: "${{ item }}", keep: "${{ members | selectattr('id', 'gt', item.id) | list | length }}"}}
+        do: {etcd.compact: {member: "${{ item }}", keep: "${{ members | selectattr(order, 'gt', item[order]) | list | length }}"}}
   - id: each
     phase:
       title: Defragment ${{ item.name }}

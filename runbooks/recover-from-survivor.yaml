@@ -216,6 +216,8 @@ steps:
             hosts: ${{ chosen }}
             do: {backup.fetch: {path: "${{ steps.copy.path }}", purpose: before-force-new-cluster}}
             timeout: 4h
+      # A new member may replay the whole log, which fills its database again.
+      - {id: reclaim_again, when: defragment and joiners | length > 0, include: parts/reclaim-space}
       - id: members
         phase:
           title: Verify reads and writes${{ ', and store the copy as a backup' if late else '' }}

@@ -157,6 +157,8 @@ steps:
       - {id: save, include: backup, with: {copies: false, prune: false, purpose: "before-replace-${{ item.name }}"}}
       - {id: leave, include: remove-member, with: {member: "${{ item.name }}", take_backup: false, tell: false}}
       - {id: rejoin, include: join-member, with: {host: "${{ item }}", dialled: true, several: true}}
+  # A new member may replay the whole log, which fills its database again.
+  - {id: reclaim_again, when: defragment and (join + replace) | length > 0, include: parts/reclaim-space}
   - id: release
     include: parts/release-holds
     with: {thaw: "${{ thaw }}", control_planes: "${{ control_planes }}", start_clients: "${{ start_clients and quorum in ['kept', 'start'] }}"}

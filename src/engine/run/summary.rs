@@ -76,7 +76,9 @@ fn changes(plan: &Plan, state: &State) -> Changes {
         unfenced: [declared_dead(plan, state), begun.filter_map(|call| removed(plan, call)).collect()].concat(),
         joined: done_on(&|call| makes_members && call.starts_member()),
         settled: [done_on(&fences), confirmed_gone(plan, state)].concat(),
-        departed: done_on(&|call| call.fences_side() || fences(call) && call.action.with["disable"] == true),
+        departed: done_on(&|call| {
+            call.fences_side() || fences(call) && (call.action.with["disable"] == true || is_abandoned(plan, call))
+        }),
         effects,
     }
 }
@@ -112,6 +114,12 @@ fn is_half_replaced(plan: &Plan, state: &State) -> bool {
 fn backup((call, _, output): &Made<'_>) -> Option<RunBackup> {
     let output = output.filter(|output| call.action.name == "backup.take" && output["suspect"] != true)?;
     Some(RunBackup { name: output["name"].as_str()?.to_owned(), path: output["path"].as_str()?.to_owned() })
+}
+
+/// Whether a recovery leaves the call's host out on purpose.
+fn is_abandoned(plan: &Plan, call: &PlannedCall) -> bool {
+    let hosts = plan.parameters.get("without").and_then(Value::as_array);
+    hosts.is_some_and(|hosts| hosts.iter().any(|host| host.as_str() == call.host.as_deref()))
 }
 
 fn fences(call: &PlannedCall) -> bool {

@@ -6,9 +6,15 @@ use std::fmt;
 use super::judge::{Case, Rule};
 use super::{Change, Event, Invocation, Outcome, Setup, Testbed, Truth, Writes, host};
 
-/// The refusals after which only a person can continue: by choosing a history, or by closing a run that is no recovery.
-const DECISIONS: [&str; 4] =
-    ["several histories", "several clusters", "which data is correct", "locked by the unfinished run"];
+/// The refusals after which only a person can continue: by choosing a history, correcting the inventory, or closing a run
+/// that is no recovery.
+const DECISIONS: [&str; 5] = [
+    "several histories",
+    "several clusters",
+    "cannot confirm that the cluster",
+    "which data is correct",
+    "locked by the unfinished run",
+];
 
 pub struct Violation {
     pub rule: Rule,

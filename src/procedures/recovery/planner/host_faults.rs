@@ -8,8 +8,9 @@ use crate::base::id::RunId;
 use crate::cluster::observed::Standing;
 use crate::findings::Check;
 use crate::host::service::ServiceSeen;
-use crate::host::service::signs::PORT_IN_USE;
+use crate::host::service::signs::{PORT_IN_USE, then_start};
 use crate::host::settings::next_start::StartOutcome;
+use crate::op::CopySeen;
 use crate::step::checks::next_start::{around, refused};
 use crate::step::explain::{Explanation, Reason, explain, for_member, killed};
 
@@ -137,11 +138,13 @@ impl Planner<'_> {
             let can_start = self.has_intact_data(host) && !service.fenced;
             let next =
                 |command: &Command| if is_start(command) && !can_start { etcdops("recover") } else { command.clone() };
-            let cure = join_lines(&for_member(&why.hint, host, host).map(str::to_owned, next));
+            let hint = if why.reason == Reason::Stopped { then_start("Fix the cause") } else { why.hint.clone() };
+            let cure = join_lines(&for_member(&hint, host, host).map(str::to_owned, next));
             return Some(HostFault::new(host, basis, &why.text, cure));
         }
         let (attempt, error) = attempts().find_map(|attempt| Some((attempt, attempt.errors.get(host)?)))?;
-        let is_of_data = why.is_some_and(|why| why.reason.is_lost() && why.evidence.is_some());
+        let has_old_data = self.found.copy_on(host).is_some_and(CopySeen::has_served);
+        let is_of_data = has_old_data && why.is_some_and(|why| why.reason.is_lost() && why.evidence.is_some());
         let cause = format!("a step has failed there ({})", error.lines().next().unwrap_or_default());
         let cure = format!("For details: etcdops runs show {}", attempt.run);
         (!is_of_data).then(|| HostFault::new(host, Basis::FailedRun, cause, cure))

@@ -1,6 +1,6 @@
 //! The methods that regain quorum, each with its loss and with what prevents it.
 
-use super::states::{Data, Process, Reach, Service, Situation};
+use super::states::{Data, MemberState, Process, Reach, Service, Situation};
 use super::{Basis, Choice, HostFault, Obstacle, Planner};
 use crate::base::quote::quote;
 use crate::op::copy::CopySeen;
@@ -31,15 +31,22 @@ impl Planner<'_> {
 
         // A quorum that is only fenced, or that runs without electing a leader, still has all data.
         let (is_fenced, runs) = (assessment.copies().quorum_stays_fenced(), assessment.quorum_runs());
+        let startable = situation.names(MemberState::can_start);
         for choice in &mut all {
             self.apply_host_faults(choice, situation);
-            let is_needed = choice.method == Method::Start || !runs || assessment.peer_urls_are_gone();
+            let is_needed = match situation.service {
+                Service::Down => choice.method == Method::Start || !runs || assessment.peer_urls_are_gone(),
+                Service::Up => {
+                    choice.method == Method::Start && choice.starts.iter().all(|host| startable.contains(host))
+                }
+                Service::RolledBack => false,
+            };
             // A silent host may only be booting.
             let is_decided = choice.dead.iter().all(|host| self.goal.dead.contains(host))
                 && choice.without.iter().all(|host| self.goal.without.contains(host))
                 && !matches!(choice.method, Method::PutBack { of_cluster: Some(_), .. })
                 && !choice.loss.needs_choice();
-            choice.sound = is_decided && is_needed && !is_fenced && situation.service != Service::RolledBack;
+            choice.sound = is_decided && is_needed && !is_fenced;
             let declared: Vec<String> =
                 self.goal.dead.iter().filter(|host| !choice.dead.contains(host)).cloned().collect();
             choice.command.push_str(&dead_flags(&declared));

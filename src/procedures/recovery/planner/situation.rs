@@ -273,8 +273,9 @@ impl Reading<'_> {
             if !service.exists || !has_version || peer_url.is_none() && configured_url(service).is_none() {
                 continue;
             }
-            if copy.there && copy.cluster.is_some() && copy.cluster == self.id || self.assessment.is_superseded_on(name)
-            {
+            let is_known =
+                copy.cluster.is_some() && copy.cluster == self.id || self.found.placement.retired.contains_key(name);
+            if copy.there && is_known || self.assessment.is_superseded_on(name) {
                 let process = if service.is_active() { Process::Crashes } else { Process::Stopped };
                 let (name, reach) = (name.clone(), Reach::Reachable);
                 former.push(MemberState { name, reach, process, data: Data::Foreign, role: Role::Removed });

@@ -346,6 +346,14 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 ..PLAIN
             },
             Way {
+                label: "with a full database, without a host that still serves",
+                sizes: &[3],
+                spares: 1,
+                prepare: |world, _| world.raise_alarm("etcd-1", "NOSPACE"),
+                parameters: |_| json!({ "voters": "etcd-1,etcd-2,etcd-4", "join": "etcd-4", "retire": "etcd-3", "without": ["etcd-3"], "defragment": true }),
+                ..PLAIN
+            },
+            Way {
                 label: "with quorum, one member stopped and one wiped",
                 sizes: &[5],
                 agent: false,
