@@ -18,13 +18,14 @@ fn play(sequence: &Sequence, home: &Path) -> Result<String, Violation> {
 fn no_command_breaks_a_rule() {
     in_child(|home| {
         let (seeds, mut failed, mut kinds) = (seeds("1-120"), Vec::new(), Vec::new());
+        let mut undecided = 0;
         for seed in &seeds {
             let sequence = Sequence::draw(*seed);
             match play(&sequence, home) {
                 Ok(transcript) if seeds.len() == 1 => println!("{transcript}"),
-                Ok(_) => {}
+                Ok(transcript) => undecided += usize::from(transcript.ends_with("The operator must decide.\n")),
                 Err(found) => {
-                    println!("=== seed {seed}: {:?} by `{}`: {}", found.rule, found.line, found.evidence);
+                    println!("=== seed {seed}: {:?} by `{}`: {:.300}", found.rule, found.line, found.evidence);
                     failed.push(seed);
                     let kind = (found.rule, found.line.clone());
                     if !kinds.contains(&kind) {
@@ -36,6 +37,7 @@ fn no_command_breaks_a_rule() {
                 }
             }
         }
+        println!("{undecided} of {} sequences end with a decision of the operator", seeds.len());
         assert!(failed.is_empty(), "these seeds failed: {failed:?}");
     });
 }

@@ -8,7 +8,7 @@ use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Remembered;
 use crate::engine::runbook::types::Runbook;
-use crate::procedures::recovery::planner::HostFault;
+use crate::procedures::recovery::assess::HostFault;
 
 pub struct Request<'a> {
     pub name: &'a str,

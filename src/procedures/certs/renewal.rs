@@ -33,7 +33,7 @@ impl HostAccess<'_> {
                 HostAnswer::Authority(AuthoritySeen { pem, key: signer.key_location })
             }),
             HostOp::IssueCertificate(issue) => self.issued(issue).await.map(HostAnswer::Authority),
-            HostOp::RenewCertificates(renewal) => self.renew(renewal, tag).await.map(|()| HostAnswer::Done),
+            HostOp::RenewCertificates(renewal) => Box::pin(self.renew(renewal, tag)).await.map(|()| HostAnswer::Done),
             HostOp::ServiceRecords(op::ServiceRecords { name }) => {
                 self.service_records(name).await.map(HostAnswer::ServiceRecords)
             }

@@ -52,8 +52,15 @@ impl Sequence {
             events.extend(generator.round(round == 0));
         }
         events.extend(generator.one_in(2).then(|| generator.fault()).into_iter().flatten());
-        // The spare host can replace one host.
-        events.extend(generator.one_in(3).then(|| On(generator.hosts(1), Break)));
+        // Each fault that only a start reveals costs a command, so the other members have tried to start before.
+        if generator.one_in(3) {
+            events.extend([
+                On(setup.own_hosts(), PowerOn),
+                On((1..=setup.members).collect(), Start),
+                Write(0),
+                On(generator.hosts(1), Break),
+            ]);
+        }
         events.push(FollowAdvice(generator.below(2)));
         Self { setup, events }
     }

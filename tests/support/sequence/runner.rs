@@ -8,9 +8,10 @@ use super::{Change, Event, Invocation, Outcome, Setup, Testbed, Truth, Writes, h
 
 /// The refusals after which only a person can continue: by choosing a history, correcting the inventory, or closing a run
 /// that is no recovery.
-const DECISIONS: [&str; 5] = [
+const DECISIONS: [&str; 6] = [
     "several histories",
     "several clusters",
+    "the earlier state that was restored",
     "cannot confirm that the cluster",
     "which data is correct",
     "locked by the unfinished run",
@@ -102,11 +103,11 @@ impl<T: Testbed> Runner<T> {
             let command =
                 listed.split_once("\"recommended_command\": \"etcdops ").and_then(|(_, rest)| rest.split('"').next());
             let Some(line) = command else {
-                let refusal = self.testbed.run(account, &["recover", "--full", "--plan"]).output;
-                evidence = refusal.split_whitespace().collect::<Vec<_>>().join(" ");
                 if self.testbed.truth().serving.len() >= self.setup.members {
                     return Ok(());
                 }
+                let refusal = self.testbed.run(account, &["recover", "--full", "--plan"]).output;
+                evidence = (refusal + &listed).split_whitespace().collect::<Vec<_>>().join(" ");
                 break;
             };
             if followed == 2 {

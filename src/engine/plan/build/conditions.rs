@@ -14,7 +14,7 @@ use crate::step::condition::Unmet;
 
 use super::Builder;
 use crate::engine::plan::request::{Detail, FailedCheck, Refusal};
-use crate::procedures::recovery::planner::{Basis, HostFault};
+use crate::procedures::recovery::assess::{Basis, HostFault};
 
 /// The conditions on the fitness of hosts for etcd, each with the parameter that names the hosts.
 const HOST_CONDITIONS: [(&str, &str); 11] = [

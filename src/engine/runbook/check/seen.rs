@@ -313,10 +313,10 @@ fn attributes_of(filter: &str) -> Vec<&str> {
         "sort" | "map" | "min" | "max" | "sum" | "unique" => arguments.find("attribute"),
         _ => None,
     };
-    // The first text in quotes.
+    // The first text in quotes, unless it belongs to a later argument.
     let quoted = from.and_then(|from| {
         let text = &arguments[from..];
-        let quote = text.chars().find(|letter| matches!(letter, '\'' | '"'))?;
+        let quote = text.chars().find(|letter| matches!(letter, '\'' | '"' | ',')).filter(|letter| *letter != ',')?;
         text.split(quote).nth(1)
     });
     quoted.map_or_else(Vec::new, |names| names.split(',').map(str::trim).collect())

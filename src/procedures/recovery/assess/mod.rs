@@ -6,6 +6,7 @@
 mod backups;
 mod copies;
 mod history;
+mod host_fault;
 mod limit;
 mod loss;
 mod loss_text;
@@ -23,6 +24,7 @@ mod unrelated;
 pub use self::backups::{BackupCandidate, BackupRevision, BackupStanding};
 pub use self::copies::{Absent, ClusterCopies, Copies, Unfit, Unread};
 pub use self::history::History;
+pub use self::host_fault::{Basis, HostFault};
 pub use self::limit::{DataMark, LossLimit, UpTo, is_in_serving_cluster, serves_behind_login};
 pub use self::loss::{BackupGap, Loss, OtherLoss};
 pub use self::replay::{ReplayBase, Restorable};

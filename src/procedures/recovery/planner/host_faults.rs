@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Planner;
+use super::{Basis, HostFault, Planner};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::observed::Standing;
@@ -24,31 +24,6 @@ const IGNORED_MESSAGES: [&str; 6] = [
     "error validating peerURLs",
 ];
 
-/// How a fault is known.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Basis {
-    /// The last start has failed. The cause may have been repaired since.
-    Log,
-    /// The same, after a run of etcdops has failed.
-    FailedRun,
-    /// A check finds it now. An etcd that is still running can continue.
-    StartCheck,
-    /// A guard has refused to use the host.
-    Guard,
-    /// `--without` names the host.
-    Operator,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HostFault {
-    pub host: String,
-    pub basis: Basis,
-    pub cause: String,
-    pub cure: String,
-    /// The host may have data that cannot be read until the fault is repaired.
-    pub hides_data: bool,
-}
-
 /// A recent run that has failed to bring members back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedAttempt {
@@ -59,16 +34,6 @@ pub struct FailedAttempt {
     pub stayed_full: bool,
     /// The error of each host on which a step has failed.
     pub errors: BTreeMap<String, String>,
-}
-
-impl HostFault {
-    pub fn new(host: &str, basis: Basis, cause: impl Into<String>, cure: impl Into<String>) -> Self {
-        Self { host: host.to_owned(), basis, cause: cause.into(), cure: cure.into(), hides_data: false }
-    }
-
-    pub(super) fn is_certain(&self) -> bool {
-        self.basis >= Basis::StartCheck
-    }
 }
 
 impl Planner<'_> {

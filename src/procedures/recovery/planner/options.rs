@@ -31,11 +31,15 @@ impl Planner<'_> {
 
         // A quorum that is only fenced, or that runs without electing a leader, still has all data.
         let (is_fenced, runs) = (assessment.copies().quorum_stays_fenced(), assessment.quorum_runs());
+        let foreign = situation.names(|member| member.data == Data::Foreign);
         let startable = situation.names(MemberState::can_start);
         for choice in &mut all {
             self.apply_host_faults(choice, situation);
             let is_needed = match situation.service {
-                Service::Down => choice.method == Method::Start || !runs || assessment.peer_urls_are_gone(),
+                Service::Down if choice.method == Method::Start => {
+                    choice.starts.iter().all(|host| !foreign.contains(host))
+                }
+                Service::Down => !runs || assessment.peer_urls_are_gone(),
                 Service::Up => {
                     choice.method == Method::Start && choice.starts.iter().all(|host| startable.contains(host))
                 }
@@ -94,7 +98,7 @@ impl Planner<'_> {
         let served = self.found.served_revision();
         let survivor = situation.find_survivor().filter(|member| member.data != Data::Stale);
         let survivor = survivor.and_then(|member| Some((member.name.as_str(), assessment.copies().on(&member.name)?)));
-        let rebuild = survivor.map(|source| Choice {
+        let rebuild = survivor.filter(|(_, copy)| !copy.votes_alone()).map(|source| Choice {
             refused: Some(Obstacle::Serving),
             can_complete: true,
             ..self.offer_survivor(assessment, situation, source)
@@ -142,7 +146,7 @@ impl Planner<'_> {
     fn offer_survivor(self, assessment: &Assessment<'_>, situation: &Situation, (host, copy): Source<'_>) -> Choice {
         let dead = list_absent_hosts(assessment, copy);
         let mut discarded: Vec<String> = situation.list_blocking_faults().map(|fault| fault.host.clone()).collect();
-        if assessment.is_rolled_back() {
+        if self.assess_hosts(|host| !dead.iter().chain(&self.goal.dead).any(|gone| gone == host)).is_rolled_back() {
             discarded = self.cluster.hosts.iter().map(|other| other.name.clone()).collect();
         }
         discarded.retain(|other| other != host);

@@ -340,7 +340,7 @@ fn rebuild(situation: &Situation, method: Option<&Method>) -> Result<Sequence, I
     let mut hosts = [reachable(MemberState::votes), reachable(|member| member.role == Role::Learner)].concat();
     if let Method::Survivor(Some(survivor)) = method {
         hosts.retain(|host| host != survivor);
-        sequence.overrule = hosts.clone();
+        sequence.overrule = situation.names(|member| member.is_managed() && member.name != *survivor);
         sequence.voters.push(survivor.clone());
     } else {
         // Any group of hosts can be restored, so the largest is taken.
@@ -364,9 +364,9 @@ impl Sequence {
         let had_host = |member: &MemberState| member.role != Role::Removed && member.reach != Reach::Unmanaged;
         self.departed = situation.names(|member| had_host(member) && !self.voters.contains(&member.name));
         if self.voters.len() < self.size {
-            let (faulty, skipped): (Vec<String>, Vec<String>) =
+            let (blocked, skipped): (Vec<String>, Vec<String>) =
                 skipped.into_iter().partition(|host| situation.is_blocked(host));
-            let faults = situation.list_faults_on(&faulty).into_iter();
+            let faults = situation.list_faults_on(&blocked).into_iter();
             self.add_gap(Gap::Faulty, faults.filter(|fault| fault.basis != Basis::Operator).collect());
             let (full, cut_off) = skipped.into_iter().partition(|host| situation.full.contains(host));
             self.add_gap(Gap::DiskFull, full);

@@ -175,7 +175,9 @@ impl Reading<'_> {
         }
         let is_silent = self.copies.unread().iter().any(|unread| unread.host == host && unread.is_silent());
         let responds = |row: &MemberSeen| {
-            row.standing != Standing::Unreachable || row.symptom() == Some(Symptom::ConnectionRefused)
+            // A member that has never started is unhealthy without having responded.
+            let has_started = row.member.as_ref().is_none_or(Member::started);
+            has_started && row.standing != Standing::Unreachable || row.symptom() == Some(Symptom::ConnectionRefused)
         };
         if is_silent && !row.is_some_and(responds) { Reach::Unreachable } else { Reach::Unmanaged }
     }
@@ -208,6 +210,8 @@ impl Reading<'_> {
         match copy {
             _ if !self.is_own(copy) || copy.member.is_some_and(|own| own != member) => Data::Foreign,
             _ if copy.part == MemberRole::Removed => Data::Foreign,
+            // A restore on one host starts a log that the serving members do not share.
+            _ if self.service == Service::Up && copy.is_restored_by_hand() && !copy.running => Data::Foreign,
             _ if is_rejected || !copy.intact() => Data::Damaged,
             CopySeen { unread: Some(_), .. } => Data::Unverified,
             _ => Data::Current,
@@ -248,9 +252,15 @@ impl Reading<'_> {
             }
         }
         let current = members.iter().filter(|member| member.is_intact() && member.data != Data::Stale);
-        let Some(term) = current.filter_map(copy).map(|copy| copy.last_term).max() else { return };
-        for member in members.iter_mut().filter(|member| member.data == Data::Stale) {
-            if copy(member).is_some_and(|copy| copy.last_term > term) {
+        let current: Vec<&CopySeen> = current.filter_map(copy).collect();
+        let can_follow = |stale: &CopySeen, leader: &CopySeen| {
+            stale.last_term <= leader.last_term
+                && leader
+                    .member
+                    .is_some_and(|id| stale.voters.contains(&id) || stale.members.iter().any(|known| known.id == id))
+        };
+        for member in members.iter_mut().filter(|member| member.data == Data::Stale && !current.is_empty()) {
+            if copy(member).is_some_and(|stale| !current.iter().any(|leader| can_follow(stale, leader))) {
                 member.data = Data::Forked;
             }
         }

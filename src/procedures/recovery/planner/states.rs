@@ -45,7 +45,7 @@ pub(super) enum Data {
     Unverified,
     /// It is intact, but lacks committed writes.
     Stale,
-    /// It is stale, but its WAL has a later term than that of the current data, so its member could be elected.
+    /// It is stale, and its member would not vote for one with current data: it has a later term, or knows none of them.
     Forked,
     Damaged,
     /// There is no data, or it could not be read.

@@ -63,8 +63,8 @@ fn situation(states: &[State], spares: usize) -> Option<Situation> {
         _ if serving().any(has_all) => Service::Up,
         _ => Service::RolledBack,
     };
-    let faulty = members.iter().filter(|member| member.is_managed() && member.reach != Reach::Reachable);
-    let faults = faulty.map(|member| HostFault::new(&member.name, Basis::Guard, "broken", "")).collect();
+    let broken = members.iter().filter(|member| member.is_managed() && member.reach != Reach::Reachable);
+    let faults = broken.map(|member| HostFault::new(&member.name, Basis::Guard, "broken", "")).collect();
     // A cluster has at least one voter that has started.
     members.iter().any(|member| member.role == Role::Voter).then(|| Situation {
         service,
