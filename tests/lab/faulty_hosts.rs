@@ -2,8 +2,8 @@
 
 use super::full_recovery::{FULL, THREE, flat, wait_for_lost_quorum, with_keys};
 use super::gameday::catalog::Fault::{
-    DatabaseDamaged, HookFails, Masked, None as Sound, OwnCluster, OwnedByRoot, PortTaken, ReadOnlyDisk, Stopped,
-    WalDamaged, WalDeleted, Wiped,
+    DatabaseDamaged, ForceLeftOver, HookFails, Masked, None as Sound, OwnCluster, OwnedByRoot, PortTaken, ReadOnlyDisk,
+    Stopped, WalDamaged, WalDeleted, Wiped,
 };
 use super::gameday::catalog::{self, MEMBER};
 use super::gameday::faults::Trial;
@@ -20,6 +20,11 @@ fn assert_fenced(lab: &Lab, host: &str) {
 #[test]
 fn a_read_only_host_is_replaced() {
     assert_eq!(Trial::of("3.6", &[ReadOnlyDisk, Sound, Sound]).run(), 1);
+}
+
+#[test]
+fn the_settings_of_an_abandoned_host_leave_health_green() {
+    assert_eq!(Trial::of("3.5", &[ForceLeftOver, Sound, Sound]).run(), 1);
 }
 
 #[test]

@@ -96,9 +96,10 @@ pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) 
     for (host, service) in units {
         // A new member has nothing to continue, and a stopped one is explained elsewhere.
         let runs = service.main_pid.is_some() || service.ground.runs_on.is_some();
+        let is_abandoned = service.fenced && observed.quorum_proved && observed.on_host(host).is_none();
         let matters = |trouble: &StartTrouble| {
             (trouble.check, trouble.code) == (check, Code::NextStartUnsafe)
-                && (runs || trouble.outcome == StartOutcome::Forces)
+                && (runs || trouble.outcome == StartOutcome::Forces && !is_abandoned)
         };
         let around = around(Some(observed), host);
         // Without the names of the other members, which differ from host to host.
