@@ -49,7 +49,7 @@ fn a_joiner_that_dies_for_good_does_not_keep_the_others_out() {
         let ending = live_on(&world, &consent, &record, Fate::Peace).expect("nobody kills it");
         assert!(!is_done(Some(&ending)), "{scenario}");
         let abandon = format!("etcdops runs abandon {}", plan.run);
-        for part in [abandon.as_str(), "etcdops remove-member etcd-2", "etcdops add-member etcd-3"] {
+        for part in [abandon.as_str(), "plan again from the present state: etcdops recover"] {
             assert!(ending.text().contains(part), "{scenario}: no `{part}` in: {}", ending.text());
         }
 
