@@ -119,13 +119,17 @@ impl Planner<'_> {
     fn blames_host(self, host: &str, service: &ServiceSeen, why: &Explanation) -> bool {
         let is_ignored = why.evidence.iter().any(|line| IGNORED_MESSAGES.iter().any(|words| line.contains(words)));
         let has_exited = service.main_pid.is_none() || service.is_in_restart_loop();
+        // Data that was restored on one host conflicts with the log of the members that serve.
+        let conflicts = self.found.evidence.observed.quorum_proved
+            && self.found.copy_on(host).is_some_and(CopySeen::is_restored_by_hand);
+        let has_usable_data = self.has_intact_data(host) && !conflicts;
         match why.reason {
             Reason::CannotStart => has_exited && !is_ignored,
-            Reason::CrashLoop => service.restarts > 1 && service.is_in_restart_loop() && self.has_intact_data(host),
+            Reason::CrashLoop => service.restarts > 1 && service.is_in_restart_loop() && has_usable_data,
             // An unexplained exit counts only once a run has failed too.
             Reason::Stopped => {
                 let has_failed = service.active == "failed" && killed(service).is_none();
-                has_failed && !self.found.failed_attempts.is_empty() && self.has_intact_data(host)
+                has_failed && !self.found.failed_attempts.is_empty() && has_usable_data
             }
             _ => false,
         }
