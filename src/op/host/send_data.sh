@@ -15,8 +15,6 @@ take_in() {
   set_part
   try rm -f -- "$part"
   said=$(set -C; cat 2>&1 >"$part") || { part_done; fail disk-full "${said:-cannot write $part}"; }
-  # The other host has refused; the part may already have been removed.
-  [ -s "$part" ] || { part_done; fail lost "nothing arrived"; }
 }
 let_go() { set_part; rm -f -- "$part"; part_done; }
 keep_archive() {

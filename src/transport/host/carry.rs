@@ -2,9 +2,11 @@
 
 use std::future::Future;
 use std::io::Write;
+use std::pin::pin;
 use std::time::Duration;
 
-use tokio::sync::{Mutex, mpsc};
+use futures_util::future::{Either, FutureExt, select};
+use tokio::sync::{Mutex, mpsc, oneshot};
 
 use super::HostCall;
 use super::shell::Feed;
@@ -18,6 +20,8 @@ use crate::op::{CallError, Fault};
 const AHEAD: usize = 16;
 /// The longest time without any transfer.
 const STALLED: Duration = Duration::from_secs(120);
+/// How long the receiver may take to clean up after the source has failed.
+const RECEIVER_EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Copies `file` of one host next to `path` on the other. It gets that name once its digest has been checked there.
 pub(super) async fn copy(
@@ -26,41 +30,69 @@ pub(super) async fn copy(
     sha256: &str,
 ) -> Result<(), CallError> {
     let read = Script::new(&[read_copy::FUNCTIONS], "op_stream").with("path", file);
-    let receive = Script::new(&[FILE], "receive").with("path", path).with("sha256", sha256).with("size", "");
+    let receive = Script::new(&[FILE], "receive").with("path", path).with("sha256", sha256);
     let to = to.query(to.state, "receive the file");
-    stream((from, &read), (&to, &receive)).await.map(drop)
+    stream((from, &read), (&to, receive)).await.map(drop)
 }
 
-/// Passes on what one script writes to another one that reads it. Returns the digest and the number of the bytes.
+/// Pipes the output of one script into another, which finds the expected length in `$size`. Returns the digest and the length.
+///
+/// The receiver starts when the source delivers data. If the source then fails, this waits for the receiver to exit, because the
+/// next attempt writes to the same partial file.
 pub(super) async fn stream(
     (from, read): (&HostCall<'_>, &Script),
-    (to, receive): (&HostCall<'_>, &Script),
+    (to, receive): (&HostCall<'_>, Script),
 ) -> Result<(String, u64), CallError> {
     let (out, portions) = mpsc::channel(AHEAD);
     let (hand_on, handed) = mpsc::channel(AHEAD);
+    let (announce_size, expected_size) = oneshot::channel();
     let reading = async {
         let flow = Flow::Out(out);
         let frame = from.exchange_with(from.scripts().step(read, Feed::Lifeline), &flow).await?;
         from.check(&frame)
     };
-    let receiving = async {
+    let sending = pin!(async {
+        let (read, (sha256, size)) = tokio::try_join!(reading.map(Ok), relay(from, portions, announce_size, hand_on))?;
+        read?;
+        if size == 0 {
+            return Err(from.error(Fault::Garbage, "the source sent no data"));
+        }
+        Ok((sha256, size))
+    });
+    let receiving = pin!(async {
+        let Ok(size) = expected_size.await else {
+            return Ok(());
+        };
         let flow = Flow::In(Mutex::new(handed));
-        let frame = to.exchange_with(to.scripts().step(receive, Feed::Bytes(Vec::new())), &flow).await?;
-        to.check(&frame)
-    };
-    let ((), sent, ()) = tokio::try_join!(reading, relay(from, portions, hand_on), receiving)?;
-    Ok(sent)
+        let script = to.scripts().step(&receive.with("size", size), Feed::Bytes(Vec::new()));
+        to.check(&to.exchange_with(script, &flow).await?)
+    });
+    match select(sending, receiving).await {
+        Either::Left((Ok(sent), receiving)) => receiving.await.map(|()| sent),
+        Either::Left((Err(cause), receiving)) => {
+            let _ = tokio::time::timeout(RECEIVER_EXIT_TIMEOUT, receiving).await;
+            Err(cause)
+        }
+        Either::Right((Ok(()), sending)) => sending.await,
+        // The source only reads, so it can be abandoned.
+        Either::Right((Err(cause), _)) => Err(cause),
+    }
 }
 
-/// Passes the bytes on. Returns their digest and number; if there are none, that is an error.
+/// Forwards the portions until the source closes. Returns their digest and length.
 async fn relay(
     request: &HostCall<'_>,
     mut portions: mpsc::Receiver<Portion>,
+    announce_size: oneshot::Sender<u64>,
     to: mpsc::Sender<Vec<u8>>,
 ) -> Result<(String, u64), CallError> {
+    let mut announce_size = Some(announce_size);
     let mut digest = Sha256Writer::new(std::io::sink());
     let mut done = 0;
     while let Some((bytes, total)) = unless_stalled(request, portions.recv()).await? {
+        if let Some(announce_size) = announce_size.take() {
+            let _ = announce_size.send(total);
+        }
         digest.write_all(&bytes).map_err(|error| request.not_sent(Fault::Unsupported, error.to_string()))?;
         done += bytes.len() as u64;
         // If the receiver stops reading, its own answer has the reason.
@@ -68,9 +100,6 @@ async fn relay(
         request.watch.bytes(done, Some(total));
     }
     let (_, sha256) = digest.finish();
-    if done == 0 {
-        return Err(request.error(Fault::Garbage, "nothing came"));
-    }
     Ok((sha256, done))
 }
 

@@ -18,7 +18,7 @@ pub(super) async fn send(data: &op::SendData, from: &HostCall<'_>, to: &HostCall
     // These are queries: until the archive has its name, nothing has changed anywhere.
     let reading = from.query(from.state, "pack what is sent");
     let writing = to.query(to.state, "take in what is sent");
-    let (sha256, size) = match stream((&reading, &pack), (&writing, &data.receive("take_in"))).await {
+    let (sha256, size) = match stream((&reading, &pack), (&writing, data.receive("take_in"))).await {
         Ok(sent) => sent,
         Err(error) => {
             // An incomplete archive only takes up space. If this fails, the next attempt removes it.

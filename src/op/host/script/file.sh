@@ -35,5 +35,5 @@ receive() {
   set_part
   begin_part
   said=$(cat 2>&1 >"$part") || { drop_part; fail disk-full "${said:-cannot write $part}"; }
-  [ -z "$size" ] || [ "$(stat -c %s -- "$part")" = "$size" ] || { drop_part; fail lost "only a part of the file arrived"; }
+  [ "$(stat -c %s -- "$part")" = "$size" ] || { drop_part; fail lost "only a part of the file arrived"; }
 }

@@ -46,6 +46,33 @@ async fn a_file_from_another_host_arrives_completely_or_not_at_all() {
     assert!(!std::path::Path::new(&format!("{path}.etcdops-part")).exists());
 }
 
+/// A receiver that outlives its transfer would overwrite the partial file of the next attempt.
+#[tokio::test]
+async fn the_receiver_has_cleaned_up_when_a_failure_of_the_source_is_reported() {
+    let world = World::new();
+    let (path, sha256) = (world.path("state/x"), sha256_hex(b"x"));
+    let part = format!("{path}.etcdops-part");
+    fs::create_dir(world.path("state")).unwrap();
+
+    // Both files report 4096 bytes. The first is unreadable, and the second is shorter.
+    for source in ["/sys/class/net/lo/speed", "/sys/devices/system/cpu/online"] {
+        write(&part, "left by an earlier attempt");
+        let error = world.change(carry(source, &path, &sha256), "broken").await.unwrap_err();
+        assert_eq!(error.place, "other", "{error}");
+        assert!(!Path::new(&part).exists(), "a partial copy of {source} remains");
+        assert!(!Path::new(&path).exists(), "{source}");
+    }
+}
+
+#[tokio::test]
+async fn a_missing_source_leaves_the_destination_untouched() {
+    let world = World::new();
+    let path = world.path("here/x");
+    let error = world.change(carry(&world.path("none"), &path, &sha256_hex(b"x")), "missing").await.unwrap_err();
+    assert_eq!((error.fault, error.place.as_str()), (Fault::Missing, "other"));
+    assert_eq!(world.stat(&world.path("here")).await.kind, None);
+}
+
 #[tokio::test]
 async fn a_data_directory_is_packed_there_and_unpacked_here() {
     let world = World::new();
