@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::membership::names;
+use crate::support::membership::{names, serves};
 use crate::support::terminal::{MENU, Terminal, keys, screen};
 
 const ETCDOPS: &str = env!("CARGO_BIN_EXE_etcdops");
@@ -75,6 +75,7 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
     let text = std::fs::read_to_string(&file).unwrap();
     assert!(text.contains("  etcd:\n") && text.contains("etcd-4: {peer_url:"), "{text}");
     lab.kill("etcd-3");
+    serves(&lab);
     newcomer.types("health", &[], 10);
     let answers = [(MENU, "3"), (MENU, "4"), ("p: full plan] ", "y")];
     let shown = newcomer.types("replace-member --write-inventory", &answers, 0);
