@@ -126,6 +126,10 @@ impl LastKnown {
     fn continued(&self, seen: &LookResult<'_>, closed: &[UnexplainedLoss]) -> Self {
         let (hashes, earlier, seen_runs) = (self.hashes.clone(), self.earlier.clone(), self.seen_runs.clone());
         let mut now = Self { hashes, earlier, seen_runs, ..Self::of(seen) };
+        // A diverged minority may be ahead. Its revision would make that of the majority look like a loss.
+        if self.hashes.difference.is_some() {
+            now.revision = find_majority_revision(seen.observed).or(now.revision);
+        }
         if self.cluster_id.is_some() && self.cluster_id != now.cluster_id {
             now.earlier.add(self.cluster_id, &self.members);
             // Members with the old ID cannot return to this cluster.
@@ -255,6 +259,13 @@ impl LastKnown {
 
 fn all_voters_respond(observed: &Observed) -> bool {
     observed.members.iter().filter(|seen| votes(seen)).all(|seen| seen.standing != Standing::Unreachable)
+}
+
+/// The highest revision that a majority of the voters has reached. `None`: too few of them respond.
+fn find_majority_revision(observed: &Observed) -> Option<u64> {
+    let mut revisions: Vec<_> = observed.members.iter().filter(|seen| votes(seen)).map(|seen| seen.revision).collect();
+    revisions.sort_unstable();
+    *revisions.iter().rev().nth(revisions.len() / 2)?
 }
 
 /// A cluster's name as a file name: names that come from endpoints may hold anything.

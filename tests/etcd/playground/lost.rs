@@ -139,7 +139,9 @@ fn after_a_loss_both_sides_are_saved_and_the_minority_can_be_restored() {
 #[test]
 fn after_accepting_a_loss_the_minority_can_be_replaced() {
     let cluster = Cluster::diverged_after_a_loss();
-    cluster.good(&["health", "--accept-state"]);
+    // Accepting the loss must not hide that the members still have different data.
+    let _ = cluster.play.run(&["health", "--accept-state"]).code(10).says(&["Accepted the current state"]);
+    assert!(!cluster.json(&["health"])["problems"].to_string().contains("revision-decreased"));
     let _ = cluster.play.run(&["health", "--deep"]).code(10);
     assert_eq!(commands(&cluster.problem("data-differs")), ["replace-member etcd-1"]);
     cluster.good(&["replace-member", "etcd-1", "--yes"]);
