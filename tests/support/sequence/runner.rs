@@ -97,6 +97,7 @@ impl<T: Testbed> Runner<T> {
         let all = self.setup.own_hosts();
         self.play(&[Event::Mistype(None), Event::On(all.clone(), Change::Heal), Event::On(all, Change::PowerOn)])?;
         let mut evidence = "two commands were not enough".to_owned();
+        let mut needs_decision = false;
         for followed in 0..=2 {
             self.testbed.settle();
             let listed = self.testbed.run(account, &["recover", "-o", "json"]).output;
@@ -108,6 +109,7 @@ impl<T: Testbed> Runner<T> {
                 }
                 let refusal = self.testbed.run(account, &["recover", "--full", "--plan"]).output;
                 evidence = (refusal + &listed).split_whitespace().collect::<Vec<_>>().join(" ");
+                needs_decision = DECISIONS.iter().any(|words| evidence.contains(words));
                 break;
             };
             if followed == 2 {
@@ -119,7 +121,7 @@ impl<T: Testbed> Runner<T> {
                 break;
             }
         }
-        if DECISIONS.iter().any(|words| evidence.contains(words)) {
+        if needs_decision {
             self.transcript += "The operator must decide.\n";
             return Ok(());
         }
