@@ -68,7 +68,7 @@ pub fn json(
         "copies": found.copies.iter().map(copy_document).collect::<Vec<_>>(),
         "choices": choices.all,
         "recommended": choices.recommended.map(|at| &choices.all[at].method),
-    "recommended_command": choices.preferred().map(|choice| &choice.command),
+        "recommended_command": choices.preferred().map(|choice| &choice.command),
         "full": choices.full,
         "better": choices.better,
     }));

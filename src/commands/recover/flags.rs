@@ -44,7 +44,8 @@ impl RecoverArgs {
             [("--dead", &self.act.dead[..]), ("--members", &self.members), ("--from-survivor", survivor)]
         {
             if let Some(host) = hosts.iter().find(|host| self.without.contains(host)) {
-                return Err(Failure::usage(format!("{host} cannot be in both --without and {flag}")));
+                return Err(Failure::usage(format!("{host} cannot be in both --without and {flag}"))
+                    .hint(format!("remove {host} from one of these flags")));
             }
         }
         Ok(())

@@ -96,10 +96,9 @@ async fn offer(
     let (context, cluster, found) = (restorer.context, &restorer.settings.cluster, &survey.found);
     let mut choices = survey.planner(restorer).list_choices();
     if let Some(refusal) = refusal {
-        let causes = refusal.causes.iter().filter(|cause| cause.starts_with("- ")).cloned();
         let lines = [format!("The checks refuse a full recovery: {}", refusal.what)]
             .into_iter()
-            .chain(causes)
+            .chain(refusal.causes)
             .chain(refusal.hint);
         choices.withdraw_full(&lines.collect::<Vec<_>>().join("\n"));
     }

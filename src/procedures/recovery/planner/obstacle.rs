@@ -51,7 +51,7 @@ impl fmt::Display for Obstacle {
             ),
             Self::NoHostReachable => "no host is reachable".to_owned(),
             Self::HostFault(fault) => fault.summarize(),
-Self::Serving | Self::EmptyCluster(_) => self.brief(),
+            Self::Serving | Self::EmptyCluster(_) => self.brief(),
             Self::Backup { doubt, unmanaged } => {
                 let unmanaged = unmanaged.as_ref().and_then(UnmanagedVoters::refusal);
                 let reasons = doubt.clone().into_iter().chain(unmanaged.map(|(saw, hint)| format!("{saw}; {hint}")));
