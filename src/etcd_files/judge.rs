@@ -47,6 +47,8 @@ pub struct Judged {
     pub database_damage: Option<String>,
     pub log: ReplayedLog,
     pub log_damage: Option<String>,
+    /// The name of the WAL segment that `log_damage` is about.
+    pub damaged_segment: Option<String>,
 }
 
 impl Task {
@@ -86,7 +88,9 @@ impl Task {
         }
         let applied = found.database.as_ref().map_or(0, |summary| summary.applied_index);
         let mut reader = SegmentReader::new(self.covered, applied);
-        found.log_damage = self.segments(&mut reader).err();
+        let failed =
+            self.segments.iter().find_map(|name| Some((name.clone(), self.read_segment(&mut reader, name).err()?)));
+        (found.damaged_segment, found.log_damage) = failed.unzip();
         found.log = reader.finish();
         found
     }
@@ -127,17 +131,14 @@ impl Task {
         found
     }
 
-    fn segments(&self, reader: &mut SegmentReader) -> Result<(), String> {
-        for (place, name) in self.segments.iter().enumerate() {
-            let path = PathBuf::from(&self.log).join(name);
-            let parsed: SegmentName = name.parse().map_err(|()| format!("{name} is not a segment"))?;
-            let unreadable = |error: io::Error| format!("{name}: cannot be read: {error}");
-            let mut file = File::open(&path).map_err(unreadable)?;
-            let size = file.metadata().map_err(unreadable)?.len();
-            reader.open(parsed, size, place + 1 == self.segments.len());
-            segment(reader, &mut file, unreadable)?;
-        }
-        Ok(())
+    fn read_segment(&self, reader: &mut SegmentReader, name: &str) -> Result<(), String> {
+        let path = PathBuf::from(&self.log).join(name);
+        let parsed: SegmentName = name.parse().map_err(|()| format!("{name} is not a segment"))?;
+        let unreadable = |error: io::Error| format!("{name}: cannot be read: {error}");
+        let mut file = File::open(&path).map_err(unreadable)?;
+        let size = file.metadata().map_err(unreadable)?.len();
+        reader.open(parsed, size, self.segments.last().is_some_and(|last| last == name));
+        segment(reader, &mut file, unreadable)
     }
 }
 
@@ -202,6 +203,7 @@ impl Judged {
             ("database_damage", &optional(self.database_damage.as_deref(), quoted)),
             ("log", &log_json(&self.log)),
             ("log_damage", &optional(self.log_damage.as_deref(), quoted)),
+            ("damaged_segment", &optional(self.damaged_segment.as_deref(), quoted)),
         ])
     }
 }

@@ -141,14 +141,14 @@ impl HostCall<'_> {
                     return copy.notes.push(format!("failed to read the older WAL entries: {}", error.message));
                 }
             };
-            let Some(damage) = judged.log_damage else {
+            let Some(damaged) = judged.damaged_segment else {
                 if copy.running || judged.log.last.is_some_and(|last| last.index == copy.last_index) {
                     verdict::add_span(copy, judged.log);
                 }
                 return;
             };
             // A segment also fails if the one before it is missing.
-            let broken = names.iter().position(|name| damage.starts_with(&name.to_string()));
+            let broken = names.iter().position(|name| name.to_string() == damaged);
             names.drain(..broken.unwrap_or_default().max(1));
         }
     }

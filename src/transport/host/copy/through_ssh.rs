@@ -53,6 +53,7 @@ impl HostCall<'_> {
             let path = format!("{}/{name}", folder.log);
             if let Err(broken) = self.segment(&mut reader, &path, size).await? {
                 found.log_damage = Some(broken.to_string());
+                found.damaged_segment = Some(name.to_string());
                 break;
             }
         }
