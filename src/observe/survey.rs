@@ -139,6 +139,11 @@ impl<'a> Survey<'a> {
             }
         }
         self.wait_for_spare_hosts().await;
+        while self.awaits_other_side()
+            && let Some(response) = self.pending.next().await
+        {
+            self.take(response);
+        }
     }
 
     /// Waits for hosts without a member, but only as long as the slowest answer took: a separate cluster may run there.

@@ -44,12 +44,19 @@ impl Survey<'_> {
         members.all(|member| self.cluster.host_of_member(member).is_some())
     }
 
-    /// Whether reads have succeeded only under other leaders than that of this endpoint. It may serve a second cluster.
-    fn names_other_leader(&self, place: &EndpointAnswers) -> bool {
+    /// Whether the endpoint names a leader under which no read has succeeded yet. It may serve a second cluster.
+    fn names_unverified_leader(&self, place: &EndpointAnswers) -> bool {
         let leader = |place: &EndpointAnswers| place.status_ok()?.leader;
         let proved = self.answers.endpoints.iter().filter(|other| other.proves_quorum());
         let leaders: Vec<Id> = proved.filter_map(leader).collect();
-        !leaders.is_empty() && leader(place).is_some_and(|own| !leaders.contains(&own))
+        leader(place).is_some_and(|own| !leaders.contains(&own))
+    }
+
+    /// Whether a read is outstanding that may show a second cluster to be serving.
+    pub(super) fn awaits_other_side(&self) -> bool {
+        self.outstanding.iter().any(|(endpoint, question)| {
+            *question == EndpointQuestion::Read && self.names_unverified_leader(&self.answers.endpoints[*endpoint])
+        })
     }
 
     /// Whether the answer to a question is no longer waited for.
@@ -72,12 +79,12 @@ impl Survey<'_> {
             self.depth == Depth::Brief && proved && self.member(endpoint).is_none() && self.outnumbers_others();
         let spare = (!place.configured && place.expected.is_none() || stranger)
             && !self.known.is_empty()
-            && !self.names_other_leader(place);
+            && !self.names_unverified_leader(place);
         match question {
             EndpointQuestion::Status if spare && self.hosts_are_known() => true,
             EndpointQuestion::Members | EndpointQuestion::Read if spare => true,
             EndpointQuestion::Read => {
-                let enough = proved && self.depth == Depth::Brief && !self.names_other_leader(place);
+                let enough = proved && self.depth == Depth::Brief && !self.names_unverified_leader(place);
                 enough && !matches!(place.status_error(), Some(error) if error.fault == Fault::Auth)
                     || place.status_error().is_some_and(|error| error.fault != Fault::Auth)
             }
