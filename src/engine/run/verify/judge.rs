@@ -8,7 +8,7 @@ use crate::cluster::metrics::whole;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, Standing, Symptom};
 use crate::engine::plan::promises::{Before, Checkpoint, Content, Data, Promise, Promises, Shortfall};
-use crate::engine::plan::types::{Plan, PlannedStep};
+use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::host::service::ServiceSeen;
 use crate::observe::Evidence;
 use crate::observe::alarms::Alarm;
@@ -110,7 +110,11 @@ impl<'p> Expected<'p> {
     }
 
     fn must_serve(&self) -> bool {
-        self.model.has_quorum() || self.model.is_out_of_sight() && self.model.stopped.is_empty()
+        // A member that was only stopped for a copy is no healthier after its start than it was before.
+        let mut lasting = self.plan.steps.iter().filter(|step| !step.gives_back());
+        let may_serve = self.plan.baseline.model.has_quorum()
+            || lasting.any(|step| step.calls.iter().any(PlannedCall::starts_member));
+        self.model.has_quorum() && may_serve || self.model.is_out_of_sight() && self.model.stopped.is_empty()
     }
 
     /// Whether a later step has this action.
