@@ -33,7 +33,12 @@ parameters:
   leases: {type: text, default: "'locks'", help: "The leases to revoke if writes may be lost: locks, all or none."}
 facts:
   newest: {hosts: "${{ [source] if quorum == 'start' else [] }}", do: {etcd.survey: {}}}
-  dead: {do: {recovery.dead: {copies_on: "${{ [source] if source else [] }}", known: "${{ cluster.known }}"}}}
+  dead:
+    do:
+      recovery.dead:
+        copies_on: ${{ [source] if source else [] }}
+        backup: ${{ backup.name if backup else none }}
+        known: ${{ cluster.known }}
   plane: {do: {control_plane.inspect: {among: "${{ inventory.alive if departed else [] }}", departed: "${{ departed }}"}}}
 let:
   was_down: ${{ quorum == 'start' }}
@@ -133,6 +138,11 @@ steps:
       done: Added ${{ join | map(attribute='name') | join(', ') }} to the cluster
     for_each: join
     steps:
+      # A former member that starts between the move of its data and its new configuration would bootstrap a cluster.
+      - id: fence
+        when: item.name not in remove and item.name not in spares | map(attribute='name')
+        hosts: ${{ item }}
+        do: {service.stop: {fence: true}}
       - id: join
         include: join-member
         with:

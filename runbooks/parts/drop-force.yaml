@@ -16,5 +16,6 @@ steps:
       - id: running
         when: restart and item.up
         steps:
+          - {id: hand_over, when: item.voter, do: {leader.move: {away_from: "${{ item }}"}}}
           - {id: unforced, include: parts/restart-unforced, with: {host: "${{ item }}"}}
-          - {id: elected, do: {wait: {}}, expect: [{cluster: {quorum: true}}], within: 5m}
+          - {id: elected, do: {wait: {}}, expect: [{cluster: {quorum: true}}, {member: {is: "${{ item }}", healthy: true}}], within: 5m}

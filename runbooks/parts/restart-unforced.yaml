@@ -2,7 +2,7 @@ title: Restart etcd on ${{ host.name }} without force-new-cluster
 description: |
   A member that keeps this setting would remove all other members at its next start.
 parameters:
-  host: {type: host, help: The host of the only member.}
+  host: {type: host, help: The host whose etcd runs with the setting.}
 steps:
   - id: restart
     title: Restart etcd without force-new-cluster

@@ -55,15 +55,19 @@ impl KnownRuns {
         Self::newest_first(all.into_values())
     }
 
-    /// The same for the answers of hosts. A host outside the cluster may have the runs of an earlier one.
+    /// The same for the answers of hosts. A host outside the cluster may have the runs of an earlier one, so only the
+    /// run that locks it counts.
     #[must_use]
     pub fn with_answers(&self, cluster: &ClusterConfig, observed: &Observed, answers: &[LeftOnHost]) -> Self {
         let counts = |host: &String| {
             let serves = observed.sides.iter().any(|side| side.places.contains(host));
             !observed.member_list_known || serves || observed.on_host(host).is_some()
         };
-        let answers = answers.iter().filter(|(host, _)| counts(host));
-        let runs = answers.filter_map(|(host, left)| Some((host.as_str(), left.as_ref().ok()?.runs.as_slice())));
+        let runs = answers.iter().filter_map(|(host, left)| {
+            let LeftoversSeen { runs, marker, .. } = left.as_ref().ok()?;
+            let locking = || runs.iter().find(|run| marker.as_ref().is_some_and(|marker| marker.run == run.run));
+            Some((host.as_str(), if counts(host) { runs.as_slice() } else { std::slice::from_ref(locking()?) }))
+        });
         self.with_hosts(cluster, runs)
     }
 

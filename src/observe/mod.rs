@@ -77,6 +77,8 @@ pub struct Evidence {
     pub mute: Vec<String>,
     /// Endpoints whose /health says that no read goes through the quorum.
     pub not_ready: Vec<String>,
+    /// Endpoints that respond and have no leader, including those without a row in `observed`.
+    pub leaderless: Vec<String>,
     /// etcd denied a read, which neither proves nor disproves the quorum.
     pub read_denied: bool,
     /// Why etcd rejected the login, if no member accepted it.

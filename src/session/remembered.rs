@@ -19,6 +19,10 @@ use crate::transport::Transport;
 
 /// Saves the observations, for `health`, for recovery and for completion. A failure is not fatal: it is reported with `-v`.
 pub(crate) fn remember(context: &Context, settings: &Settings, observed: &Observed) {
+    // Only the runs on the hosts can show which of several clusters counts.
+    if observed.sides.len() > 1 {
+        return;
+    }
     let seen = LookResult { cluster: &settings.cluster, observed, keys: None, now: context.now() };
     let has_losses = last_record(&settings.cluster.name).is_some_and(|before| !seen.findings(&before).is_empty());
     let runs = if has_losses { OwnRuns::read(context).of(&settings.cluster) } else { KnownRuns::default() };
@@ -34,7 +38,9 @@ pub(crate) fn compare(
 ) -> Option<LastKnown> {
     let before = last_record(&settings.cluster.name);
     let record = after(settings, before.as_ref(), seen, runs)?;
-    save(context, before.as_ref(), &record);
+    if !runs.placement().has_replaced(seen.observed) {
+        save(context, before.as_ref(), &record);
+    }
     (!record.findings.is_empty()).then_some(record)
 }
 

@@ -13,6 +13,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::cluster::runs::summary::RunSummary;
 use crate::engine::event::{CallEnd, Outcome, RunOutcome};
+use crate::engine::plan::promises::Promise;
 use crate::engine::plan::types::{Plan, PlannedCall};
 use crate::engine::run::left;
 use crate::engine::run::other::{OtherRun, RunProgress};
@@ -164,7 +165,8 @@ impl Attempts {
                 !["member.", "backup.", "leader."].iter().any(|area| call.action.name.starts_with(area))
             };
             let errors = plan.calls().filter(|(_, call)| is_local(call)).filter_map(|(step, call)| {
-                match &state.call(&step.path, call.host.as_deref())?.end {
+                // A call that a safety check has held back says nothing about its host.
+                match &state.call(&step.path, call.host.as_deref()).filter(|call| call.attempts > 0)?.end {
                     Some(CallEnd::Failed { why, .. }) => Some((call.host.clone()?, plan.in_names(why))),
                     _ => None,
                 }
@@ -175,7 +177,9 @@ impl Attempts {
             FailedAttempt {
                 run: id.clone(),
                 hosts: plan.hosts().into_iter().map(str::to_owned).collect(),
+                restores: plan.calls().any(|(_, call)| call.action.name == "etcd.restore"),
                 stayed_full,
+                wrong_data: state.broken.iter().find(|one| one.promise == Promise::Data).map(|one| one.found.clone()),
                 errors: errors.collect(),
             }
         };

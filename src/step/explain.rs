@@ -66,6 +66,11 @@ fn known_sign(service: &ServiceSeen) -> Option<(&'static Sign, &str)> {
     })
 }
 
+/// Whether the log names a fault that does not by itself keep a recovery from using the host.
+pub fn logs_recoverable_fault(service: &ServiceSeen) -> bool {
+    known_sign(service).is_some_and(|(sign, _)| !sign.rules_out_host)
+}
+
 /// The explanation that a sign in this line gives.
 fn from_sign(sign: &Sign, line: &str, service: &ServiceSeen, is_new: bool) -> Explanation {
     let (text, hint) = match sign.reason {

@@ -1,5 +1,6 @@
 //! Seeded sequences in the simulated world. `SEEDS` selects them, as in `make sequences`.
 
+mod advice;
 mod cases;
 mod testbed;
 
@@ -31,7 +32,7 @@ fn no_command_breaks_a_rule() {
                     if !kinds.contains(&kind) {
                         kinds.push(kind);
                         let fails =
-                            |shorter: &Sequence| play(shorter, home).is_err_and(|other| other.rule == found.rule);
+                            |shorter: &Sequence| play(shorter, home).is_err_and(|other| other.resembles(&found));
                         println!("{}", play(&sequence.shrink(fails), home).err().unwrap_or(found));
                     }
                 }

@@ -12,7 +12,7 @@ use crate::cluster::observed::Observed;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
-    /// The hosts on which a run has started a new or recovered member.
+    /// The hosts on which a run has started a new or recovered member, or which an interrupted recovery has fenced.
     pub joined: BTreeSet<String>,
     /// The hosts that were fenced or declared dead, and have not joined since. Dead ones have their old member IDs.
     pub retired: BTreeMap<String, Vec<Id>>,
@@ -31,6 +31,9 @@ impl Placement {
             for fenced in if has_new_history { &changes.settled } else { &changes.departed } {
                 placement.retired.entry(fenced.clone()).or_default();
             }
+            if run.is_recovery() && !run.is_done() && !has_new_history {
+                placement.joined.extend(changes.settled.iter().cloned());
+            }
             placement.retired.retain(|host, _| !changes.joined.contains(host));
             placement.joined.retain(|host| !placement.retired.contains_key(host));
             placement.joined.extend(changes.joined.iter().cloned());
@@ -42,6 +45,13 @@ impl Placement {
     pub fn is_unconfirmed(&self, cluster: &ClusterConfig, observed: &Observed, last_id: Option<Id>) -> bool {
         let hosts = spare_hosts_serving(cluster, observed);
         observed.cluster_id != last_id && !hosts.is_empty() && hosts.iter().all(|host| !self.joined.contains(*host))
+    }
+
+    /// Whether the observed cluster is one that a recovery has left behind on dead hosts, while another one serves too.
+    /// Its state must not be saved: the recovered cluster would look like a loss once the old one is fenced.
+    pub fn has_replaced(&self, observed: &Observed) -> bool {
+        observed.sides.len() > 1
+            && observed.leader.is_some_and(|leader| self.retired.values().any(|members| members.contains(&leader)))
     }
 
     pub fn is_empty(&self) -> bool {

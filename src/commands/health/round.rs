@@ -100,7 +100,9 @@ pub(super) async fn examine(
         old_copies::ask(&searched, transport, bound, false)
     );
     let left = if left.is_empty() { leftovers::of_answers(&hosts) } else { left };
-    if let Some(record) = &record {
+    if let Some(record) = &record
+        && (mode == Mode::Accepting || !runs.placement().has_replaced(&evidence.observed))
+    {
         remembered::save(context, before.as_ref(), record);
     }
     if mode == Mode::Accepting {

@@ -30,7 +30,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Op
     survey.refuse_unfinished_run(restorer).await?;
     let Sequence { fence_first: fenced, save, .. } = plan(restorer, &survey)?;
     if !fenced.is_empty() {
-        fence(restorer, &survey, &fenced, save == fenced).await?;
+        fence(restorer, &survey, &fenced, save.iter().any(|host| fenced.contains(host))).await?;
         if options.only_shows() {
             context.ui.say("The rest of the recovery is planned once these hosts are fenced.");
             return Ok(Exit::Done);
@@ -84,8 +84,11 @@ fn add_alternative(restorer: &Restorer<'_>, survey: &Survey, refusal: Failure) -
 /// Has the guards check the full recovery, and plans around the hosts that they refuse. Nothing is stored or changed.
 pub(super) async fn check(restorer: &Restorer<'_>, survey: &mut Survey) -> Result<(), Failure> {
     let Restorer { context, options, settings, transport, .. } = *restorer;
-    let is_due = |sequence: &Sequence| sequence.fence_first.is_empty() && !sequence.is_empty();
-    while let Some(sequence) = survey.planner(restorer).plan_full().ok().filter(is_due) {
+    while let Some(sequence) = survey.planner(restorer).plan_full().ok().filter(|sequence| !sequence.is_empty()) {
+        if !sequence.fence_first.is_empty() {
+            let (runbook, parameters) = select_fence_runbook(survey, &sequence.fence_first, "");
+            return make_plan(context, options, settings, transport, (runbook, &parameters)).await.map(drop);
+        }
         let mut parameters = collect_parameters(&RecoverArgs::default(), survey, &sequence);
         let backup = match &sequence.method {
             Some(Method::Copy(Some(host))) => {
@@ -135,14 +138,19 @@ async fn fence(
         ("serves a cluster that lacks the newest data", "The next plan recovers the newest data.")
     };
     restorer.context.ui.warn(&format!("etcd on {} {state}", list(hosts)));
+    let (runbook, parameters) = select_fence_runbook(survey, hosts, notice);
+    let options = &ActOptions { is_followed: true, ..restorer.options.clone() };
+    Restorer { options, ..*restorer }.act(runbook, &parameters).await
+}
+
+fn select_fence_runbook(survey: &Survey, hosts: &[String], notice: &str) -> (&'static str, Parameters) {
     let mut sides = survey.found.evidence.observed.sides.iter();
     let (runbook, parameter) = if sides.any(|side| side.places.iter().all(|place| !hosts.contains(place))) {
         ("stop", ("fence", json!(true)))
     } else {
         ("fence-members", ("notice", json!(notice)))
     };
-    let options = &ActOptions { is_followed: true, ..restorer.options.clone() };
-    Restorer { options, ..*restorer }.act(runbook, &given([("hosts", json!(hosts)), parameter])).await
+    (runbook, given([("hosts", json!(hosts)), parameter]))
 }
 
 /// Asks for the hosts that are missing, and adds them to the inventory. Returns whether there are new ones.

@@ -41,7 +41,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
         ));
     } else if !(is_down || offers_repair && choices.full.is_some()) {
         survey.health.with_library(&survey.found.evidence, &shelf_of(cluster).unwrap_or_default());
-        return Ok(report_no_recovery(context, &cluster.name, &survey, &choices));
+        return Ok(report_no_recovery(restorer, &survey, &choices));
     } else if !ui.is_json() {
         ui.say(&format!("{} {}.", cluster.name, predicate(survey.health.verdict)));
     }
@@ -88,7 +88,8 @@ async fn offer(
     fallen: Option<RevisionDrop>,
 ) -> Result<Choices, Failure> {
     let mut refusal = None;
-    if survey.planner(restorer).list_choices().full.is_some_and(|full| full.sound) {
+    let lock = survey.refuse_unfinished_run(restorer).await.err();
+    if lock.is_none() && survey.planner(restorer).list_choices().full.is_some_and(|full| full.sound) {
         restorer.context.ui.status(Some("Checking the recommended recovery"));
         refusal = Box::pin(full::check(restorer, survey)).await.err();
         restorer.context.ui.status(None);
@@ -100,7 +101,8 @@ async fn offer(
             .into_iter()
             .chain(refusal.causes)
             .chain(refusal.hint);
-        choices.withdraw_full(&lines.collect::<Vec<_>>().join("\n"));
+        // The methods that a full recovery begins with have the same guards.
+        choices.withdraw(&lines.collect::<Vec<_>>().join("\n"), |choice| choice.can_complete);
     }
     if is_down || fallen.is_some() {
         survey::refuse_wrong_services(restorer, found)?;
@@ -111,6 +113,12 @@ async fn offer(
             let (known, store) = (found.known(survey.record.as_ref()), shelf_of(cluster).unwrap_or_default());
             found.offer_upgrade_backup(&mut choices, &backup, cluster, (&known, &store), context.now());
         }
+    }
+    if let Some(lock) = lock.filter(|_| is_down || choices.full.is_some()) {
+        choices.withdraw(
+            &format!("No recovery can start, because {}.\n{}", lock.what, lock.hint.unwrap_or_default()),
+            |_| true,
+        );
     }
     add_cluster_flags(context, &mut choices);
     Ok(choices)
@@ -130,11 +138,14 @@ fn needs_recovery(health: &Health, found: &Findings) -> bool {
     health.may_need_recovery() && !is_locked_out || !found.empty_clusters.is_empty()
 }
 
-fn report_no_recovery(context: &Context, cluster: &str, survey: &Survey, choices: &Choices) -> Exit {
+fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choices) -> Exit {
+    let (context, cluster) = (restorer.context, &restorer.settings.cluster.name);
     let repair = choices.full.as_ref();
     let (ui, health, found) = (&context.ui, &survey.health, &survey.found);
     let mut grave = health.report.problems().filter(|problem| problem.severity == Severity::Critical);
-    if let Some(problem) = grave.next() {
+    // The health checks may then describe the cluster that has to be fenced.
+    let is_misled = survey.planner(restorer).plan_full().is_ok_and(|sequence| !sequence.fence_first.is_empty());
+    if let Some(problem) = grave.next().filter(|_| !is_misled) {
         ui.warn(&problem.text);
         ui.hint(&problem.hint);
         if let Some(repair) = repair.filter(|repair| repair.sound) {

@@ -4,6 +4,7 @@ use super::Restorer;
 use super::survey::Survey;
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::planner::Choices;
+use crate::session::act_options::ActOptions;
 use crate::session::{Exit, Failure};
 
 pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Failure) -> Failure {
@@ -13,7 +14,7 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
     if !has_failed && !is_unfit || crate::session::signals::listen(&restorer.context.ui).stop_now() {
         return failure;
     }
-    let Ok(survey) = Survey::take_quietly(restorer, &restorer.options.dead).await else { return failure };
+    let Ok(survey) = survey_again(restorer).await else { return failure };
     let choices = survey.planner(restorer).list_choices();
     let own = failure.hint.iter().flat_map(|hint| hint.lines()).map(str::to_owned);
     let lines: Vec<String> = if has_failed {
@@ -34,6 +35,19 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
         own.filter(|line| !refused.contains(&line.as_str())).chain([next]).collect()
     };
     failure.hint(lines.join("\n"))
+}
+
+/// A host that has come back no longer counts as dead.
+async fn survey_again(restorer: &Restorer<'_>) -> Result<Survey, Failure> {
+    let declared = &restorer.options.dead;
+    let survey = Survey::take_quietly(restorer, declared).await?;
+    let responds = |host: &str| survey.found.evidence.observed.on_host(host).is_some_and(|row| row.revision.is_some());
+    let dead: Vec<String> = declared.iter().filter(|host| !responds(host)).cloned().collect();
+    if dead == *declared {
+        return Ok(survey);
+    }
+    let options = &ActOptions { dead, ..restorer.options.clone() };
+    Box::pin(Survey::take_quietly(&Restorer { options, ..*restorer }, &options.dead)).await
 }
 
 /// The recommended command, or else the full recovery with the decision that it needs.

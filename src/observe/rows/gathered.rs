@@ -66,6 +66,7 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
         refused_writes: urls(|endpoint| endpoint.refused_writes),
         mute: urls(is_mute),
         not_ready: urls(is_not_ready),
+        leaderless: urls(|endpoint| endpoint.status_ok().is_some_and(|status| status.leader.is_none())),
         read_denied: endpoints
             .iter()
             .any(|endpoint| matches!(&endpoint.read, Some(Err(error)) if error.fault == Fault::Auth)),

@@ -32,6 +32,7 @@ const LINES: &[(&str, &str)] = &[
         "panic: tocommit(8) is out of range [lastIndex(0)]. Was the raft log corrupted, truncated, or lost?",
         "etcdops replace-member e2",
     ),
+    ("panic: entry 4 conflict with committed entry [committed(5)]", "etcdops replace-member e2"),
     ("member 8211f1d0f64f3269 has already been bootstrapped", "etcdops replace-member e2"),
     ("the member has been permanently removed from the cluster", "etcdops replace-member e2"),
     ("write /var/lib/etcd/member/wal/0.tmp: no space left on device", "etcdops start etcd-2"),

@@ -7,7 +7,7 @@ use crate::support::sequence::Event::{FollowAdvice, On, Run, Write};
 use crate::support::sequence::{Invocation, Runner, Setup, Testbed, Writes};
 
 /// Plays the case once for each variant.
-fn play<V: Copy>(setup: Setup, variants: &[V], case: impl Fn(&mut Runner<Simulation>, V)) {
+pub(super) fn play<V: Copy>(setup: Setup, variants: &[V], case: impl Fn(&mut Runner<Simulation>, V)) {
     in_child(|home| {
         for variant in variants {
             case(&mut Runner::new(setup, Simulation::new(setup, home)), *variant);

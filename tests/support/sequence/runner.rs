@@ -8,7 +8,10 @@ use super::{Change, Event, Invocation, Outcome, Setup, Testbed, Truth, Writes, h
 
 /// The refusals after which only a person can continue: by choosing a history, correcting the inventory, or closing a run
 /// that is no recovery.
-const DECISIONS: [&str; 6] = [
+const DECISIONS: [&str; 9] = [
+    "The last run found unexpected data",
+    "directories that were moved aside",
+    "the majority may be wrong",
     "several histories",
     "several clusters",
     "the earlier state that was restored",
@@ -23,6 +26,14 @@ pub struct Violation {
     pub line: String,
     pub evidence: String,
     transcript: String,
+}
+
+impl Violation {
+    /// Keeps a sequence from shrinking to another fault. Advice can fail in many ways, which its evidence begins with.
+    pub fn resembles(&self, other: &Self) -> bool {
+        let beginning = |violation: &Self| violation.evidence.chars().take(80).collect::<String>();
+        self.rule == other.rule && (self.rule != Rule::AdviceFails || beginning(self) == beginning(other))
+    }
 }
 
 impl fmt::Display for Violation {

@@ -12,6 +12,8 @@ pub struct Sign {
     pub when: When,
     /// Whether the fault stays until someone repairs it, so that neither waiting nor another start helps.
     pub is_permanent: bool,
+    /// Whether a recovery takes the message as evidence that etcd cannot run on the host.
+    pub rules_out_host: bool,
 }
 
 /// When a message is a cause.
@@ -51,7 +53,15 @@ fn correct_initial_cluster() -> Hint {
 
 /// A sign of unusable data.
 const fn lost(words: &'static [&'static str], text: &'static str) -> Sign {
-    Sign { words, text, hint: || replace().into(), reason: Reason::DataLost, when: When::Exited, is_permanent: true }
+    Sign {
+        words,
+        text,
+        hint: || replace().into(),
+        reason: Reason::DataLost,
+        when: When::Exited,
+        is_permanent: true,
+        rules_out_host: false,
+    }
 }
 
 /// A sign of corrupt pages in the database.
@@ -69,7 +79,13 @@ const fn removed(words: &'static [&'static str]) -> Sign {
 
 /// A sign of intact data.
 const fn fixable(words: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
-    Sign { hint, reason: Reason::CannotStart, ..lost(words, text) }
+    Sign { hint, reason: Reason::CannotStart, rules_out_host: true, ..lost(words, text) }
+}
+
+/// A sign of a fault that the start checks find for as long as it exists, or that a recovery repairs.
+const fn rechecked(mut sign: Sign) -> Sign {
+    sign.rules_out_host = false;
+    sign
 }
 
 /// A sign of a fault that may be gone at the next start.
@@ -159,6 +175,7 @@ pub const SIGNS: &[Sign] = &[
         &["incompatible with current running cluster"],
         "this etcd version cannot join a cluster of the version that the other members run",
     ),
+    lost(&["conflict with committed entry"], "the WAL belongs to another history than that of the leader"),
     lost(&["tocommit(", "is out of range"], "the disk was rolled back, so the WAL lacks acknowledged entries"),
     Sign {
         hint: replace_empty,
@@ -183,10 +200,10 @@ pub const SIGNS: &[Sign] = &[
     }),
     Sign {
         when: When::ExitedOrRunning,
-        ..fixable(&["read-only file system"], "the file system with the data is read-only", || {
+        ..rechecked(fixable(&["read-only file system"], "the file system with the data is read-only", || {
             Hint::text("Check `dmesg` on {host} for disk errors, and the unit for ProtectSystem= or ReadOnlyPaths=.")
                 .line(then_start("Make {data} writable"))
-        })
+        }))
     },
     fixable(&["input/output error"], "the disk reports I/O errors", || {
         Hint::when("Check `dmesg` on {host} and repair or replace the disk, then run", replace())
@@ -223,14 +240,14 @@ pub const SIGNS: &[Sign] = &[
     unusable_certificate(&[".crt: no such file or directory"]),
     unusable_certificate(&[".key: no such file or directory"]),
     unusable_certificate(&[".pem: no such file or directory"]),
-    transient(&[PORT_IN_USE], "another process is using an etcd port", || {
+    rechecked(transient(&[PORT_IN_USE], "another process is using an etcd port", || {
         then_start("Stop that process on {host} (`ss -ltnp` shows it)")
-    }),
-    transient(
+    })),
+    rechecked(transient(
         &["bind: cannot assign requested address"],
         "etcd is set to listen on an address that the host lacks",
         || then_start("Restore the address on {host} or fix listen-peer-urls and listen-client-urls"),
-    ),
+    )),
     fixable(&["status=200/CHDIR"], "systemd cannot enter the unit's working directory (200/CHDIR)", || {
         then_start("Create the WorkingDirectory= of the unit on {host} for user {user}")
     }),
@@ -263,17 +280,19 @@ pub const SIGNS: &[Sign] = &[
         "a setting is given both as a flag and as an environment variable",
         || then_start("Remove one of the two on {host}"),
     ),
-    transient(&["member count is unequal"], "initial-cluster does not match the member list", || replace().into()),
-    fixable(
+    rechecked(transient(&["member count is unequal"], "initial-cluster does not match the member list", || {
+        replace().into()
+    })),
+    rechecked(fixable(
         &["no match found for existing member"],
         "initial-cluster has a peer URL that belongs to no member",
         correct_initial_cluster,
-    ),
-    fixable(
+    )),
+    rechecked(fixable(
         &["unmatched member while checking PeerURLs"],
         "the peer URLs in initial-cluster do not match the member list",
         correct_initial_cluster,
-    ),
+    )),
     fixable(&["couldn't find local name"], "the member's own name is missing from initial-cluster", || {
         then_start("Fix ETCD_INITIAL_CLUSTER on {host}")
     }),
@@ -291,11 +310,11 @@ pub const SIGNS: &[Sign] = &[
             start(),
         )
     }),
-    fixable(&["permission denied"], "etcd lacks permission to read or write a file", || {
+    rechecked(fixable(&["permission denied"], "etcd lacks permission to read or write a file", || {
         Hint::text("On {host}: chown -R {user}: {data}")
             .line(Hint::when("Then run", start()))
             .line(Hint::when("If the file is a key or certificate, find its path", logs()))
-    }),
+    })),
     Sign {
         reason: Reason::PeersUnreachable,
         ..transient(&[NO_PEER_RESPONDS], "etcd got the member list from no other member", || {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::states::{Service, Situation};
-use super::{Basis, HostFault, Impasse, Planner};
+use super::{Basis, HostFault, Impasse, Planner, Sequence};
 use crate::base::quote::join;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -28,14 +28,23 @@ impl Planner<'_> {
         } else if let Some(impasse @ Impasse::NoLeader(_)) = impasse {
             lines.push(impasse.explain(self.goal).hint);
         }
-        if self.stays_full() {
-            lines.push("The database is still full. Delete keys or raise quota-backend-bytes first.".to_owned());
-        }
+        lines.extend(self.find_lasting_failure());
         lines.extend(match situation.service {
             Service::RolledBack => self.advise_stop(&assessment),
             _ => advise_power_on(&assessment, self.cluster, &self.found.known(self.record).members),
         });
         (!lines.is_empty()).then(|| lines.join("\n"))
+    }
+
+    /// The advice for a failure that is no fault of a host, and that a second full recovery would repeat.
+    pub(super) fn find_lasting_failure(self) -> Option<String> {
+        let attempts = &self.found.failed_attempts;
+        if attempts.iter().any(|attempt| attempt.stayed_full) && self.found.is_out_of_space(&Sequence::default(), None)
+        {
+            return Some("The database is still full. Delete keys or raise quota-backend-bytes first.".to_owned());
+        }
+        let found = attempts.first()?.wrong_data.as_ref().filter(|_| self.found.evidence.observed.quorum_proved)?;
+        Some(format!("The last run found unexpected data. {found} Compare the members first: etcdops health --deep"))
     }
 
     /// etcd starts with its host, and would then replace its data with that of the others.

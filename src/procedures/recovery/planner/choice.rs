@@ -125,10 +125,10 @@ impl Choices {
         self.recommended.map(|at| &self.all[at]).filter(|choice| choice.loss.is_nothing())
     }
 
-    /// Stops recommending the full recovery, and the methods that have the same guards.
-    pub fn withdraw_full(&mut self, reason: &str) {
+    /// Stops recommending the full recovery, and the single methods that `reason` also applies to.
+    pub fn withdraw(&mut self, reason: &str, is_affected: fn(&Choice) -> bool) {
         self.better = Some(self.better.iter().map(String::as_str).chain([reason]).collect::<Vec<_>>().join("\n"));
-        for choice in self.all.iter_mut().filter(|choice| choice.can_complete).chain(&mut self.full) {
+        for choice in self.all.iter_mut().filter(|choice| is_affected(choice)).chain(&mut self.full) {
             choice.sound = false;
         }
         self.recommend();

@@ -6,9 +6,23 @@ use crate::cluster::member::Id;
 use crate::cluster::observed::{Observed, Standing};
 use crate::op::copy::{CopySeen, Relation};
 use crate::procedures::recovery::assess::text::dead_flags;
-use crate::procedures::recovery::assess::{Assessment, Loss, Rival, choose_history};
+use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss, Rival, choose_history};
 
 impl Planner<'_> {
+    /// The first run, if hosts that a recovery has left behind run their old members again. Wiped ones bootstrap them anew.
+    pub(super) fn fence_returned_hosts(self, assessment: &Assessment<'_>) -> Option<Sequence> {
+        let running = assessment.superseded().filter(|(_, copy)| copy.running);
+        let save: Vec<String> = running.map(|(host, _)| host.to_owned()).collect();
+        let wiped = self.found.placement.retired.iter().filter(|(host, members)| {
+            let copy = self.found.copy_on(host).filter(|copy| copy.running && copy.is_blank());
+            !save.contains(host) && copy.and_then(|copy| copy.member).is_some_and(|id| members.contains(&id))
+        });
+        let fence_first: Vec<String> = save.iter().chain(wiped.map(|(host, _)| host)).cloned().collect();
+        let other = Vec::from_iter((!save.is_empty()).then(|| OtherLoss::Superseded(save.clone())));
+        let loss = Loss { other, ..Loss::default() };
+        (!fence_first.is_empty()).then(|| Sequence { fence_first, save, loss, ..Sequence::default() })
+    }
+
     /// Compares the data on every host with the data that the sequence keeps. Returns the hosts whose data it must save.
     pub(super) fn check_histories(
         self,

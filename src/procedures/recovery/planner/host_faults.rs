@@ -8,21 +8,11 @@ use crate::base::id::RunId;
 use crate::cluster::observed::Standing;
 use crate::findings::Check;
 use crate::host::service::ServiceSeen;
-use crate::host::service::signs::{PORT_IN_USE, then_start};
+use crate::host::service::signs::then_start;
 use crate::host::settings::next_start::StartOutcome;
 use crate::op::CopySeen;
 use crate::step::checks::next_start::{around, refused};
-use crate::step::explain::{Explanation, Reason, explain, for_member, killed};
-
-/// Log messages about faults that the checks of a host find for as long as they exist, or that a recovery repairs.
-const IGNORED_MESSAGES: [&str; 6] = [
-    "read-only file system",
-    "cannot assign requested address",
-    PORT_IN_USE,
-    "permission denied",
-    "member count is unequal",
-    "error validating peerURLs",
-];
+use crate::step::explain::{Explanation, Reason, explain, for_member, killed, logs_recoverable_fault};
 
 /// A recent run that has failed to bring members back.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,8 +20,12 @@ pub struct FailedAttempt {
     pub run: RunId,
     /// The hosts that it has steps on.
     pub hosts: Vec<String>,
+    /// It builds new data directories from a backup.
+    pub restores: bool,
     /// It has defragmented the database in vain.
     pub stayed_full: bool,
+    /// What it has found, if the members lacked the data that its plan promised.
+    pub wrong_data: Option<String>,
     /// The error of each host on which a step has failed.
     pub errors: BTreeMap<String, String>,
 }
@@ -108,7 +102,9 @@ impl Planner<'_> {
             return Some(HostFault::new(host, basis, &why.text, cure));
         }
         let (attempt, error) = attempts().find_map(|attempt| Some((attempt, attempt.errors.get(host)?)))?;
-        let has_old_data = self.found.copy_on(host).is_some_and(CopySeen::has_served);
+        // If etcd rejects data that the run has just written, new data would fare no better.
+        let is_old = |copy: &CopySeen| copy.has_served() || copy.restored && !attempt.restores;
+        let has_old_data = self.found.copy_on(host).is_some_and(is_old);
         let is_of_data = has_old_data && why.is_some_and(|why| why.reason.is_lost() && why.evidence.is_some());
         let cause = format!("a step has failed there ({})", error.lines().next().unwrap_or_default());
         let cure = format!("For details: etcdops runs show {}", attempt.run);
@@ -117,7 +113,7 @@ impl Planner<'_> {
 
     /// Whether etcd has exited for a reason that other data would not remove.
     fn blames_host(self, host: &str, service: &ServiceSeen, why: &Explanation) -> bool {
-        let is_ignored = why.evidence.iter().any(|line| IGNORED_MESSAGES.iter().any(|words| line.contains(words)));
+        let is_ignored = why.evidence.is_some() && logs_recoverable_fault(service);
         let has_exited = service.main_pid.is_none() || service.is_in_restart_loop();
         // Data that was restored on one host conflicts with the log of the members that serve.
         let conflicts = self.found.evidence.observed.quorum_proved

@@ -127,17 +127,15 @@ impl<'a> Planner<'a> {
         // The repair of the network is better than any recovery.
         let is_cut = !self.found.cuts.is_empty() && goal.without.is_empty();
         Choice {
-            sound: goal == *self.goal && !is_cut && !self.stays_full() && sequence.retried.is_empty(),
+            sound: goal == *self.goal
+                && !is_cut
+                && self.find_lasting_failure().is_none()
+                && sequence.retried.is_empty(),
             loss: sequence.loss.clone(),
             dead: goal.dead,
             without: goal.without,
             ..choice.with_detail(Some(sequence.describe(&taken.unwrap_or_default())))
         }
-    }
-
-    fn stays_full(self) -> bool {
-        let has_tried = self.found.failed_attempts.iter().any(|attempt| attempt.stayed_full);
-        has_tried && self.found.is_out_of_space(&Sequence::default(), None)
     }
 
     fn assess(self) -> Assessment<'a> {
@@ -187,19 +185,38 @@ impl<'a> Planner<'a> {
         options: &[Choice],
         start_loss: Option<Loss>,
     ) -> Result<Sequence, Impasse> {
-        let returned = assessment.superseded().filter(|(_, copy)| copy.running);
-        let returned: Vec<String> = returned.map(|(host, _)| host.to_owned()).collect();
-        if !returned.is_empty() {
-            let loss = Loss { other: vec![OtherLoss::Superseded(returned.clone())], ..Loss::default() };
-            return Ok(Sequence { fence_first: returned.clone(), save: returned, loss, ..Sequence::default() });
+        if let Some(sequence) = self.fence_returned_hosts(assessment) {
+            return Ok(sequence);
         }
-        self.check_service(assessment)?;
+        self.check_service()?;
         let best = options.iter().find(|choice| choice.can_complete);
         let (method, loss) = match start_loss {
             _ if situation.service == Service::Up => (None, None),
             Some(loss) => (Some(&Method::Start), Some(loss)),
             None => best.map(|choice| (&choice.method, choice.loss.clone())).unzip(),
         };
+        let planned = if situation.service == Service::Down && assessment.has_rival_clusters() {
+            Err(Impasse::SeveralClusters)
+        } else {
+            self.complete(assessment, situation, method, loss)
+        };
+        // There is nothing to choose if one database has the writes of all histories.
+        let first = options.iter().find(|choice| choice.refused.is_none());
+        match (planned, first.filter(|choice| choice.sound && matches!(choice.method, Method::Copy(_)))) {
+            (Err(Impasse::SeveralClusters | Impasse::Histories(_)), Some(restore)) => {
+                self.complete(assessment, situation, Some(&restore.method), Some(restore.loss.clone()))
+            }
+            (planned, _) => planned,
+        }
+    }
+
+    fn complete(
+        self,
+        assessment: &Assessment<'_>,
+        situation: &Situation,
+        method: Option<&Method>,
+        loss: Option<Loss>,
+    ) -> Result<Sequence, Impasse> {
         if situation.service != Service::Up {
             histories::check_set_aside(assessment, situation.id.or_else(|| self.record?.cluster_id), loss.as_ref())?;
         }

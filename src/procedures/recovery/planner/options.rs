@@ -72,10 +72,16 @@ impl Planner<'_> {
         let survivor = usable.or_else(|| assessment.survivor());
         let mut all = vec![self.offer_start(assessment, situation)];
 
-        let own = copies.read.iter().copied().filter(|(_, copy)| situation.includes(copy) && copy.sound_database);
+        // Data of several clusters rules out a start and a rebuild, but not a restore.
+        let is_mixed = assessment.has_rival_clusters();
+        let own = copies
+            .read
+            .iter()
+            .copied()
+            .filter(|(_, copy)| (is_mixed || situation.includes(copy)) && copy.sound_database);
         let databases = [assessment.copy_to_restore(), own.rev().max_by_key(|(_, copy)| copy.revision)];
         let has_more = |(_, copy): &Source<'_>| usable.is_none_or(|(_, survivor)| is_ahead(assessment, copy, survivor));
-        let restores = databases.into_iter().flatten().filter(|source| !can_start && has_more(source));
+        let restores = databases.into_iter().flatten().filter(|source| is_mixed || !can_start && has_more(source));
         let restores = restores.filter(|(_, copy)| assessment.restorable_revision(copy).is_some());
         let restore = restores.map(|source| offer_database(assessment, source)).min_by_key(Choice::rank);
         // The guard of a rebuild refuses a survivor that another intact voter is ahead of.
@@ -130,6 +136,7 @@ impl Planner<'_> {
         let fenced = (!start.unfenced.is_empty())
             .then(|| format!("An unfinished recovery fenced {}. A start lifts the fence.", list(&start.unfenced)));
         let forked = situation.names(|member| member.data == Data::Forked);
+        let rejected = situation.names(|member| member.data == Data::Damaged && start.stopped.contains(&member.name));
         let refused = match start.outcome {
             Ok(_) if !forked.is_empty() => Some(Obstacle::Start(StartObstacle::StaleMajority(forked))),
             Ok(quorum) => start.stopped.is_empty().then_some(Obstacle::NothingStopped(quorum.hosts)),
@@ -138,6 +145,7 @@ impl Planner<'_> {
         Choice {
             loss: start.loss,
             refused,
+            failed: (!rejected.is_empty()).then(|| format!("etcd has rejected the data on {}.", list(&rejected))),
             starts: start.stopped,
             ..Choice::new(Method::Start, label, "etcdops recover --start".to_owned()).with_detail(fenced.or(restored))
         }
@@ -174,7 +182,11 @@ impl Planner<'_> {
     fn apply_host_faults(self, choice: &mut Choice, situation: &Situation) {
         let needed = situation.faults.iter().filter(|fault| choice.starts.contains(&fault.host));
         let mut blocking = needed.clone().find(|fault| fault.is_certain());
-        choice.failed = needed.clone().find(|fault| fault.basis == Basis::FailedRun).map(HostFault::describe);
+        choice.failed = needed
+            .clone()
+            .find(|fault| fault.basis == Basis::FailedRun)
+            .map(HostFault::describe)
+            .or(choice.failed.take());
         if !matches!(choice.method, Method::Start | Method::PutBack { .. }) {
             let others = situation.list_blocking_faults().filter(|fault| !choice.starts.contains(&fault.host));
             choice.without = others.map(|fault| fault.host.clone()).collect();

@@ -121,6 +121,7 @@ impl Sequence {
     /// Whether there is nothing to do but the backup.
     pub fn is_empty(&self) -> bool {
         let work = [
+            &self.fence_first,
             &self.save,
             &self.unforce,
             &self.start,

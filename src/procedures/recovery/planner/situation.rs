@@ -93,13 +93,12 @@ impl Planner<'_> {
         }
     }
 
-    /// Refuses if it is unclear whether the cluster serves, or which cluster counts.
-    pub(super) fn check_service(self, assessment: &Assessment<'_>) -> Result<(), Impasse> {
+    /// Refuses if it is unclear whether the cluster serves, or whether it is the right one that does.
+    pub(super) fn check_service(self) -> Result<(), Impasse> {
         let (evidence, observed) = (&self.found.evidence, &self.found.evidence.observed);
         let is_replaced = evidence.findings().any(|finding| matches!(finding.lost, Lost::Cluster { .. }));
         match observed.quorum_proved {
             false if observed.leader.is_some() || evidence.login_failure.is_some() => Err(Impasse::Unsettled),
-            false if assessment.has_rival_clusters() => Err(Impasse::SeveralClusters),
             true if is_replaced || evidence.separate.iter().any(|separate| separate.twin) => Err(Impasse::Disputed),
             _ => Ok(()),
         }
@@ -187,6 +186,8 @@ impl Reading<'_> {
         let Some(service) = self.found.services.get(host) else { return Some(Process::Stopped) };
         let may_lift_fence =
             || self.service == Service::Down && self.assessment.start().unfenced.iter().any(|one| one == host);
+        // The members that respond may have an outdated list, which lacks this one.
+        let mut leaderless = self.found.evidence.leaderless.iter().filter_map(|url| self.cluster.host_of_url(url));
         Some(match row {
             _ if service.fenced && !may_lift_fence() => Process::Fenced,
             _ if service.is_restarting() || service.has_just_crashed() => Process::Crashes,
@@ -194,7 +195,7 @@ impl Reading<'_> {
             _ if service.main_pid.is_none() || !self.found.empty_clusters.is_empty() => Process::Stopped,
             Some(row) if hangs(row, service) => Process::Hangs,
             Some(row) if row.standing != Standing::Unreachable => Process::Waits,
-            _ if service.active == "activating" => Process::Waits,
+            _ if service.active == "activating" || leaderless.any(|other| other.name == host) => Process::Waits,
             _ => return None,
         })
     }
@@ -255,6 +256,7 @@ impl Reading<'_> {
         let current: Vec<&CopySeen> = current.filter_map(copy).collect();
         let can_follow = |stale: &CopySeen, leader: &CopySeen| {
             stale.last_term <= leader.last_term
+                && (!stale.restored || stale.has_served() || leader.restored)
                 && leader
                     .member
                     .is_some_and(|id| stale.voters.contains(&id) || stale.members.iter().any(|known| known.id == id))

@@ -53,6 +53,9 @@ impl Action for RecoveryDead {
                 members.push(member);
             }
         }
+        if let Some(backup) = backup.filter(|_| members.is_empty()) {
+            members.extend(&backup.manifest.content.members);
+        }
         Ok(json!({ "members": members, "quorum": have_quorum(site, &self.known, backup, copies) }))
     }
 }

@@ -1,6 +1,7 @@
 //! The description of a recovery from a backup, and the reasons that exclude it.
 
 use super::*;
+use crate::cluster::observed::{MemberSeen, Observed};
 
 /// The way back from a backup, on three hosts of which these were read.
 fn from_backup(found: &Findings, backups: &[BackupFound]) -> Vec<Choice> {
@@ -163,4 +164,16 @@ fn the_backup_from_before_a_cluster_began_again_is_offered() {
     };
     assert_eq!(best(43), "whole");
     assert_eq!(best(3), "empty-2", "the operator has accepted the loss");
+
+    let mut serving = gone;
+    let leader = MemberSeen {
+        member: Some(member(1)),
+        revision: Some(2),
+        raft_index: Some(9),
+        ..MemberSeen::without_answer("http://etcd-1:2379")
+    };
+    serving.evidence.observed =
+        Observed { quorum_proved: true, leader: Some(Id(1)), members: vec![leader], ..Observed::default() };
+    let record = LastKnown { revision: Some(43), ..LastKnown::default() };
+    assert_eq!(serving.choices(&cluster(), &backups, Some(&record)).all[0].method.source(), Some("whole"));
 }

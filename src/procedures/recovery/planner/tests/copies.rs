@@ -159,7 +159,9 @@ fn a_way_that_has_just_failed_is_not_recommended_again() {
         findings.failed_attempts = vec![FailedAttempt {
             run: "2026-11-20-1304-k3f9".parse().unwrap(),
             hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
+            restores: false,
             stayed_full: false,
+            wrong_data: None,
             errors: [("etcd-1".to_owned(), "etcd exited".to_owned())].into(),
         }];
         findings.choices(&cluster(), &[], None)

@@ -1,0 +1,137 @@
+//! The recommendation after a second event.
+
+use super::cases::play;
+use crate::support::sequence::Change::{
+    Break, ForceNewCluster, PowerOff, PowerOn, Restore, RestoreWithNewToken, RollBack, Start, Stop, Wipe,
+};
+use crate::support::sequence::Event::{FollowAdvice, On, Run, Write};
+use crate::support::sequence::{Event, Invocation, Setup, Testbed, Writes};
+
+const TWO: Setup = Setup { members: 2, ..Setup::THREE };
+
+fn kill_after(line: &str, change: usize) -> Event {
+    Run(Invocation { line: line.to_owned(), pause_at: Some(change), is_killed: true, ..Invocation::default() })
+}
+
+fn disturb_after(line: &str, change: usize, event: Event) -> Event {
+    Run(Invocation { line: line.to_owned(), pause_at: Some(change), meanwhile: vec![event], ..Invocation::default() })
+}
+
+#[test]
+fn all_dead_hosts_rejoin_a_cluster_that_has_moved_to_a_spare_host() {
+    play(TWO, &[(Stop, 0), (Stop, 1), (Wipe, 0), (Wipe, 1)], |cluster, (change, account)| {
+        cluster.given(&[On(vec![1, 2], change), On(vec![1, 2], PowerOff)]);
+        cluster.expect(0, "recover --full", 0, "spare host etcd-3");
+        cluster.given(&[Write(3), On(vec![1, 2], PowerOn), Write(0)]);
+        for command in ["recover", "health"] {
+            let output = cluster.testbed.run(account, &[command]).output;
+            assert!(!output.contains("stop etcd-3"), "{change:?}: {output}");
+        }
+        cluster.given(&[FollowAdvice(account)]);
+        cluster.serves_all_but(2, &Writes::new());
+    });
+}
+
+#[test]
+fn a_member_that_the_others_have_forgotten_is_the_source() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[On(vec![2, 3], PowerOff)]);
+        cluster.expect(0, "recover --full", 0, "spare host etcd-4");
+        cluster.given(&[On(vec![1], RollBack), On(vec![1], Start), FollowAdvice(1)]);
+        cluster.serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
+fn a_restore_onto_a_spare_host_is_taken_over_after_any_change() {
+    play(Setup { members: 1, ..Setup::THREE }, &(1..=9).collect::<Vec<_>>(), |cluster, change| {
+        cluster.expect(0, "health", 0, "");
+        cluster.given(&[On(vec![1], PowerOff), kill_after("recover --full", change)]);
+        cluster.expect(0, "recover --full", 0, "");
+        cluster.serves_all_but(1, &Writes::new());
+    });
+}
+
+#[test]
+fn another_account_takes_over_a_recovery_that_has_locked_only_a_spare_host() {
+    play(TWO, &[()], |cluster, ()| {
+        cluster.given(&[On(vec![1, 2], PowerOff), kill_after("recover --full", 1), On(vec![1, 2], PowerOn)]);
+        cluster.given(&[On(vec![2], Stop), FollowAdvice(1)]);
+        cluster.serves_all_but(2, &Writes::new());
+    });
+}
+
+#[test]
+fn a_failed_safety_check_blames_no_host() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[disturb_after("recover --from-backup", 1, On(vec![1, 2, 3], Stop))]);
+        cluster.ended_with(1, "recommended now: etcdops recover --full");
+        cluster.given(&[FollowAdvice(0)]);
+        assert_eq!(Vec::from_iter(cluster.testbed.truth().serving), [1, 2, 3]);
+    });
+}
+
+#[test]
+fn the_hint_does_not_declare_a_host_dead_that_has_come_back() {
+    play(Setup { members: 1, ..Setup::THREE }, &[()], |cluster, ()| {
+        cluster.given(&[On(vec![1], PowerOff), disturb_after("recover --full", 5, On(vec![1], PowerOn))]);
+        cluster.ended_with(1, "etcdops recover");
+        assert!(!cluster.last.output.contains("--dead"), "{}", cluster.transcript);
+    });
+}
+
+#[test]
+fn nothing_is_recommended_while_another_run_has_the_lock() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[kill_after("restart etcd-2", 1), On(vec![3], Wipe), Write(0)]);
+        let output = cluster.testbed.run(1, &["recover", "-o", "json"]).output;
+        assert!(output.contains("\"recommended_command\": null") && output.contains("etcdops resume"), "{output}");
+    });
+}
+
+#[test]
+fn a_broken_host_is_replaced_after_a_repair_by_hand() {
+    play(Setup::THREE, &[ForceNewCluster, Restore], |cluster, change| {
+        cluster.given(&[Write(2), On(vec![2], change), Write(0), On(vec![3], Break), FollowAdvice(0)]);
+        cluster.serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
+fn data_of_an_earlier_cluster_does_not_make_a_backup_the_best_option() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.expect(1, "recover --from-backup", 0, "");
+        cluster.given(&[Event::BackupTimer, Write(8), On(vec![1, 2], RollBack), On(vec![3], Stop), FollowAdvice(0)]);
+        cluster.serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
+fn a_database_with_the_writes_of_both_clusters_needs_no_choice() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.expect(0, "health", 0, "");
+        cluster.given(&[On(vec![2], Wipe), On(vec![1, 3], RestoreWithNewToken), On(vec![1, 3], Start), Write(1)]);
+        cluster.given(&[On(vec![1], RollBack)]);
+        cluster.expect(0, "recover --full", 0, "database-etcd-3");
+        cluster.serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
+fn a_former_member_cannot_start_while_it_is_added_again() {
+    play(Setup::THREE, &[1, 2], |cluster, change| {
+        cluster.given(&[On(vec![3], ForceNewCluster), disturb_after("recover --full", change, On(vec![1, 2], Start))]);
+        cluster.ended_with(0, "3 of 3");
+        cluster.serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
+fn a_member_that_responds_for_another_cluster_can_be_the_source() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[On(vec![2, 3], RestoreWithNewToken), On(vec![2, 3], Start), Write(1)]);
+        cluster.given(&[On(vec![1], Wipe), On(vec![2], RollBack), On(vec![1, 2], Start), Write(0), On(vec![1], Stop)]);
+        cluster.expect(0, "recover --full", 0, "database-etcd-3");
+        cluster.serves_all_but(3, &Writes::new());
+    });
+}
