@@ -35,6 +35,12 @@ pub async fn all(observed: &Observed, revision: u64, transport: &dyn Transport, 
         if attempt + 1 == TRIES || are_comparable(&stores) {
             break;
         }
+        let read = members.iter().zip(&mut stores).filter_map(|(seen, (_, store))| Some((seen, store.as_mut().ok()?)));
+        let idle = read.filter(|(_, store)| store.revision == revision);
+        join_all(idle.map(|(seen, store)| StoreReader::new(seen, transport, bound).rehash(store))).await;
+        if are_comparable(&stores) {
+            break;
+        }
         transport.pause(PAUSE).await;
     }
     stores
@@ -116,6 +122,14 @@ impl<'a> StoreReader<'a> {
             result => result?,
         };
         Ok(StoreSeen { hash, keys: keys?, revision, compacted })
+    }
+
+    /// Since 3.5, etcd returns the hash that it cached before it compacted a revision, unless the member was restarted
+    /// or has joined since. A query for the latest revision bypasses that cache.
+    async fn rehash(self, store: &mut StoreSeen) {
+        if let Some(latest) = self.query_hash(0).await.ok().filter(|latest| latest.revision == store.revision) {
+            (store.hash, store.compacted) = (latest.hash, latest.compacted);
+        }
     }
 
     async fn query_hash(&self, revision: u64) -> Result<StoreHash, CallError> {

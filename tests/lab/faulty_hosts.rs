@@ -134,6 +134,17 @@ fn a_full_database_is_defragmented() {
     }
 }
 
+/// A recovery ends in this state if a new member gets a snapshot after the compaction.
+#[test]
+fn members_are_compared_if_only_some_have_cached_the_hash_of_a_compaction() {
+    let (lab, _) = with_keys(&["--etcd", "3.5"]);
+    ends(&lab, &["defrag", "--compact", "--yes"], 0);
+    lab.exec("etcd-2", "systemctl restart etcd");
+    wait_until("all members are healthy", || lab.etcdctl_at(&THREE, &["endpoint", "health"]).code == Some(0));
+    let output = flat(&ends(&lab, &["health", "--deep", "--timeout", "30s"], 0));
+    assert!(output.contains("3 of 3") && !output.contains("not checked"), "{output}");
+}
+
 #[test]
 fn a_database_that_stays_full_is_a_failure() {
     let (lab, _) = with_keys(&["--set", "ETCD_QUOTA_BACKEND_BYTES=4194304"]);
