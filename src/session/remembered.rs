@@ -19,8 +19,8 @@ use crate::transport::Transport;
 
 /// Saves the observations, for `health`, for recovery and for completion. A failure is not fatal: it is reported with `-v`.
 pub(crate) fn remember(context: &Context, settings: &Settings, observed: &Observed) {
-    // Only the runs on the hosts can show which of several clusters counts.
-    if observed.sides.len() > 1 {
+    // Only the runs on the hosts can show whether another cluster with keys has replaced this one.
+    if observed.sides.iter().any(|side| Some(side.cluster_id) != observed.cluster_id && side.revision > 1) {
         return;
     }
     let seen = LookResult { cluster: &settings.cluster, observed, keys: None, now: context.now() };
