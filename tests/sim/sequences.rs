@@ -10,6 +10,9 @@ use self::testbed::Simulation;
 use super::hints::in_child;
 use crate::support::sequence::{Runner, Sequence, Violation, seeds};
 
+/// The single seeds reach rare states: data that etcd rejects at its start, and a new member that diverges.
+const DEFAULT_SEEDS: &str = "1-120,602,859,1451";
+
 fn play(sequence: &Sequence, home: &Path) -> Result<String, Violation> {
     let mut runner = Runner::new(sequence.setup, Simulation::new(sequence.setup, home));
     runner.play(&sequence.events).map(|()| runner.transcript)
@@ -18,7 +21,7 @@ fn play(sequence: &Sequence, home: &Path) -> Result<String, Violation> {
 #[test]
 fn no_command_breaks_a_rule() {
     in_child(|home| {
-        let (seeds, mut failed, mut kinds) = (seeds("1-120"), Vec::new(), Vec::new());
+        let (seeds, mut failed, mut kinds) = (seeds(DEFAULT_SEEDS), Vec::new(), Vec::new());
         let mut undecided = 0;
         for seed in &seeds {
             let sequence = Sequence::draw(*seed);
