@@ -1,4 +1,4 @@
-"""The base image: a minimal Debian 12 with systemd, sshd, sudo and the users, made once and shared read-only."""
+"""The base images: a minimal Debian with systemd, sshd, sudo and the users, made once and shared read-only."""
 
 import hashlib
 import os
@@ -8,7 +8,8 @@ import time
 
 from system import CACHE, LabError, locked, need_root, need_tools, read, run, write
 
-SUITE = "bookworm"
+SUITES = {"11": "bullseye", "12": "bookworm", "13": "trixie"}
+DEFAULT = "12"
 PACKAGES = ("systemd,systemd-sysv,dbus,openssh-server,sudo,iproute2,nftables,curl,openssl,procps,util-linux,"
             "ca-certificates,less,zstd")
 SUDO_PASSWORD = "lab-sudo-password"
@@ -46,9 +47,9 @@ rm -rf /var/lib/apt/lists/* /usr/share/doc/* /usr/share/man/* /usr/share/locale/
 """
 
 
-def path():
+def path(release: str) -> str:
     """Where the image lies; another recipe is another folder, so a stale image is never used."""
-    recipe = hashlib.sha256((SUITE + PACKAGES + RECIPE).encode()).hexdigest()[:12]
+    recipe = hashlib.sha256((SUITES[release] + PACKAGES + RECIPE).encode()).hexdigest()[:12]
     return os.path.join(CACHE, f"base-{recipe}")
 
 
@@ -57,14 +58,14 @@ def mirror():
     listed = run(["apt-get", "indextargets", "--format", "$(SITE) $(RELEASE) $(CODENAME)", "Created-By: Packages"])
     for line in listed.splitlines():
         site, *names = line.split()
-        if SUITE in names:
+        if SUITES[DEFAULT] in names:
             return site
-    raise LabError(f"apt has no source of Debian {SUITE} on this machine, which the hosts are made from")
+    raise LabError(f"apt has no source of Debian {DEFAULT} on this machine, which the hosts are made from")
 
 
-def ensure():
+def ensure(release: str) -> str:
     """Makes the image unless it is there. Takes about a minute the first time."""
-    image = path()
+    image = path(release)
     if os.path.isdir(image):
         os.utime(image)
         return image
@@ -76,7 +77,7 @@ def ensure():
         print(f"lab: making the hosts' base image in {image}", flush=True)
         work = image + ".new"
         shutil.rmtree(work, ignore_errors=True)
-        build(work)
+        build(work, SUITES[release])
         os.rename(work, image)
         os.utime(image)
         remove_unused()
@@ -91,10 +92,10 @@ def remove_unused():
             shutil.rmtree(image, ignore_errors=True)
 
 
-def build(work):
+def build(work: str, suite: str) -> None:
     log = os.path.join(CACHE, "debootstrap.log")
     with open(log, "w") as output:
-        done = subprocess.run(["debootstrap", "--variant=minbase", f"--include={PACKAGES}", SUITE, work, mirror()],
+        done = subprocess.run(["debootstrap", "--variant=minbase", f"--include={PACKAGES}", suite, work, mirror()],
                               stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
     if done.returncode != 0:
         raise LabError("debootstrap failed:\n" + "\n".join(read(log).splitlines()[-10:]))

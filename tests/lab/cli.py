@@ -201,7 +201,8 @@ def describe(lab, host):
 
 
 COMMANDS = {
-    "up": lifecycle.up, "down": lifecycle.down, "supervise": lifecycle.supervise, "base": lambda _: base.ensure() and 0,
+    "up": lifecycle.up, "down": lifecycle.down, "supervise": lifecycle.supervise,
+    "base": lambda arguments: base.ensure(arguments.debian) and 0,
     "status": status, "ssh": ssh, "exec": exec_in_host, "bastion": exec_in_bastion, "etcdctl": etcdctl,
     "kill": kill, "start": start, "cut": cut, "heal": heal, "freeze": signal_etcd, "thaw": signal_etcd,
     "fill": fill, "unfill": unfill, "use": use, "join": join,

@@ -38,7 +38,7 @@ def up(arguments):
     if os.path.exists(lab.folder):
         raise LabError(f"there is a lab {lab.name} already; `lab down --name {lab.name}` takes it down")
     begun = time.monotonic()
-    base.ensure()
+    base.ensure(arguments.debian)
     if lab.pods:
         pods.make_images({host.etcd for host in lab.hosts})
     if lab.kubeadm:

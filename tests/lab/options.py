@@ -2,6 +2,8 @@
 
 import argparse
 
+import base
+
 EPILOG = """\
 examples:
   tests/lab/lab up --members 3 --spare 1 --etcd 3.5.35 --tls
@@ -77,7 +79,7 @@ def parser():
     command("join", "run kubeadm join --control-plane on a spare or reset host (`up` with --kubeadm)", host=True)
     use = command("use", "change the host's etcd programs to another version (the service is not restarted)", host=True)
     use.add_argument("version")
-    commands.add_parser("base", help="make the hosts' base image")
+    add_release(commands.add_parser("base", help="make the hosts' base image"))
     commands.add_parser("versions", help="the etcd versions at hand")
     commands.add_parser("layouts", help="list the layouts and conditions of `up`")
     supervise = commands.add_parser("supervise")  # what `up` starts; not for people
@@ -87,11 +89,17 @@ def parser():
     return top
 
 
+def add_release(command: argparse.ArgumentParser) -> None:
+    command.add_argument("--debian", choices=base.SUITES, default=base.DEFAULT,
+                         help="the Debian release of the hosts (default %(default)s)")
+
+
 def add_up(commands):
     up = commands.add_parser("up", help="make a lab; returns when its hosts can be worked with")
     up.add_argument("--name", default="lab", help="(default: lab)")
     up.add_argument("--members", type=int, default=3, help="hosts with a running member (default 3)")
     up.add_argument("--spare", type=int, default=0, help="hosts with etcd installed and stopped (default 0)")
+    add_release(up)
     up.add_argument("--etcd", help="version, or its beginning: the newest such (default 3.5, with --pods 3.6)")
     up.add_argument("--etcd-per-host", action="append", default=[], metavar="HOST=VERSION")
     up.add_argument("--tls", action="store_true", help="TLS for clients and peers")

@@ -65,6 +65,7 @@ def install_etcd(lab, host):
     root = lab.root(host)
     owner = base.ids_of(lab.image, "etcd")
     if lab.engine:
+        os.makedirs(root + etcdconf.PKI, exist_ok=True)  # podman does not create the source of a volume
         for path, (text, mode) in containers.files(lab, host).items():
             write(root + path, text, mode=mode)
     else:

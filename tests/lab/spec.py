@@ -145,6 +145,8 @@ def from_options(options):
     if options.kubeadm and (options.auth or options.engine or per_host):
         raise LabError("--kubeadm cannot be combined with --auth, --engine or --etcd-per-host")
     options.pods = options.pods or options.kubeadm
+    if (options.pods or options.engine) and options.debian != base.DEFAULT:
+        raise LabError(f"--pods, --kubeadm and --engine need --debian {base.DEFAULT}, whose packages they use")
     if options.pods:
         # kubeadm's choice. What lives and dies with etcd is kubelet.
         options.tls, options.client_cert_auth, options.data_dir = True, True, "/var/lib/etcd"
@@ -161,7 +163,7 @@ def from_options(options):
         raise LabError(f"--etcd-per-host names hosts that the lab does not have: {', '.join(per_host)}")
     if options.v2 and any(numbers(host.etcd) >= (3, 6, 0) for host in hosts):
         raise LabError("--v2: etcd 3.6 and newer have no v2 API")
-    return Lab(name=options.name, image=base.path(), hosts=hosts, tls=options.tls,
+    return Lab(name=options.name, image=base.path(options.debian), hosts=hosts, tls=options.tls,
                client_cert_auth=options.client_cert_auth, auth=options.auth, v2=options.v2, unit=options.unit,
                unit_in_etc=options.unit_in_etc, data_dir=options.data_dir.rstrip("/"), data_mount=options.data_mount,
                disk_mb=options.disk_mb, config=options.config, ssh_user=options.ssh_user, sudo=options.sudo,
