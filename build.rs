@@ -3,7 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "it runs before the program that has better ones")]
 
 use std::env::var;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// What the reader is made of.
@@ -27,9 +27,7 @@ fn main() {
     println!("cargo::rerun-if-changed=runbooks");
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rustc-check-cfg=cfg(etcdops_reader)");
-    if let Err(why) = build_reader() {
-        println!("cargo::warning=without the reader for hosts, recoveries read whole logs through ssh: {why}");
-    }
+    list_readers();
 }
 
 /// Embeds every file `NAME.yaml` of a folder: the list goes to the file `list`, and its names begin with `prefix`.
@@ -48,28 +46,51 @@ fn list_runbooks(folder: &str, prefix: &str, list: &str) {
     std::fs::write(output.join(list), text).expect("a writable output folder");
 }
 
-/// One static program that needs nothing on the host. An empty file stands for one that could not be built.
-fn build_reader() -> Result<(), String> {
+/// Embeds the readers by the architecture that `uname -m` prints.
+///
+/// `packaging/dist` builds one for each architecture, into `$ETCDOPS_READERS`. Other builds need no cross compiler, and have at most
+/// the one for their own target.
+fn list_readers() {
+    let output = PathBuf::from(var("OUT_DIR").expect("cargo sets it"));
+    println!("cargo::rerun-if-env-changed=ETCDOPS_READERS");
+    let mut readers = Vec::new();
+    if let Ok(directory) = var("ETCDOPS_READERS") {
+        readers.extend(["aarch64", "x86_64"].map(|machine| (machine.to_owned(), Path::new(&directory).join(machine))));
+    } else {
+        let reader = output.join("reader");
+        match build_reader(&reader) {
+            Ok(()) => readers.push((var("CARGO_CFG_TARGET_ARCH").expect("cargo sets it"), reader)),
+            Err(why) => {
+                println!("cargo::warning=without the reader for hosts, recoveries read whole logs through ssh: {why}");
+            }
+        }
+    }
+    let entries = readers.iter().map(|(machine, path)| {
+        let path = path.display().to_string();
+        format!("    ({machine:?}, include_bytes!({path:?})),\n")
+    });
+    let text = format!("&[\n{}]\n", entries.collect::<String>());
+    std::fs::write(output.join("readers.rs"), text).expect("a writable output folder");
+}
+
+/// Compiles a static binary, which needs nothing on the host.
+fn build_reader(reader: &Path) -> Result<(), String> {
+    if var("CARGO_CFG_TARGET_OS").as_deref() != Ok("linux") {
+        return Err("it is built only for Linux".to_owned());
+    }
     for path in READER {
         println!("cargo::rerun-if-changed={path}");
     }
-    let folder = var("OUT_DIR").map_err(|error| error.to_string())?;
-    let reader = PathBuf::from(folder).join("reader");
-    std::fs::write(&reader, []).map_err(|error| error.to_string())?;
     let mut rustc = Command::new(var("RUSTC").map_err(|error| error.to_string())?);
-    rustc.args(["--edition", "2024", "--cfg", "etcdops_reader", "--cap-lints", "allow"]);
-    rustc.args(["-O", "-C", "panic=abort", "-C", "lto", "-C", "codegen-units=1", "-C", "strip=symbols"]);
-    rustc.args(["-C", "target-feature=+crt-static", "--target"]);
+    rustc.args(["@src/etcd_files/reader/rustc.args", "--target"]);
     rustc.arg(var("TARGET").map_err(|error| error.to_string())?);
     if let Ok(linker) = var("RUSTC_LINKER") {
         rustc.arg(format!("-Clinker={linker}"));
     }
-    rustc.arg("src/etcd_files/reader/main.rs").arg("-o").arg(&reader);
-    let output = rustc.output().map_err(|error| error.to_string())?;
+    let output = rustc.arg("-o").arg(reader).output().map_err(|error| error.to_string())?;
     if output.status.success() {
         return Ok(());
     }
-    std::fs::write(&reader, []).map_err(|error| error.to_string())?;
     let said = String::from_utf8_lossy(&output.stderr);
     let first = said.lines().find(|line| line.contains("error")).unwrap_or("rustc failed");
     Err(first.to_owned())

@@ -14,6 +14,7 @@ use super::directory::{self, Directory};
 use super::file_draft::FileDraft;
 use super::files::{FileError, create_private_dir, failed, read_start};
 use super::group::Group;
+use super::machine::boot_id;
 use super::ownership::{self, Kind, MARKER_FILE, Owned};
 
 /// The end of the names of folders that are still being made; they also begin with a dot.
@@ -56,7 +57,7 @@ impl FolderDraft {
             let lock = directory::open(&folder)?;
             lock.try_lock()?;
             // Only now: a folder with the mark and without a lock is removed.
-            Ok((lock, ownership::mark_new_directory(&folder, machine().as_bytes())?))
+            Ok((lock, ownership::mark_new_directory(&folder, boot_id().as_bytes())?))
         };
         let (lock, folder) = begin().map_err(failed("lock the folder", &folder))?;
         Ok(Self { name: name.to_owned(), folder, _lock: lock, finished: false, group: None })
@@ -156,18 +157,13 @@ fn mark(directory: &Directory) -> io::Result<()> {
     let mut draft = FileDraft::beside(&marker)?;
     // Another account of the group may complete the deletion.
     draft.file().set_permissions(Permissions::from_mode(0o644))?;
-    draft.write_all(machine().as_bytes())?;
+    draft.write_all(boot_id().as_bytes())?;
     draft.rename(&marker)
-}
-
-/// Changes with each boot, and so also distinguishes clones of a machine.
-fn machine() -> String {
-    std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default()
 }
 
 /// It was made here since the last boot: its lock shows whether it is in use.
 fn is_of_this_machine(folder: &Path) -> bool {
-    read_start(&folder.join(MARKER_FILE), 1024).is_ok_and(|made| !made.is_empty() && made == machine().as_bytes())
+    read_start(&folder.join(MARKER_FILE), 1024).is_ok_and(|made| !made.is_empty() && made == boot_id().as_bytes())
 }
 
 /// Deletes a hidden directory. It is marked as a draft first, so that [`sweep`] completes an interrupted deletion.

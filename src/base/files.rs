@@ -274,7 +274,7 @@ pub fn read_start(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 
 /// Reads a file that the operator has named, unless it has more than `limit` bytes.
 pub fn read_limited(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
-    let content = read_start(path, limit + 1)?;
+    let content = super::memory_file::read(path).map_or_else(|| read_start(path, limit + 1), Ok)?;
     if content.len() as u64 > limit {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("the file is larger than {}", bytes(limit))));
     }

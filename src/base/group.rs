@@ -6,23 +6,23 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use rustix::fs::{Dir, FileType, Gid, Mode, OFlags, fchmod, fchown, fstat, openat};
+use rustix::fs::{Dir, FileType, Gid, Mode, OFlags, RawMode, fchmod, fchown, fstat, openat};
 use rustix::process::{getegid, geteuid, getgroups};
 
 use super::directory::Entry;
 use super::files::{FileError, create_private_dir, failed};
 
 /// New entries of such a directory belong to its group.
-const DIRECTORY_MODE: u32 = 0o2770;
-const FILE_MODE: u32 = 0o660;
+const DIRECTORY_MODE: RawMode = 0o2770;
+const FILE_MODE: RawMode = 0o660;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Group(u32);
 
 impl Group {
-    /// The group with this number, or with this name in `/etc/group`.
+    /// The group with this number, or with this name in the name service.
     pub fn find(name: &str) -> Option<Self> {
-        let listed = || number_in(&std::fs::read_to_string("/etc/group").ok()?, name);
+        let listed = || uzers::get_group_by_name(name).map(|group| group.gid());
         name.parse().ok().or_else(listed).filter(|number| *number != u32::MAX).map(Self)
     }
 
@@ -78,10 +78,6 @@ impl Group {
     }
 }
 
-fn number_in(groups: &str, name: &str) -> Option<u32> {
-    groups.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.split(':').nth(1)?.parse().ok())
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::{MetadataExt, symlink};
@@ -91,8 +87,8 @@ mod tests {
 
     #[test]
     fn a_group_is_found_by_its_whole_name() {
-        assert_eq!(number_in("etcdops-2:x:7:\netcdops:x:900:ops\n", "etcdops"), Some(900));
-        assert_eq!(number_in("etcdops:x:900:\n", "etcd"), None);
+        assert_eq!(Group::find("root"), Some(Group(0)));
+        assert_eq!(Group::find("roo"), None);
         assert_eq!(Group::find("900"), Some(Group(900)));
     }
 

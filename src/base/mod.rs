@@ -16,6 +16,8 @@ pub mod group;
 pub mod hash;
 pub mod hint;
 pub mod id;
+pub mod machine;
+pub mod memory_file;
 pub mod nearest;
 pub mod ownership;
 pub mod printable;

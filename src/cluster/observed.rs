@@ -62,7 +62,7 @@ pub enum Symptom {
     LoginRejected,
     /// sshd rejects the login, as opposed to etcd.
     SshDenied,
-    /// sshd responds, but one of its limits refuses the connection or the session.
+    /// sshd responds, but the connection, the session or the shell is refused.
     SshRestricted,
     /// sshd responds, but does not forward connections to etcd's port.
     ForwardingDisabled,
@@ -139,9 +139,9 @@ pub struct MemberSeen {
     pub leader: Option<Id>,
     /// The cluster ID in this member's response header.
     pub cluster_id: Option<Id>,
-    /// When the certificate of its client port ends; `None` without TLS, or not seen.
+    /// The earliest expiry on the certificate chain of its client port; `None` without TLS, or not seen.
     pub certificate_not_after: Option<jiff::Timestamp>,
-    /// The CA through which that certificate is trusted.
+    /// The first CA on that chain to expire.
     #[serde(skip)]
     pub trusted_ca: Option<Arc<Certificate>>,
     /// The members in its own view.

@@ -138,6 +138,7 @@ codes! {
         DataNotPersistent: "The data or WAL directory would be empty or missing after a reboot.",
         ServiceNotEnabled: "A running member would not start at boot.",
         ServiceNotReady: "A member serves, but its unit does not become active.",
+        HostToolsMissing: "A [system tool](setup.md#requirements) on a host is missing or too old.",
         MemberOutsideUnit: "etcd was started by hand, and its unit is stopped.",
         SettingsDiffer: "A setting that clients notice differs between members.",
         InventoryMismatch: "A host's SSH address or [service](services.md) in the inventory points to the wrong etcd.",

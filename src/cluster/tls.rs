@@ -42,6 +42,11 @@ pub struct TlsMaterial {
 }
 
 impl TlsMaterial {
+    /// The first CA to expire on the chain of the client certificate.
+    pub fn own_limiting_ca(&self) -> Option<Certificate> {
+        super::certificate::find_limiting_ca(&self.identity.as_ref()?.chain, &self.authorities)
+    }
+
     /// The certificate with which we identify ourselves.
     pub fn own_certificate(&self) -> Option<Certificate> {
         Certificate::read(self.identity.as_ref()?.chain.first()?)

@@ -5,6 +5,9 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+/// Without this variable, etcd 3.3 and 3.4 do not even print their version on arm64.
+pub const ALLOW_ARM64: (&str, &str) = ("ETCD_UNSUPPORTED_ARCH", "arm64");
+
 /// `major.minor.patch`, as etcd prints it. Anything after a `-` or `+` is ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]

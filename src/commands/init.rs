@@ -63,9 +63,6 @@ impl From<DiscoveryError> for Failure {
             DiscoveryError::Draft(why) => refused(why),
             DiscoveryError::Tls(error) => Self::of(Exit::Usage, &error),
             DiscoveryError::Host(error) => error.into(),
-            DiscoveryError::Buffer(name, error) => {
-                Self::refused(format!("failed to buffer {name}")).cause(error.to_string())
-            }
             DiscoveryError::File(error) => Self::of(Exit::Refused, &error),
         }
     }

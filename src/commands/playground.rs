@@ -6,9 +6,10 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::base::clock::rfc3339;
+use crate::base::machine;
 use crate::cluster::observed::Observed;
 use crate::playground::{self, MemberAnswer, Options, PlaygroundError, Status, Up, UpKind, default_root, layout};
-use crate::session::{Context, Exit, Failure, remembered, settings};
+use crate::session::{Context, Exit, Failure, remembered};
 use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
 use crate::ui::text::{count, wrap};
@@ -42,6 +43,7 @@ pub struct UpArgs {
 }
 
 pub async fn run(context: &Context, what: &PlaygroundCommand) -> Result<Exit, Failure> {
+    machine::require_linux("the playground")?;
     let root = default_root()
         .ok_or_else(|| Failure::usage("cannot locate the playground: neither $XDG_DATA_HOME nor $HOME is set"))?;
     match what {
@@ -67,7 +69,7 @@ async fn up(context: &Context, args: &UpArgs, root: &Path) -> Result<Exit, Failu
     if context.ui.is_json() {
         context.ui.json(&up_json(root, &done));
     } else {
-        context.ui.data(&up_text(root, &done, named(context)));
+        context.ui.data(&up_text(root, &done));
         if done.kind == UpKind::New {
             let width = context.ui.screen.talk_width();
             context.ui.say(&wrap("", DIFFERENCES, width));
@@ -80,14 +82,7 @@ async fn up(context: &Context, args: &UpArgs, root: &Path) -> Result<Exit, Failu
 const DIFFERENCES: &str = "Playground members are plain processes, not systemd units. They are not masked, and do not restart after a crash or \
     a reboot. A reboot also cancels changes that are scheduled with `--for`.";
 
-/// If there are other clusters, a command without this option would use one of them.
-fn named(context: &Context) -> &'static str {
-    let loaded = settings::load(&context.global, &context.surroundings());
-    let is_other = |name: &&str| *name != layout::CLUSTER;
-    if loaded.is_ok_and(|loaded| loaded.inventory.names().iter().any(is_other)) { " --cluster playground" } else { "" }
-}
-
-fn up_text(root: &Path, done: &Up, named: &str) -> String {
+fn up_text(root: &Path, done: &Up) -> String {
     let members = count(done.state.members().count(), "member");
     let head = match &done.kind {
         UpKind::New => format!("The playground is up: {members}, etcd {}.", done.state.version),
@@ -98,7 +93,8 @@ fn up_text(root: &Path, done: &Up, named: &str) -> String {
     };
     format!(
         "{head}\nFiles: {}\n\nTry:\n  \
-         etcdops{named} health\n  etcdops{named} members\n  etcdops playground down    # stop and delete it",
+         etcdops --cluster playground health\n  etcdops --cluster playground members\n  \
+         etcdops playground down    # stop and delete it",
         root.display(),
     )
 }

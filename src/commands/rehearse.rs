@@ -14,6 +14,7 @@ use self::choice::Rehearsed;
 use self::place::Workspace;
 use crate::base::counted::counted;
 use crate::base::duration::Span;
+use crate::base::machine;
 use crate::base::size::bytes;
 use crate::procedures::recovery::rehearsal::{Rehearsal, SCHEMA};
 use crate::session::act_options::ActOptions;
@@ -50,6 +51,7 @@ pub struct RehearseArgs {
 }
 
 pub async fn run(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure> {
+    machine::require_linux("a rehearsal")?;
     if let Some(folder) = &args.watch {
         return place::watch(folder).await;
     }

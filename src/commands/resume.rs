@@ -43,7 +43,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         if args.write_inventory {
             let settings = context.settings_of(&stored.plan.cluster).await?;
             let transport = context.connect(&settings).await?;
-            inventory_change::after(context, &settings, &transport, &stored.plan, Update::Write).await?;
+            inventory_change::after(context, &settings, &transport, &stored.plan, Update::WriteOnly).await?;
         }
         return Ok(Exit::Done);
     }
@@ -65,7 +65,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         pins::release(context, &stored.plan).await;
         context.ui.say(&adopt::end_in_words(&later));
         if args.write_inventory {
-            inventory_change::after(context, &settings, &transport, &later.plan, Update::Write).await?;
+            inventory_change::after(context, &settings, &transport, &later.plan, Update::WriteOnly).await?;
         }
         return Ok(Exit::Done);
     }

@@ -86,6 +86,11 @@ impl Shelf {
         self.newest(whose, now, |manifest| manifest.is_restorable() || manifest.is_cold())
     }
 
+    /// The backup whose age a monitor reports. It may be one that a restore only uses by name, such as an offline backup of etcd 3.4.
+    pub fn newest_for_monitoring(&self, whose: impl Whose, now: Timestamp) -> Option<&StoredBackup> {
+        self.newest(whose, now, |_| true)
+    }
+
     /// The verified backup of this cluster with the highest revision that was taken before `time`. With the same settings a cluster that begins
     /// again without its data gets the same ID, so the newest backup may hold nothing.
     pub fn furthest(&self, whose: impl Whose, time: Timestamp) -> Option<&StoredBackup> {

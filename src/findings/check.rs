@@ -114,6 +114,7 @@ impl Check {
             | Code::NextStartUnsafe
             | Code::ServiceNotEnabled
             | Code::ServiceNotReady
+            | Code::HostToolsMissing
             | Code::AuthenticationDisabled
             | Code::InventoryMismatch
             | Code::MemberOutsideUnit

@@ -129,6 +129,7 @@ impl Code {
             | Self::MemberUnstarted
             // The planner or the affected action has its own check.
             | Self::HostUnreachable
+            | Self::HostToolsMissing
             | Self::InventoryMismatch
             | Self::MemberNotInInventory
             | Self::MemberListsDiffer

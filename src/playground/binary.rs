@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::{PlaygroundError, failed};
+use crate::cluster::version::ALLOW_ARM64;
 use crate::cluster::version::Version;
 use crate::transport::process;
 
@@ -19,7 +20,7 @@ const BOUND: Duration = Duration::from_secs(20);
 /// An etcd to run, and its version: `given` (a file, or a folder that holds `etcd`), else the first `etcd` on `$PATH`.
 pub async fn find(given: Option<&Path>) -> Result<(PathBuf, Version), PlaygroundError> {
     let program = locate(given)?;
-    let printed = match process::run(&[&program.display().to_string(), "--version"], &[], BOUND).await {
+    let printed = match process::run(&[&program.display().to_string(), "--version"], &[ALLOW_ARM64], BOUND).await {
         Ok(ended) => ended.stdout + &ended.stderr,
         Err(error) => error.to_string(),
     };

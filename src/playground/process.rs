@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 /// A process as the `pid` file of a host's folder names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,22 +83,14 @@ impl RecordedProcess {
     }
 
     /// Sends a signal to this process. `false`: it has ended already.
-    ///
-    /// The handle is taken before the start time is checked, so the signal cannot reach a later process with the same
-    /// number.
     pub(super) fn signal(self, signal: Signal) -> io::Result<bool> {
         let Some(pid) = i32::try_from(self.pid).ok().and_then(Pid::from_raw) else {
             return Ok(false);
         };
-        let handle = match pidfd_open(pid, PidfdFlags::empty()) {
-            Ok(handle) => handle,
-            Err(rustix::io::Errno::SRCH) => return Ok(false),
-            Err(error) => return Err(error.into()),
-        };
         if !self.alive() {
             return Ok(false);
         }
-        match pidfd_send_signal(&handle, signal) {
+        match kill_process(pid, signal) {
             Ok(()) => Ok(true),
             Err(rustix::io::Errno::SRCH) => Ok(false),
             Err(error) => Err(error.into()),

@@ -1,5 +1,6 @@
 //! Why a command did not do what was asked, and the exit code that says whether the cluster was touched.
 
+use crate::base::machine::NeedsLinux;
 use crate::op::CallError;
 use crate::procedures::recovery::planner::HostFault;
 
@@ -187,6 +188,12 @@ impl Failure {
             source = inner.source();
         }
         failure
+    }
+}
+
+impl From<NeedsLinux> for Failure {
+    fn from(error: NeedsLinux) -> Self {
+        Self::refused(format!("cannot run on this machine: {error}")).hint(NeedsLinux::HINT)
     }
 }
 

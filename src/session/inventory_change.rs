@@ -48,6 +48,8 @@ struct InventoryChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Update {
     Write,
+    /// The run has ended earlier, so the write is the only task of this command.
+    WriteOnly,
     Ask,
     /// Show the diff and leave the update as a next step.
     Suggest,
@@ -85,7 +87,7 @@ pub(crate) async fn after(
     plan: &Plan,
     update: Update,
 ) -> Result<Option<NextStep>, Failure> {
-    let (ui, cluster, write) = (&context.ui, &plan.cluster, update == Update::Write);
+    let (ui, cluster, write) = (&context.ui, &plan.cluster, matches!(update, Update::Write | Update::WriteOnly));
     if !changes_members(plan) {
         if write {
             ui.talk("The run changed no members, so the inventory is unchanged.");
@@ -150,6 +152,10 @@ async fn save(
         ("The inventory is read-only for you. Apply the diff above", format!("sudoedit {}", quote(file)))
     };
     let next_step = |text: &str| Some(NextStep { text: text.to_owned(), command: Some(command.clone()) });
+    if update == Update::Write && !is_writable {
+        ui.warn(&format!("{file} is read-only and was not updated"));
+        return Ok(next_step(advice));
+    }
     if update == Update::Suggest
         || update == Update::Ask && !(is_writable && confirms(context, &format!("Update {file} to match?")).await)
     {
@@ -160,9 +166,9 @@ async fn save(
         return Ok(next_step(&format!("{file} changed meanwhile. Update it")));
     }
     match (replace(Path::new(file), edited.as_bytes()), update) {
-        (Ok(()), Update::Write) => ui.talk(&format!("Updated {file}.")),
+        (Ok(()), Update::Write | Update::WriteOnly) => ui.talk(&format!("Updated {file}.")),
         (Ok(()), _) => {}
-        (Err(error), Update::Write) => {
+        (Err(error), Update::Write | Update::WriteOnly) => {
             let advice = if is_writable { "fix the cause, then run" } else { "apply the diff above" };
             let failure = Failure::of(Exit::Failed, &error).cause("The run itself succeeded.");
             return Err(failure.hint(format!("{advice}: {command}")));

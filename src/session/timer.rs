@@ -14,6 +14,7 @@ use super::confirm::confirm_yes_no;
 use super::settings::{GlobalOptions, Settings};
 use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
+use crate::base::machine;
 use crate::base::quote::quote;
 use units::Job;
 use work::{UnitFile, Work};
@@ -74,6 +75,7 @@ pub async fn install(
     (every, words): (Span, Vec<String>),
     options: &ActOptions,
 ) -> Result<Exit, Failure> {
+    machine::require_linux("a systemd timer")?;
     let settings = context.settings().await?;
     if task == TimerTask::Backup {
         unattended::check_password(&settings)?;

@@ -131,7 +131,8 @@ impl Dialer {
         let trusted_ca = tls.trusted_ca(chain).map(Arc::new);
         with_notes(notes, |notes| {
             notes.stage = Stage::Secured;
-            notes.certificate_not_after = certificate.map(|certificate| certificate.not_after);
+            notes.certificate_not_after =
+                certificate.iter().chain(trusted_ca.as_deref()).map(|one| one.not_after).min();
             notes.trusted_ca = trusted_ca;
         });
         let tls = Some((target.host.clone(), tls.own()));

@@ -68,14 +68,15 @@ pub fn watcher(arguments: &[&str]) -> io::Result<Child> {
     command.arg0("etcdops").stdin(Stdio::piped()).kill_on_drop(false).spawn()
 }
 
-/// This path also works if the program's file has been replaced.
+/// This path also works if the program's file has been replaced. Only `rehearse` uses it, which needs Linux.
 const OWN: &str = "/proc/self/exe";
 
 /// Raises the limit of open files and connections as far as allowed: a shell's default is lower.
 pub fn allow_many_files() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-    let wanted = Rlimit { current: maximum, maximum };
+    // macOS has no hard limit, but rejects an unlimited soft one.
+    let wanted = Rlimit { current: maximum.or(Some(10_240)), maximum };
     // If this fails, clusters without a free connection are reported as such.
     let _ = setrlimit(Resource::Nofile, wanted);
 }

@@ -138,10 +138,16 @@ impl Tls {
         Ok(config)
     }
 
-    /// The CA through which a server with this chain is trusted. The handshake does not check its dates.
-    pub fn trusted_ca(&self, chain: &[CertificateDer<'_>]) -> Option<Certificate> {
-        let (leaf, intermediates) = chain.split_first()?;
-        path::verify_server(leaf, intermediates, &self.verifier()?.roots, clock::now()).ok()?
+    /// The first CA to expire on the verified chain of a server. The handshake does not check the dates of the root, so a root that is
+    /// not valid now comes first.
+    pub fn trusted_ca(&self, chain: &[CertificateDer<'static>]) -> Option<Certificate> {
+        let ((leaf, intermediates), roots, now) = (chain.split_first()?, &self.verifier()?.roots, clock::now());
+        let root = path::verify_server(leaf, intermediates, roots, now).ok()??;
+        if intermediates.is_empty() || root.why_not_valid(now).is_some() {
+            return Some(root);
+        }
+        // The verified path is valid now. Another one may be for later.
+        certificate::find_limiting_ca(chain, roots).filter(|ca| ca.why_not_valid(now).is_none()).or(Some(root))
     }
 
     fn verifier(&self) -> Option<&Verifier> {

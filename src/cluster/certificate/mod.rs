@@ -123,6 +123,31 @@ pub fn chain(first: &CertificateDer<'static>, candidates: &[CertificateDer<'stat
     found
 }
 
+/// The CA whose expiry ends the trust in a certificate: the first to expire on the path that lasts longest.
+///
+/// `presented` is the certificate with its intermediate CAs. If it leads to none of `trusted`, the path ends with the last of these.
+pub fn find_limiting_ca(
+    presented: &[CertificateDer<'static>],
+    trusted: &[CertificateDer<'static>],
+) -> Option<Certificate> {
+    /// Limits the number of signatures that a server can make etcdops verify.
+    const LONGEST_CHAIN: usize = 10;
+    let leaf = presented.first().filter(|leaf| !trusted.contains(leaf))?;
+    let mut cas = chain(leaf, &[&presented[..presented.len().min(LONGEST_CHAIN)], trusted].concat()).split_off(1);
+    let top = Certificate::read(cas.last()?)?;
+    let has_trusted = cas.iter().any(|ca| trusted.contains(ca));
+    let ends_path = |ca: &CertificateDer<'static>| {
+        if has_trusted {
+            trusted.contains(ca)
+        } else {
+            Certificate::read(ca).is_some_and(|ca| ca.subject == top.subject)
+        }
+    };
+    cas.sort_by_cached_key(|ca| std::cmp::Reverse(Certificate::read(ca).map(|ca| ca.not_after)));
+    let needed = (1..cas.len()).find(|count| chain(leaf, &cas[..*count]).iter().skip(1).any(ends_path));
+    Certificate::read(&cas[needed.unwrap_or(cas.len()) - 1])
+}
+
 /// Whether this is a root: its own key has signed it.
 pub fn is_self_signed(certificate: &CertificateDer<'_>) -> bool {
     is_signed_by(certificate, certificate)

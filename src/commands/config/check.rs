@@ -69,7 +69,9 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
                 // One that is not valid yet needs the right time, not a renewal.
                 let has_expired = own.as_ref().is_some_and(|own| own.not_after < now);
                 let remedy = if has_expired { "; renew it: etcdops certs renew --client" } else { "" };
-                found.push(match own.and_then(|own| own.why_not_valid(now)) {
+                let expired_ca = material.own_limiting_ca().filter(|ca| ca.not_after < now);
+                let expired_ca = expired_ca.map(|ca| format!("has an expired CA, `{}`", ca.subject.escape_debug()));
+                found.push(match own.and_then(|own| own.why_not_valid(now)).or(expired_ca) {
                     Some(why) => finding(
                         "here",
                         "certificates",
@@ -193,6 +195,10 @@ fn check_service(host: &Host, seen: &ServiceSeen, is_new: bool) -> Vec<Finding> 
     if host.shell == Shell::Local {
         found.clear();
     }
+    found.extend(seen.unmet_requirements.iter().map(|unmet| {
+        let verdict = if unmet.requirement.is_essential() { CheckVerdict::Wrong } else { CheckVerdict::Warning };
+        finding(name, "tools", verdict, format!("{}; install {}", unmet.error, unmet.requirement.name))
+    }));
     if let Some(why) = seen.why_masked() {
         found.push(finding(name, "unit", CheckVerdict::Wrong, why));
         return found;

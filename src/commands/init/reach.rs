@@ -125,7 +125,7 @@ impl Reach<'_> {
         files.finish()?;
         match trust {
             Some(trust) => {
-                self.borrowed.add_ca(draft, &seed.host, trust)?;
+                self.borrowed.add_ca(draft, &seed.host, trust);
                 *observed = look(self.context, draft, self.secrets).await?;
             }
             None => tried.files = Some(format!("No CA was found in etcd's configuration on {}.", seed.host)),
@@ -200,7 +200,7 @@ impl Reach<'_> {
             let Some((certificate, path)) = search.usable(pair, trusted.as_ref(), clock::now()).await else { continue };
             self.ask_for_key(&seed.host, pair.owner, &certificate, &path).await?;
             let key = files.read(&path, LARGEST).await.unwrap_or_default();
-            if self.borrowed.set_client(draft, &seed.host, &certificate, (&path, key))? {
+            if self.borrowed.set_client(draft, &seed.host, &certificate, (&path, key)) {
                 *observed = look(self.context, draft, self.secrets).await?;
                 if !may_lack_certificate(observed) {
                     return Ok(());

@@ -10,7 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::base::clock::now;
 use crate::base::draft::{self, FolderDraft};
 use crate::base::id::RunId;
-use crate::engine::run::operator;
+use crate::base::machine;
 use crate::playground::drill;
 use crate::session::{Exit, Failure};
 use crate::transport::process;
@@ -28,7 +28,7 @@ fn root(folder: &Path) -> PathBuf {
 
 /// Others may share the folder: the name says which machine works in it.
 fn name() -> String {
-    let machine: String = operator::here().machine.chars().take(8).collect();
+    let machine: String = machine::id().chars().take(8).collect();
     format!("rehearsal-{machine}")
 }
 

@@ -9,6 +9,7 @@ mod conditions;
 mod deletions;
 mod facts;
 mod findings;
+mod requirements;
 mod root_role;
 mod services;
 mod skipped;
@@ -72,12 +73,15 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
     }
     builder.build();
     builder.look_at_hosts();
-    let mut misplaced = builder.misplaced(written);
-    if misplaced.is_empty() {
-        misplaced = builder.check_targets(written);
+    let mut unusable_hosts = builder.check_requirements();
+    if unusable_hosts.is_empty() {
+        unusable_hosts = builder.misplaced(written);
+    }
+    if unusable_hosts.is_empty() {
+        unusable_hosts = builder.check_targets(written);
     }
     builder.report_hosts_once();
-    if misplaced.is_empty() {
+    if unusable_hosts.is_empty() {
         builder.check_root_role();
         builder.check_findings();
     }
@@ -87,7 +91,7 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
     }
     let causes: Vec<Refusal> = builder.refusals.iter().filter(|one| one.detail.causes_others).cloned().collect();
     let mut refusals = match &builder.without_peer_url {
-        _ if !misplaced.is_empty() => misplaced,
+        _ if !unusable_hosts.is_empty() => unusable_hosts,
         _ if !causes.is_empty() => causes,
         Some(host) => vec![hosts::missing_peer_url(request.cluster, host)],
         None => std::mem::take(&mut builder.refusals),

@@ -13,6 +13,7 @@ use crate::base::size;
 use crate::findings::Override;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE};
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER, SAME_SERVICE, SERVICE_MOVED};
+use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS};
 use crate::step::condition::Condition;
 use crate::step::condition::kind::{ConditionKind, HostParameter};
 use crate::step::kind::ActionKind;
@@ -56,7 +57,8 @@ pub fn acceptable() -> impl Iterator<Item = (&'static str, String)> {
     let conditions = CONDITIONS.iter().filter(|kind| kind.acceptable).map(|kind| (kind.name, kind.doc()));
     let findings = Override::ALL.into_iter().filter(|guard| !is_acceptable(guard.name()));
     let findings = findings.map(|guard| (guard.name(), guard.requirement().to_owned()));
-    let of_planner = [(SERVICE_MOVED, SAME_SERVICE), (ROOT_ROLE, HAS_ROOT_ROLE), (IDENTITY, SAME_CLUSTER)];
+    let of_planner =
+        [(SERVICE_MOVED, SAME_SERVICE), (ROOT_ROLE, HAS_ROOT_ROLE), (IDENTITY, SAME_CLUSTER), (HOST_TOOLS, HAS_TOOLS)];
     conditions.chain(findings).chain(of_planner.map(|(name, text)| (name, text.to_owned())))
 }
 
@@ -158,7 +160,7 @@ mod tests {
         names.sort_unstable();
         assert_eq!(
             names.join(" "),
-            "backup bootstrap certificates clock data_files data_loss defrag_room disk encryption_key identity listens \
+            "backup bootstrap certificates clock data_files data_loss defrag_room disk encryption_key host_tools identity listens \
              members_listen next_boot next_start peers quorum quota room root_role service_address service_moved strangers terminating v2_data version"
         );
     }

@@ -1,58 +1,73 @@
 //! The operator and the process of a run, and whether such a process still runs.
 
-use std::fs;
-use std::path::Path;
+use std::fs::{self, File, TryLockError};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
+use crate::base::{clock, directory, machine};
 use crate::engine::event::Operator;
 
 /// This process.
 pub fn here() -> Operator {
     let user = ["SUDO_USER", "USER", "LOGNAME"].iter().find_map(|name| std::env::var(name).ok());
-    let user = user.unwrap_or_else(name_of_this_user);
-    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    let who = format!("{}@{}", user.unwrap_or_else(look_up_user), machine::host_name());
     let pid = std::process::id();
-    Operator { who: format!("{user}@{host}"), machine: machine(), pid, pid_started: started(pid).unwrap_or(0) }
+    let pid_started = read_stat(pid).and_then(|stat| start_of(&stat)).unwrap_or_else(hold_process_lock);
+    Operator { who, machine: machine::id(), pid, pid_started }
 }
 
 /// Whether the process of a run still runs. `None`: it ran on another machine, or this account cannot see it.
+///
+/// A process ID may have been reused. Where `/proc` exists, the start time decides, because that also works for processes of other
+/// accounts and of earlier releases. Elsewhere, each process holds a file lock.
 pub fn lives(operator: &Operator) -> Option<bool> {
-    let is_visible = operator.machine == machine() && !is_hidden(operator.pid);
-    is_visible.then(|| started(operator.pid) == Some(operator.pid_started))
+    if operator.machine != machine::id() {
+        None
+    } else if !machine::has_process(operator.pid) {
+        Some(false)
+    } else if machine::has_proc() {
+        Some(start_of(&read_stat(operator.pid)?) == Some(operator.pid_started))
+    } else {
+        is_locked(&lock_path(operator.pid, operator.pid_started))
+    }
 }
 
-/// Whether the process belongs to another user, and `hidepid` hides it.
-fn is_hidden(pid: u32) -> bool {
-    let exists = |pid| rustix::process::test_kill_process(pid) == Err(rustix::io::Errno::PERM);
-    let number = i32::try_from(pid).ok().and_then(rustix::process::Pid::from_raw);
-    number.is_some_and(exists) && fs::read(format!("/proc/{pid}/stat")).is_err()
+/// The file is empty, and is left for the system to delete with other temporary files.
+fn lock_path(pid: u32, started: u64) -> PathBuf {
+    std::env::temp_dir().join(format!("etcdops-{pid}-{started}.lock"))
 }
 
-/// The name in `/etc/passwd`, or the number.
-fn name_of_this_user() -> String {
-    let number = rustix::process::getuid().as_raw().to_string();
-    let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
-    let mut fields = users.lines().map(|line| line.split(':').collect::<Vec<_>>());
-    let own = fields.find(|fields| fields.get(2) == Some(&number.as_str()));
-    own.and_then(|fields| fields.first().map(|name| (*name).to_owned())).unwrap_or(number)
+/// Locks a file until this process exits, and returns the start time in its name.
+fn hold_process_lock() -> u64 {
+    static HELD: OnceLock<(u64, Option<File>)> = OnceLock::new();
+    let (started, _) = HELD.get_or_init(|| {
+        let started = clock::now().as_microsecond().unsigned_abs();
+        // Without the file, other processes report the state of the run as unknown.
+        let file = directory::create_new(&lock_path(std::process::id(), started)).ok();
+        (started, file.filter(|file| file.lock().is_ok()))
+    });
+    *started
 }
 
-/// The ID of this machine, or of its boot: in containers `/etc/machine-id` is often empty.
-fn machine() -> String {
-    let id = first_text(&["/etc/machine-id", "/proc/sys/kernel/random/boot_id"].map(Path::new));
-    id.unwrap_or_else(|| "unknown".to_owned())
+fn is_locked(path: &Path) -> Option<bool> {
+    match directory::open(path).ok()?.try_lock_shared() {
+        Ok(()) => Some(false),
+        Err(TryLockError::WouldBlock) => Some(true),
+        Err(TryLockError::Error(_)) => None,
+    }
 }
 
-/// The text of the first file that has any.
-fn first_text(files: &[&Path]) -> Option<String> {
-    let texts = files.iter().filter_map(|file| fs::read_to_string(file).ok());
-    texts.map(|text| text.trim().to_owned()).find(|text| !text.is_empty())
+fn look_up_user() -> String {
+    let name = uzers::get_current_username();
+    name.map_or_else(|| uzers::get_current_uid().to_string(), |name| name.to_string_lossy().into_owned())
 }
 
-/// When a running process was started, in clock ticks since boot (field 22 of `/proc/PID/stat`).
-fn started(pid: u32) -> Option<u64> {
-    start_of(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
+fn read_stat(pid: u32) -> Option<String> {
+    fs::read_to_string(format!("/proc/{pid}/stat")).ok()
 }
 
+/// The start time in clock ticks since boot.
+///
 /// `None` for a dead process. Its entry remains, in state Z or X, until its parent waits for it, which in a container may never happen.
 fn start_of(stat: &str) -> Option<u64> {
     let mut after_name = stat[stat.rfind(')')? + 1..].split_whitespace();
@@ -62,17 +77,7 @@ fn start_of(stat: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{first_text, here, lives, start_of};
-    use crate::base::files::write_private;
-
-    #[test]
-    fn an_empty_machine_id_does_not_count() {
-        let folder = tempfile::tempdir().unwrap();
-        let (empty, boot) = (folder.path().join("machine-id"), folder.path().join("boot_id"));
-        write_private(&empty, b"\n").unwrap();
-        write_private(&boot, b"1f2e\n").unwrap();
-        assert_eq!(first_text(&[&empty, &boot]).as_deref(), Some("1f2e"));
-    }
+    use super::{here, lives, start_of};
 
     #[test]
     fn a_killed_process_that_is_still_listed_is_dead() {

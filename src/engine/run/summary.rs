@@ -118,8 +118,11 @@ fn backup((call, _, output): &Made<'_>) -> Option<RunBackup> {
 
 /// Whether a recovery leaves the call's host out on purpose.
 fn is_abandoned(plan: &Plan, call: &PlannedCall) -> bool {
-    let hosts = plan.parameters.get("without").and_then(Value::as_array);
-    hosts.is_some_and(|hosts| hosts.iter().any(|host| host.as_str() == call.host.as_deref()))
+    let is_listed = |parameter: &str| {
+        let hosts = plan.parameters.get(parameter)?.as_array()?;
+        Some(hosts.iter().any(|host| host.as_str() == call.host.as_deref()))
+    };
+    is_listed("without") == Some(true) || plan.parameters.contains_key("backup") && is_listed("members") == Some(false)
 }
 
 fn fences(call: &PlannedCall) -> bool {

@@ -16,7 +16,7 @@ impl ServiceManager for Detected {
             "if [ -d /var/lib/rancher/k3s/server/db/etcd ] || [ -d /var/lib/rancher/rke2/server/db/etcd ]; then\n",
             "systemctl -q is-active \"$unit.service\" 2>/dev/null || is_other=yes\n",
             include_str!("k3s.sh"),
-            "elif [ -d /etc/kubernetes ] || [ -d /var/lib/kubelet ]; then\n",
+            "elif may_have_kubelet; then\n",
             include_str!("kubelet.sh"),
             include_str!("static_pod.sh"),
             "find_manifests\n! has_pod || systemctl -q is-active \"$unit.service\" 2>/dev/null || is_other=yes\nfi\n",

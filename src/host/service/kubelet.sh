@@ -1,16 +1,46 @@
 # kubelet and its static pods.
-kubelet_flag() { tr '\0' '\n' <"/proc/$kubelet/cmdline" | sed -n "/^--*$1\$/ { n; p; }; s/^--*$1=//p" | tail -n 1; }
-# Sets $kubelet to its PID, $manifests to its directory of manifests, and $aside to the directory for those that etcdops has moved.
+# Reads the flags of the running kubelet that name its directories.
+read_kubelet_flags() {
+  while IFS='=' read -r kubelet_key kubelet_value; do
+    case $kubelet_key in
+      pod-manifest-path) manifest_path_flag=$kubelet_value ;;
+      config) kubelet_config=$kubelet_value ;;
+      config-dir) kubelet_drop_ins=$kubelet_value ;;
+      root-dir) kubelet_root=$kubelet_value ;;
+      cert-dir) kubelet_certificate=$kubelet_value/kubelet-client-current.pem ;;
+    esac
+  done <<END
+$(tr '\0' '\n' <"/proc/$kubelet/cmdline" | awk 'sub(/^--?/, "") { flag = $0; if (/=/) { print; flag = "" }; next } flag != "" { print flag "=" $0; flag = "" }')
+END
+}
+# Prints `KEY=VALUE` for the directories in the YAML or JSON configuration file $1.
+print_kubelet_settings() {
+  awk '{ sub(/(^|[ \t])#.*/, ""); gsub(/["'\''\r]/, "")
+    while (match($0, /(staticPodPath|podLogsDir) *: *[^ ,}]+/)) { found = substr($0, RSTART, RLENGTH); $0 = substr($0, RSTART + RLENGTH); sub(/ *: */, "=", found); print found }
+  }' "$1" 2>/dev/null
+}
+# Reads kubelet's configuration file, and then its drop-ins in the order in which they override it.
+read_kubelet_config() {
+  while IFS='=' read -r kubelet_key kubelet_value; do
+    case $kubelet_value in /*) ;; *) kubelet_value=${kubelet_config%/*}/$kubelet_value ;; esac
+    case $kubelet_key in staticPodPath) manifests=$kubelet_value ;; podLogsDir) pod_logs_dir=${kubelet_value%/} ;; esac
+  done <<END
+$(print_kubelet_settings "$kubelet_config"
+  [ -z "$kubelet_drop_ins" ] || find "$kubelet_drop_ins/" -name '*.conf' ! -type d 2>/dev/null | sort | while IFS= read -r f; do print_kubelet_settings "$f"; done)
+END
+}
+# Sets $kubelet to its PID, the variables for its directories, and $aside to the directory for the manifests that etcdops has moved.
 find_kubelet() {
-  manifests='' kubelet_config=''
+  manifests=/etc/kubernetes/manifests pod_logs_dir=/var/log/pods kubelet_root=/var/lib/kubelet manifest_path_flag='' kubelet_drop_ins=''
+  kubelet_config=/var/lib/kubelet/config.yaml kubelet_certificate=/var/lib/kubelet/pki/kubelet-client-current.pem
   # Its flags decide which manifests root reads and moves.
   kubelet=
   for candidate in $(pids_named kubelet); do
     [ -n "$kubelet" ] || [ "$(process_uid "$candidate")" != 0 ] || kubelet=$candidate
   done
-  if [ -n "$kubelet" ]; then manifests=$(kubelet_flag pod-manifest-path) kubelet_config=$(kubelet_flag config); fi
-  [ -n "$manifests" ] || manifests=$(sed -n 's/^ *"\{0,1\}staticPodPath"\{0,1\}: *["'\'']\{0,1\}\([^"'\''#, ]*\).*/\1/p' "${kubelet_config:-/var/lib/kubelet/config.yaml}" 2>/dev/null | tail -n 1)
-  manifests=${manifests:-/etc/kubernetes/manifests}
+  [ -z "$kubelet" ] || read_kubelet_flags
+  read_kubelet_config
+  manifests=${manifest_path_flag:-$manifests}
   manifests=${manifests%/}
   aside=$manifests.etcdops
   # $aside must be on the same file system, so that moving a manifest is a rename and never leaves half a file.
@@ -26,7 +56,7 @@ manifests_of() {
 manifest_flag() { sed -n 's/^[^#]*--'"$1"'=\([^"'\'' ]*\).*/\1/p' "$2" | tail -n 1; }
 # Reports the etcd endpoints of an API server that is a static pod, also while etcdops holds its manifest.
 api_server_facts() {
-  [ "$init" = systemd ] && { [ -d /etc/kubernetes ] || [ -d /var/lib/kubelet ]; } || return 0
+  [ "$init" = systemd ] && may_have_kubelet || return 0
   find_kubelet
   [ -n "$kubelet" ] || return 0
   api_manifest=$(manifests_of kube-apiserver "$manifests"/* "$aside"/control-plane/* | head -n 1)
@@ -36,7 +66,7 @@ api_server_facts() {
 in_static_pod() {
   pod_uid=$(sed -n 's/.*kubepods.*pod\([0-9a-f]\{32\}\).*/\1/p' "/proc/$1/cgroup" 2>/dev/null | head -n 1)
   [ -n "$pod_uid" ] || return 1
-  for pod_dir in /var/log/pods/*_"$pod_uid"; do [ ! -d "$pod_dir" ] || return 0; done
+  for pod_dir in "$pod_logs_dir"/*_"$pod_uid"; do [ ! -d "$pod_dir" ] || return 0; done
   return 1
 }
 # Whether any pod runs the binary $1. The kernel keeps 15 characters of a process's name.
@@ -58,7 +88,7 @@ kubelet_is_up() { grep -sqx kubelet "/proc/$(systemctl show kubelet.service -p M
 restart_kubelet() {
   systemctl -q is-active kubelet.service 2>/dev/null || return 0
   # kubelet keeps running with an expired certificate, but does not start with one.
-  kubelet_certificate=/var/lib/kubelet/pki/kubelet-client-current.pem
+  kubelet_certificate=${kubelet_certificate:-$(find_kubelet; echo "$kubelet_certificate")}
   if [ -e "$kubelet_certificate" ] && command -v openssl >/dev/null; then
     openssl x509 -noout -checkend 60 -in "$kubelet_certificate" >/dev/null 2>&1 || return 0
   fi

@@ -16,6 +16,7 @@ pub mod log_level;
 mod moved;
 mod peer_link;
 mod process;
+pub mod requirements;
 mod seen;
 pub mod signs;
 mod standalone;

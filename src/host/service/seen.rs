@@ -98,6 +98,7 @@ pub struct ServiceSeen {
     pub installed: BTreeMap<String, u64>,
     /// Those of `curl`, `openssl` and `bash` that are on PATH.
     pub programs: Vec<String>,
+    pub unmet_requirements: Vec<super::requirements::UnmetRequirement>,
     /// The fence is in place and prevents a start.
     pub fenced: bool,
     /// Active overrides of etcdops: name → settings.
@@ -122,6 +123,8 @@ pub struct ServiceSeen {
     pub traces: super::Traces,
     /// The last error of kubelet about etcd's static pod, if that pod has no process.
     pub kubelet_reason: Option<String>,
+    /// kubelet's `podLogsDir`, if etcd is a static pod.
+    pub pod_logs_dir: Option<String>,
     /// The `--etcd-servers` of a Kubernetes API server that is a static pod on this host.
     pub api_server_endpoints: Vec<String>,
     /// New connections from this host to other members. Only `InspectWithLinks` tests them.

@@ -42,12 +42,15 @@ impl ServiceManager for StaticPod {
         } else {
             config.lacks = vec![home(&format!("{aside}/etcd.yaml"), &aside)];
         }
+        seen.pod_logs_dir = records.filled("pod_logs_dir");
         read_state(seen, records, config.live);
         config
     }
 
     fn typed(&self, _host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
-        Some(typed(fence, intent, seen.and_then(|seen| seen.unit_file.as_deref()).unwrap_or(DEFAULT_MANIFEST)))
+        let manifest = seen.and_then(|seen| seen.unit_file.as_deref()).unwrap_or(DEFAULT_MANIFEST);
+        let logs = seen.and_then(|seen| seen.pod_logs_dir.as_deref()).unwrap_or("/var/log/pods");
+        Some(typed(fence, intent, manifest, logs))
     }
 
     fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
@@ -59,7 +62,7 @@ impl ServiceManager for StaticPod {
     }
 
     fn log_command(&self, _host: &Host, _since: &str, _until: &str) -> String {
-        "less /var/log/pods/*_etcd-*/etcd/*.log".to_owned()
+        "crictl logs $(crictl ps -a -q --latest --name '^etcd$')".to_owned()
     }
 
     fn lacks(&self, action: &str, _seen: &ServiceSeen) -> Option<String> {
@@ -180,7 +183,7 @@ fn sed(script: &str, path: &str, aside: &str) -> String {
 }
 
 /// The commands to type.
-fn typed(fence: &str, intent: Intent<'_>, path: &str) -> Vec<String> {
+fn typed(fence: &str, intent: Intent<'_>, path: &str, logs: &str) -> Vec<String> {
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
     let aside = format!("{folder}.etcdops");
     let out = || {
@@ -194,7 +197,7 @@ fn typed(fence: &str, intent: Intent<'_>, path: &str) -> Vec<String> {
     match intent {
         Intent::Inspect => vec!["pgrep -ax etcd".to_owned()],
         Intent::ReadConfig => vec![join(["cat", path])],
-        Intent::Log { lines } => vec![format!("tail -n {lines} /var/log/pods/*_etcd-*/etcd/*.log")],
+        Intent::Log { lines } => vec![format!("tail -n {lines} {}/*_etcd-*/etcd/*.log", join([logs]))],
         Intent::Start { unfence, .. } => {
             let unfence = unfence.then(|| join(["rm", "-f", fence]));
             unfence.into_iter().chain([back]).collect()

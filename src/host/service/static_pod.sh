@@ -52,7 +52,7 @@ manifest() {
   [ -n "$in$out" ] || fail missing "no manifest in $manifests runs etcd"
   [ -n "$kubelet" ] || fail refused "kubelet does not run, and nothing else starts and stops etcd here: systemctl start kubelet"
 }
-pod_logs() { for f in /var/log/pods/*_"${pod:-etcd}"-*/*/*.log; do [ ! -f "$f" ] || sed -E 's/^([^ ]+) std(out|err) [FP] /\1 /' "$f"; done; }
+pod_logs() { for f in "$pod_logs_dir"/*_"${pod:-etcd}"-*/*/*.log; do [ ! -f "$f" ] || sed -E 's/^([^ ]+) std(out|err) [FP] /\1 /' "$f"; done; }
 keep_log() {
   private_dir "$root"
   (umask 077; pod_logs | tail -c 16777216 >"$last_log.new"; [ ! -s "$last_log.new" ] || mv -f "$last_log.new" "$last_log"; rm -f "$last_log.new") 2>/dev/null
@@ -90,8 +90,8 @@ put_in() {
   n=0
   # The start restarts kubelet then, so there is nothing to wait for.
   ! plane_is_stopped || n=50
-  for old in $(ls -d /var/log/pods/*_"${pod:-etcd}"-* 2>/dev/null); do
-    while [ $n -lt 50 ] && [ -d "/var/lib/kubelet/pods/${old##*_}" ]; do n=$((n + 1)); sleep 0.1; done
+  for old in $(ls -d "$pod_logs_dir"/*_"${pod:-etcd}"-* 2>/dev/null); do
+    while [ $n -lt 50 ] && [ -d "$kubelet_root/pods/${old##*_}" ]; do n=$((n + 1)); sleep 0.1; done
   done
   # The link is broken since the last boot.
   [ -z "$link" ] || try rm -f -- "$link"
@@ -137,7 +137,7 @@ is_down() {
 plane_is_stopped() { [ -d "$aside/control-plane" ]; }
 is_stopping() {
   ! is_down || return 0
-  newest=$(ls -t /var/log/pods/*_"${pod:-etcd}"-*/*/*.log 2>/dev/null | head -n 1)
+  newest=$(ls -t "$pod_logs_dir"/*_"${pod:-etcd}"-*/*/*.log 2>/dev/null | head -n 1)
   tail -n 100 -- "$newest" 2>/dev/null | grep -qE 'received (terminated )?signal'
 }
 # kubelet stops no pod before it has reached an API server, nor while it waits for one. Without the restart, it might start etcd again.
@@ -150,7 +150,7 @@ signal_etcd() {
 # A new log counts too, because etcd may have exited at once.
 has_started() {
   find_etcd
-  [ -n "$pid" ] || [ -n "$(find /var/log/pods/*_"${pod:-etcd}"-* -name '*.log' -newermt "@$1" 2>/dev/null)" ]
+  [ -n "$pid" ] || [ -n "$(find "$pod_logs_dir"/*_"${pod:-etcd}"-* -name '*.log' -newermt "@$1" 2>/dev/null)" ]
 }
 # The API server crashes while etcd is down, so it probably is in a back-off of up to 5 minutes.
 api_server_is_down() { manifests_of kube-apiserver "$manifests"/* >/dev/null && ! pod_runs kube-apiserver; }
@@ -230,6 +230,7 @@ facts() {
   put kind static-pod
   put manifests "$manifests"
   put aside "$aside"
+  put pod_logs_dir "$pod_logs_dir"
   put kubelet "${kubelet:+yes}"
   put linked "${link:+yes}"
   put changed "${later:+yes}"

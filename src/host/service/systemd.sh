@@ -6,8 +6,14 @@ fence=
 [ ! -e "$fence_conf" ] || fence=$(sed -n 's/^AssertPathExists=!//p' "$fence_conf")
 fence=${fence:-$root/$cluster.fenced}
 fenced() { [ -e "$fence_conf" ] && [ -e "$fence" ]; }
-show() { systemctl show "$unit.service" -p "$1" --value 2>/dev/null; }
-exists() { [ "$(show LoadState)" = loaded ] || fail missing "there is no unit $unit.service on this host"; }
+# A failed query prints `unknown`, which must not be taken for a stopped unit.
+show() { systemctl show "$unit.service" -p "$1" --value 2>/dev/null || echo unknown; }
+# Sets $shown to the unit's properties $@. Only on a host without systemd does a failed query mean that there is no unit.
+query_unit() {
+  shown=$(systemctl show "$unit.service" "$@" 2>/dev/null) || ! uses_systemd ||
+    fail missing "systemctl show failed: $(systemctl show "$unit.service" "$@" 2>&1 >/dev/null | head -n 1)"
+}
+exists() { query_unit -p LoadState --value; [ "$shown" = loaded ] || fail missing "there is no unit $unit.service on this host"; }
 op_reload() { reload; }
 reload() { try systemctl daemon-reload; }
 # Removes the time limit for a start. Type=notify waits for quorum, and the default limit of 90 s would kill a member that receives a big database.
@@ -17,8 +23,14 @@ take_time() {
   try mkdir -p "$drop_in"
   printf '[Service]\nTimeoutStartSec=infinity\n' >"$drop_in/zz-etcdops-start.conf" || fail disk-full "cannot write $drop_in"
 }
+# With the argument `timer`, it first waits for the start that a timer has requested. An active run restores the limit itself.
 end_patience() {
   [ -e "$drop_in/zz-etcdops-start.conf" ] || return 0
+  if [ "${1:-}" = timer ]; then
+    while :; do case $(show Job) in '' | 0) break ;; esac; sleep 0.5; done
+    find_marker
+    [ ! -s "$marker" ] || return 0
+  fi
   case $(show ActiveState) in active | inactive | failed) ;; *) return 0 ;; esac
   rm -f "$drop_in/zz-etcdops-start.conf"
   rmdir "$drop_in" 2>/dev/null
@@ -27,9 +39,10 @@ end_patience() {
 # Reads the unit's state from systemd with one query.
 known() {
   load= limit= drop_ins=
+  query_unit -p LoadState -p TimeoutStartUSec -p DropInPaths
   set -f; IFS='
 '
-  for l in $(systemctl show "$unit.service" -p LoadState -p TimeoutStartUSec -p DropInPaths 2>/dev/null); do
+  for l in $shown; do
     case $l in LoadState=*) load=${l#*=} ;; TimeoutStartUSec=*) limit=${l#*=} ;; DropInPaths=*) drop_ins=${l#*=} ;; esac
   done
   unset IFS; set +f
@@ -74,6 +87,8 @@ op_stop() {
   return 0
 }
 op_fence() {
+  # A fence that cannot be verified is not written.
+  query_unit -p LoadState --value
   private_dir "$root"
   try mkdir -p "${fence_conf%/*}"
   printf 'since %s\n' "$(date -u +%Y-%m-%dT%H:%M:%SZ)" >"$fence" || fail disk-full "cannot write $fence"
@@ -87,7 +102,7 @@ op_fence() {
   # From here on nothing can start etcd. A start that is requested while it stops cancels the stop and is then refused, so the stop is repeated.
   n=0
   while :; do
-    case $(show ActiveState) in active | activating | reloading | deactivating) ;; *) break ;; esac
+    case $(show ActiveState) in inactive | failed) break ;; esac
     [ $n -lt 300 ] || fail refused "$unit.service does not stop: $said"
     # etcd may wait up to a quarter of an hour before it ends (seen up to 3.5.35), if it has queried the version of a member that then lost its power.
     # Killing it is safe, because everything that it has acknowledged is on the disk.
@@ -207,7 +222,7 @@ behind_mask() {
 }
 # Reports everything that decides the state and the settings of etcd.
 facts() {
-  shown=$(systemctl show "$unit.service" -p LoadState -p ActiveState -p SubState -p InvocationID -p MainPID -p FragmentPath -p DropInPaths -p User -p Environment -p EnvironmentFiles -p ExecStart -p UnitFileState -p ExecMainStatus -p ExecMainCode -p NRestarts -p Job -p NeedDaemonReload -p Names -p ExecStartPre -p StateDirectory -p InactiveExitTimestampMonotonic)
+  query_unit -p LoadState -p ActiveState -p SubState -p InvocationID -p MainPID -p FragmentPath -p DropInPaths -p User -p Environment -p EnvironmentFiles -p ExecStart -p UnitFileState -p ExecMainStatus -p ExecMainCode -p NRestarts -p Job -p NeedDaemonReload -p Names -p ExecStartPre -p StateDirectory -p InactiveExitTimestampMonotonic
   put show "$shown"
   fragment= drop_ins= files= before= state= sub= line= begun= stale= restarts= hidden=
   set -f; IFS='

@@ -9,15 +9,25 @@ again_armed() {
   return 1
 }
 disarm_again() { systemctl stop "$(again_unit).timer" 2>/dev/null; return 0; }
-renew_again() { systemctl restart "$(again_unit).timer" 2>/dev/null; return 0; }
+# The last line of the script has the uptime from which its delay counts. Until the delay is over, the script exits and the timer runs it again.
+stamp_again() { read -r uptime _ </proc/uptime && echo "#${uptime%.*}"; }
+# The restart renews a timer that an earlier release has armed.
+renew_again() { { stamp_again >>"$ours/start-again.sh"; systemctl restart "$(again_unit).timer"; } 2>/dev/null; return 0; }
+print_again_script() {
+  echo 'stamp=$(tail -n 1 "$0"); read -r uptime _ </proc/uptime'
+  echo '[ $((${uptime%.*} - ${stamp#?})) -ge '"$again"' ] || exit 0'
+  printf '%s\n' "systemctl stop $(again_unit).timer" "judged=$(settings_digest)" "$start_script" 'end_patience timer'
+  stamp_again
+}
 # Arms the start after a temporary stop. It is armed before the stop, so that etcd starts again even if the bastion is lost. It replaces the timer of
 # an earlier stop.
 arm_again() {
   disarm_again
   [ "$again" != 0 ] || return 0
   try mkdir -p "$ours"
-  { echo "judged=$(settings_digest)"; printf '%s' "$start_script"; } >"$ours/start-again.sh" || fail disk-full "cannot write $ours/start-again.sh"
-  try systemd-run --quiet --collect --unit="$(again_unit)" --on-active="${again}s" --timer-property=AccuracySec=1s /bin/sh "$ours/start-again.sh"
+  systemctl stop "$(again_unit).service" 2>/dev/null
+  print_again_script >"$ours/start-again.sh" || fail disk-full "cannot write $ours/start-again.sh"
+  start_timer "$(again_unit)" "$again" --on-unit-inactive=5s /bin/sh "$ours/start-again.sh"
 }
 left_behind() {
   for f in "$ours"/*.settings; do [ ! -e "$f" ] || { f=${f##*/}; put override "${f%.settings}"; }; done
@@ -30,9 +40,9 @@ op_arm_lease() {
   try mkdir -p "$ours"
   lease=$(lease_unit)
   systemctl stop "$lease.timer" "$lease.service" 2>/dev/null
-  ( umask 077; lease_text >"$ours/$name.lease.sh" ) || fail disk-full "cannot write $ours/$name.lease.sh"
+  ( umask 077; { echo "systemctl stop $lease.timer"; lease_text; } >"$ours/$name.lease.sh" ) || fail disk-full "cannot write $ours/$name.lease.sh"
   date -u -d "@$(( $(date +%s) + after ))" +%Y-%m-%dT%H:%M:%SZ >"$ours/$name.lease"
-  try systemd-run --quiet --collect --unit="$lease" --on-active="${after}s" --timer-property=AccuracySec=1s -p KillMode=process /bin/sh "$ours/$name.lease.sh"
+  start_timer "$lease" "$after" -p KillMode=process /bin/sh "$ours/$name.lease.sh"
 }
 op_disarm_lease() {
   lease=$(lease_unit)

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::script::{Script, Values};
 use super::{HostPrompt, Op, Query};
 use crate::base::frame::Frame;
-use crate::cluster::certificate::Certificate;
+use crate::cluster::certificate::{Certificate, all, find_limiting_ca};
 use crate::cluster::host::Host;
 use crate::findings::Check;
 use crate::host::service::{ServiceSeen, titled};
@@ -43,6 +43,18 @@ pub struct CertificatesSeen {
     pub files: Vec<CertificateSeen>,
     /// Certificates and keys that etcd itself cannot use, each with the cause and the fix.
     pub unusable: Vec<(String, String)>,
+}
+
+impl CertificatesSeen {
+    /// The earliest expiry on the chain of one of the files.
+    pub fn chain_expiry(&self, file: &CertificateSeen) -> Timestamp {
+        if file.setting.ends_with("ca-file") {
+            return file.not_after;
+        }
+        let setting = if file.setting.starts_with("peer-") { "peer-trusted-ca-file" } else { "trusted-ca-file" };
+        let bundle = self.files.iter().find(|one| one.setting == setting).map(|one| all(&one.pem)).unwrap_or_default();
+        find_limiting_ca(&all(&file.pem), &bundle).map_or(file.not_after, |ca| ca.not_after.min(file.not_after))
+    }
 }
 
 /// One file of certificates. If it contains several, the dates are those of the one that counts: the server's own, or a valid authority if

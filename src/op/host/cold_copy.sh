@@ -1,6 +1,9 @@
 # A copy of the data directory of a stopped member: one archive, which gets its name when it is whole.
 still_stopped() {
-  case $(run_state) in active* | activating* | reloading*) fail refused "etcd runs: a copy of it would be torn" ;; esac
+  case $(run_state) in
+    active* | activating* | reloading*) fail refused "etcd runs: a copy of it would be torn" ;;
+    unknown*) fail refused "cannot verify that etcd is stopped: systemctl show failed" ;;
+  esac
 }
 # The timer that starts etcd again counts from the end of the copy, however long that takes, even if no other process is left to start it.
 keep_stopped() {

@@ -36,8 +36,8 @@ EOF
   # A change that fills the disk needs room to say so.
   head -c 16384 /dev/zero 2>/dev/null >"$dir/reserve"
   try touch "$dir/started"
-  if [ "$init" = systemd ] && [ -d /run/systemd/system ] && [ "$(id -u)" = 0 ]; then
-    said=$(systemd-run --quiet --collect --unit="$job" -p KillMode=process -p Type=exec -- /bin/sh "$dir/runner" "$root/$run/lock" "$dir" 2>&1) || {
+  if uses_systemd && [ "$(id -u)" = 0 ]; then
+    said=$(systemd-run --quiet --collect --unit="$job" -p KillMode=process -- /bin/sh "$dir/runner" "$root/$run/lock" "$dir" 2>&1) || {
       rm -f "$dir/started"
       fail refused "systemd-run: $said"
     }

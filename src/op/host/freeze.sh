@@ -16,5 +16,5 @@ remind() {
   [ -n "$after" ] && [ "$init" = systemd ] && [ "$(id -u)" = 0 ] || return 0
   ! systemctl -q is-active "$reminder.timer" || return 0
   text="etcdops: configuration management of $(uname -n) is still frozen by run $run, for longer than the ${after} s that it meant to; etcdops resume $run, or etcdops runs abandon $run"
-  try systemd-run --quiet --collect --unit="$reminder" --on-active="${after}s" --on-unit-active=1h --timer-property=AccuracySec=1s /bin/sh -c 'if [ -e "$1" ]; then logger -p user.crit -t etcdops -- "$2"; wall "$2" 2>/dev/null; else systemctl stop "$3.timer"; fi' sh "$frozen" "$text" "$reminder"
+  start_timer "$reminder" "$after" --on-unit-active=1h /bin/sh -c 'if [ -e "$1" ]; then logger -p user.crit -t etcdops -- "$2"; wall "$2" 2>/dev/null; else systemctl stop "$3.timer"; fi' sh "$frozen" "$text" "$reminder"
 }

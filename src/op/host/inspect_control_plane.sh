@@ -26,13 +26,13 @@ report_readyz() {
   response=$(get_readyz '' '')
   if is_denied "$response"; then
     retry_with "$(manifest_flag kubelet-client-certificate "$api_manifest")" "$(manifest_flag kubelet-client-key "$api_manifest")"
-    retry_with /var/lib/kubelet/pki/kubelet-client-current.pem /var/lib/kubelet/pki/kubelet-client-current.pem
+    retry_with "$kubelet_certificate" "$kubelet_certificate"
   fi
   printf '%s' "$response" | pute readyz
 }
 report_why_down() {
   kubelet_error kube-apiserver | pute kubelet_error
-  newest=$(find /var/log/pods/*_kube-apiserver-* -name '*.log' -printf '%T@ %p\n' 2>/dev/null | sort -n | tail -n 1)
+  newest=$(find "$pod_logs_dir"/*_kube-apiserver-* -name '*.log' -printf '%T@ %p\n' 2>/dev/null | sort -n | tail -n 1)
   [ -z "$newest" ] || tail -n 1 -- "${newest#* }" | cut -d' ' -f4- | cut -c1-400 | pute last_line
 }
 op_inspect_control_plane() {

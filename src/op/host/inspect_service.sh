@@ -87,13 +87,13 @@ ${size#* }"
 on_path() { IFS=:; for d in $PATH; do [ -f "$d/$1" ] && [ -x "$d/$1" ] && { at=$d/$1; break; }; done; unset IFS; }
 # The program may belong to etcd's account, so it does not run as root: it could be anything that this account has put there.
 as_etcd() {
-  if [ -z "$runs_as" ] || [ "$(id -u)" != 0 ]; then "$@"; return; fi
+  if ! switches_user; then "$@"; return; fi
   own=$(id -g -- "$runs_as") || { setpriv --no-new-privs --reuid=65534 --regid=65534 --clear-groups "$@"; return; }
   setpriv --no-new-privs --reuid="$runs_as" --regid="$own" --init-groups "$@"
 }
 tell_versions() {
   {
-    [ "${1##*/}" != etcd ] || as_etcd "$1" --version | head -n 1 &
+    [ "${1##*/}" != etcd ] || as_etcd env ETCD_UNSUPPORTED_ARCH=arm64 "$1" --version | head -n 1 &
     "$etcdutl" version | head -n 1 &
     env -u ETCDCTL_API "$etcdctl" version | grep -i 'etcdctl version' || "$etcdctl" --version | head -n 1 &
     wait
@@ -191,6 +191,9 @@ v2_entries() {
 }
 # The first search drops the zeros that fill most of a WAL file, for which -P is slow.
 v2_matches() { LC_ALL=C grep -zaE '(GET|PUT|POST|DELETE|SYNC)'"$(printf '\032')" "$1" | LC_ALL=C grep -zaoP '\x10[^\x00]{1,5}\x18[^\x00]{1,10}\x22[^\x00]{1,3}\x08[\x80-\xff]{1,9}[\x01-\x7f]\x12[\x03-\x06](QGET|GET|PUT|POST|DELETE|SYNC)\x1a[^\x00]{0,40}' | tail -c 65536; }
+# Reports requirement $1 if the command $2 fails.
+probe_tool() { said=$(eval "$2" 2>&1 >/dev/null) || put unmet_requirement "$1$nl$said"; }
+switches_user() { [ -n "$runs_as" ] && [ "$(id -u)" = 0 ]; }
 # The kernel takes a while to list its listeners, so this runs in parallel.
 op_inspect() {
   # Listening sockets, then the addresses of the host, unless etcd may listen on others, too.
@@ -205,6 +208,7 @@ inspect() {
   needs=$nl; start_dirs=; server=; fragment=; engine=
   facts
   [ -z "${peer_urls:-}" ] || start_probes
+  eval "${tool_probes:-}"
   running "$pid"
   [ "${pid:-0}" = 0 ] || text="$text
 $({ tr '\0' '\n' <"/proc/$pid/environ"; tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/dev/null)"
@@ -241,4 +245,5 @@ $(cat "$f")"; }
   for f in "$ours"/*.lease; do [ ! -e "$f" ] || { n=${f##*/}; put lease "${n%.lease} $(cat "$f")"; }; done
   ! again_armed || put starts_again yes
   [ "${with_leftovers:-}" != yes ] || all_leftovers own | pute leftovers
+  put inspected yes
 }

@@ -5,6 +5,7 @@ why_ended() {
 # Names, sizes and change times of the files in the folder `member` and its log; nothing is written or locked.
 op_list() {
   need_find
+  put machine "$(uname -m)"
   put data_files "$(find -L "$member/snap" -maxdepth 1 -type f -printf '%s %f\n' 2>/dev/null)"
   # The newest raft snapshot is sent, too: it decides which part of the log is read.
   for f in "$member"/snap/*.snap; do :; done

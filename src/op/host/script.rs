@@ -59,7 +59,7 @@ impl Script {
     }
 
     /// An empty value if there is none.
-    pub(super) fn maybe(self, name: &'static str, value: Option<impl Display>) -> Self {
+    pub(crate) fn maybe(self, name: &'static str, value: Option<impl Display>) -> Self {
         self.with(name, value.map_or_else(String::new, |value| value.to_string()))
     }
 }

@@ -13,7 +13,7 @@ const OLD: i64 = 25;
 
 /// Reports a missing or old verified backup, and one that is dated in the future, whose age is not judged.
 pub fn problems(shelf: &Shelf, whose: impl Whose, now: Timestamp) -> Vec<Problem> {
-    let lack = match shelf.newest_verified(whose, now) {
+    let lack = match shelf.newest_for_monitoring(whose, now) {
         Some(newest) if newest.manifest.is_ahead(now) => None,
         Some(newest) => too_old(now.duration_since(newest.manifest.taken).as_hours())
             .map(|age| (Code::BackupOld, format!("The newest verified backup is {age} old."))),

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::base::clock::{days_left, rfc3339};
 use crate::base::hint::{Command, etcdops};
-use crate::cluster::certificate::Certificate;
+use crate::cluster::certificate::{Certificate, all, chain};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
 use crate::op::host::certificates::OF_CLIENT;
@@ -21,7 +21,7 @@ pub struct FoundCertificate {
     pub certificate: Certificate,
     /// `server`, `peer`, `client`, `CA of peers` …
     pub uses: Vec<&'static str>,
-    /// Whether the certificate appears only in CA bundles.
+    /// Whether the certificate appears only in CA bundles, or as the issuer of another.
     pub is_authority: bool,
     /// etcd generated it (auto-TLS).
     pub is_automatic: bool,
@@ -38,6 +38,10 @@ pub struct Overview {
     pub troubles: Vec<String>,
     /// One of the troubles is a file that cannot be used.
     pub has_unusable: bool,
+}
+
+pub fn replace_ca_command() -> Command {
+    etcdops("certs replace-ca").arg("--ca").placeholder("NEW.crt").arg("--ca-key").placeholder("NEW.key")
 }
 
 fn used_as(setting: &str) -> &'static str {
@@ -106,8 +110,12 @@ impl Overview {
         }
         // In a server's file, the certificates after the first are its issuers.
         let is_bundle = setting.ends_with("ca-file") || setting == "ca";
-        let many = if is_bundle { usize::MAX } else { 1 };
-        for certificate in Certificate::all(&file.pem).into_iter().take(many) {
+        let mut listed = all(&file.pem);
+        if let Some(first) = listed.first().filter(|_| !is_bundle) {
+            listed = chain(first, &listed);
+        }
+        for (index, certificate) in listed.iter().filter_map(|der| Certificate::read(der)).enumerate() {
+            let is_issuer = !is_bundle && index > 0;
             let mut known = self.found.iter();
             let known = known.position(|found| found.certificate.fingerprint == certificate.fingerprint);
             let place = known.unwrap_or_else(|| {
@@ -121,8 +129,8 @@ impl Overview {
                 self.found.len() - 1
             });
             let found = &mut self.found[place];
-            found.is_authority &= is_bundle;
-            let usage = used_as(setting);
+            found.is_authority &= is_bundle || is_issuer;
+            let usage = if is_issuer { "CA in a chain" } else { used_as(setting) };
             if !found.uses.contains(&usage) {
                 found.uses.push(usage);
             }
@@ -194,10 +202,7 @@ impl Overview {
             early,
             ends(own, renew),
             ends(clients, etcdops("certs renew").arg("--client")),
-            ends(
-                authorities,
-                etcdops("certs replace-ca").arg("--ca").placeholder("NEW.crt").arg("--ca-key").placeholder("NEW.key"),
-            ),
+            ends(authorities, replace_ca_command()),
         ];
         warnings.into_iter().flatten().collect()
     }

@@ -1,18 +1,15 @@
 //! TLS files that are copied from a host. They stay in memory until the inventory is written.
 
 use std::cell::OnceCell;
-use std::fs::File;
-use std::io::Write as _;
-use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{MemfdFlags, memfd_create};
 use rustls::pki_types::CertificateDer;
 
 use super::draft::ClusterDraft;
 use super::tls_search::{CertificateFile, Trust};
 use super::{Connect, DiscoveryError, hosts};
 use crate::base::files::{create_private_dir, safe_name, write_private};
+use crate::base::memory_file::MemoryFile;
 use crate::cluster::certificate::pem;
 use crate::cluster::host::TlsFiles;
 use crate::op::look::HOST_LOOK_BOUND;
@@ -61,29 +58,21 @@ impl HostFiles {
     }
 }
 
-/// A file that exists only in this process, and has a path for as long as it is open.
-struct MemoryFile {
+struct CopiedFile {
     /// The name of the copy on disk.
     name: &'static str,
     /// `HOST:PATH` of each file that it comes from.
     sources: Vec<String>,
-    content: Vec<u8>,
-    file: File,
+    memory: MemoryFile,
 }
 
-impl MemoryFile {
-    fn new(name: &'static str, sources: Vec<String>, content: Vec<u8>) -> Result<Self, DiscoveryError> {
-        let create = || -> std::io::Result<File> {
-            let mut file = File::from(memfd_create(name, MemfdFlags::CLOEXEC)?);
-            file.write_all(&content)?;
-            Ok(file)
-        };
-        let file = create().map_err(|error| DiscoveryError::Buffer(name, error))?;
-        Ok(Self { name, sources, content, file })
+impl CopiedFile {
+    fn new(name: &'static str, sources: Vec<String>, content: Vec<u8>) -> Self {
+        Self { name, sources, memory: MemoryFile::new(name, content) }
     }
 
     fn path(&self) -> PathBuf {
-        PathBuf::from(format!("/proc/self/fd/{}", self.file.as_raw_fd()))
+        self.memory.path().to_owned()
     }
 }
 
@@ -95,14 +84,14 @@ pub(crate) struct Borrowed {
     authorities: Vec<CertificateDer<'static>>,
     /// A server certificate stands in for a CA that was not found.
     pins_server: bool,
-    files: Vec<MemoryFile>,
+    files: Vec<CopiedFile>,
     /// Where the files will be written.
     directory: PathBuf,
 }
 
 impl Borrowed {
     /// Keeps the file in place of an earlier one with its name, and returns its path.
-    fn keep(&mut self, host: &str, file: MemoryFile) -> PathBuf {
+    fn keep(&mut self, host: &str, file: CopiedFile) -> PathBuf {
         if self.host.is_empty() {
             host.clone_into(&mut self.host);
         }
@@ -118,18 +107,17 @@ impl Borrowed {
     }
 
     /// Adds a host's CA to the draft's bundle. Members with self-signed certificates each add their own.
-    pub(crate) fn add_ca(&mut self, draft: &mut ClusterDraft, host: &str, trust: Trust) -> Result<(), DiscoveryError> {
+    pub(crate) fn add_ca(&mut self, draft: &mut ClusterDraft, host: &str, trust: Trust) {
         let new: Vec<_> = trust.file.certificates.into_iter().filter(|one| !self.authorities.contains(one)).collect();
         if new.is_empty() {
-            return Ok(());
+            return;
         }
         self.authorities.extend(new);
         self.pins_server |= trust.is_server;
         let earlier = self.files.iter().filter(|file| file.name == CA).flat_map(|file| file.sources.clone());
         let sources = earlier.chain([format!("{host}:{}", trust.file.path)]).collect();
-        let bundle = MemoryFile::new(CA, sources, pem(&self.authorities).into_bytes())?;
+        let bundle = CopiedFile::new(CA, sources, pem(&self.authorities).into_bytes());
         draft.tls.ca = Some(self.keep(host, bundle));
-        Ok(())
     }
 
     /// Gives the draft this client certificate. `false`: the key is encrypted, unsupported or of another certificate.
@@ -139,16 +127,16 @@ impl Borrowed {
         host: &str,
         certificate: &CertificateFile,
         (key_path, key): (&str, Vec<u8>),
-    ) -> Result<bool, DiscoveryError> {
+    ) -> bool {
         let chain = pem(&certificate.certificates).into_bytes();
-        let certificate = MemoryFile::new(CERTIFICATE, vec![format!("{host}:{}", certificate.path)], chain)?;
-        let key = MemoryFile::new(KEY, vec![format!("{host}:{key_path}")], key)?;
+        let certificate = CopiedFile::new(CERTIFICATE, vec![format!("{host}:{}", certificate.path)], chain);
+        let key = CopiedFile::new(KEY, vec![format!("{host}:{key_path}")], key);
         if Tls::load(&TlsFiles { ca: None, cert: Some(certificate.path()), key: Some(key.path()) }).is_err() {
-            return Ok(false);
+            return false;
         }
         draft.tls.cert = Some(self.keep(host, certificate));
         draft.tls.key = Some(self.keep(host, key));
-        Ok(true)
+        true
     }
 
     /// Puts the future paths on disk into the draft, which cannot connect any more until `write` is called. The files go into a
@@ -172,7 +160,7 @@ impl Borrowed {
 
     /// The origin of each file that will be written.
     pub(crate) fn summary(&self) -> Option<String> {
-        let line = |file: &MemoryFile| -> String {
+        let line = |file: &CopiedFile| -> String {
             file.sources.iter().map(|source| format!("\n  {:<10}  from {source}", file.name)).collect()
         };
         let lines: String = self.files.iter().map(line).collect();
@@ -182,17 +170,17 @@ impl Borrowed {
     pub(crate) fn write(&self) -> Result<(), DiscoveryError> {
         for file in &self.files {
             create_private_dir(&self.directory).map_err(DiscoveryError::File)?;
-            write_private(&self.directory.join(file.name), &file.content).map_err(DiscoveryError::File)?;
+            write_private(&self.directory.join(file.name), file.memory.content()).map_err(DiscoveryError::File)?;
         }
         Ok(())
     }
 }
 
 /// `NAME`, `NAME-2`, and so on: the first directory in which no file would be replaced with different content.
-fn free_directory(parent: &Path, name: &str, files: &[MemoryFile]) -> PathBuf {
-    let differs = |directory: &Path, file: &MemoryFile| {
+fn free_directory(parent: &Path, name: &str, files: &[CopiedFile]) -> PathBuf {
+    let differs = |directory: &Path, file: &CopiedFile| {
         let path = directory.join(file.name);
-        path.symlink_metadata().is_ok() && !std::fs::read(&path).is_ok_and(|content| content == file.content)
+        path.symlink_metadata().is_ok() && !std::fs::read(&path).is_ok_and(|content| content == file.memory.content())
     };
     let (mut directory, mut number) = (parent.join(name), 1);
     while files.iter().any(|file| differs(&directory, file)) {
@@ -212,7 +200,7 @@ mod tests {
     fn the_certificates_of_another_cluster_are_not_overwritten() {
         let pki = tempfile::tempdir().unwrap();
         let directory_for = |content: &str| {
-            let file = MemoryFile::new(CA, Vec::new(), content.into()).unwrap();
+            let file = CopiedFile::new(CA, Vec::new(), content.into());
             let directory = free_directory(pki.path(), "host", &[file]);
             create_private_dir(&directory).unwrap();
             write_private(&directory.join(CA), content.as_bytes()).unwrap();
@@ -227,11 +215,11 @@ mod tests {
         let file = |text: &str| CertificateFile { path: "/tls/server.crt".to_owned(), certificates: all(text) };
         let (mut borrowed, mut draft) = (Borrowed::default(), ClusterDraft::default());
         for (host, own) in [("a", &one), ("b", &two), ("c", &two)] {
-            borrowed.add_ca(&mut draft, host, Trust { file: file(&own.certificate), is_server: true }).unwrap();
+            borrowed.add_ca(&mut draft, host, Trust { file: file(&own.certificate), is_server: true });
         }
         let certificate = file(&one.certificate);
-        assert!(!borrowed.set_client(&mut draft, "a", &certificate, ("/key", two.key.as_bytes().to_vec())).unwrap());
-        assert!(borrowed.set_client(&mut draft, "a", &certificate, ("/key", one.key.as_bytes().to_vec())).unwrap());
+        assert!(!borrowed.set_client(&mut draft, "a", &certificate, ("/key", two.key.as_bytes().to_vec())));
+        assert!(borrowed.set_client(&mut draft, "a", &certificate, ("/key", one.key.as_bytes().to_vec())));
         assert_eq!(crate::cluster::tls::read(&draft.tls).unwrap().authorities.len(), 2);
 
         (draft.tls.cert, draft.tls.key) = (Some("/own.crt".into()), Some("/own.key".into()));

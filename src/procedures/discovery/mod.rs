@@ -29,8 +29,6 @@ pub(crate) enum DiscoveryError {
     Draft(String),
     Tls(TlsError),
     Host(CallError),
-    /// A TLS file from a host cannot be kept in memory.
-    Buffer(&'static str, std::io::Error),
     File(FileError),
 }
 

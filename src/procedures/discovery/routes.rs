@@ -130,7 +130,7 @@ impl Survey<'_> {
                 let files = HostFiles::of(draft, self.connector, ssh)?;
                 let read = async |path: &str, length: u64| files.read(path, length).await;
                 if let Some(trust) = (Search { service, read }).trust().await {
-                    borrowed.add_ca(draft, ssh, trust)?;
+                    borrowed.add_ca(draft, ssh, trust);
                 }
             }
         }

@@ -8,7 +8,7 @@ use super::next_start::{UnitOnHost, own_units, results};
 use super::problems::and_list;
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
-use crate::cluster::certificate::{Certificate, all, chains_to};
+use crate::cluster::certificate::{Certificate, all, chains_to, find_limiting_ca};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
@@ -17,6 +17,7 @@ use crate::findings::{Check, CheckResult};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::next_start::tls_files;
 use crate::host::settings::tls::tls_file;
+use crate::procedures::certs::listing::replace_ca_command;
 
 /// How long before its expiry a certificate is reported.
 const SOON: SignedDuration = SignedDuration::from_hours(24 * 30);
@@ -48,7 +49,7 @@ pub(super) fn ends(observed: &Observed, hosts: &[UnitOnHost]) -> BTreeMap<String
         let mut ends: Vec<Timestamp> = seen.certificate_not_after.into_iter().collect();
         ends.extend(seen.trusted_ca.as_ref().map(|ca| ca.not_after));
         if let Some((host, service)) = hosts.iter().find(|(host, _)| seen.host.as_ref() == Some(host)) {
-            ends.extend(Peer { host, service, seen }.file_ends().map(|(end, ..)| end));
+            ends.extend(Peer { host, service, seen }.file_ends().into_iter().map(|(end, ..)| end));
             let of_api_server = service.client_certificates().into_iter().filter(|one| one.is_of_api_server);
             ends.extend(of_api_server.map(|one| one.certificate.not_after));
         }
@@ -123,33 +124,49 @@ impl Peer<'_> {
         })
     }
 
-    /// The expiry and the path of each certificate file that etcd uses, and whether it has a CA.
-    fn file_ends(&self) -> impl Iterator<Item = (Timestamp, &str, bool)> {
+    /// The expiry and the path of each certificate that etcd or the API server relies on, and its subject if it is a CA.
+    fn file_ends(&self) -> Vec<(Timestamp, &str, Option<String>)> {
         let used = tls_files(&self.service.config).filter(|(key, _)| self.uses_peer_tls() || !key.starts_with("peer-"));
-        used.filter(|(key, _)| !key.ends_with("key-file")).filter_map(|(key, path)| {
-            let is_ca = key.ends_with("ca-file");
-            // An expired CA may be next to its successor, and a certificate may be followed by its issuers.
-            let certificates = Certificate::all(self.certificates(path)?).into_iter();
-            let relevant = certificates.take(if is_ca { usize::MAX } else { 1 }).max_by_key(|one| one.not_after)?;
-            Some((relevant.not_after, path, is_ca))
-        })
+        let (mut ends, mut chains) = (Vec::new(), Vec::new());
+        for (key, path) in used.filter(|(key, _)| !key.ends_with("key-file")) {
+            let Some(pem) = self.certificates(path) else { continue };
+            if key.ends_with("ca-file") {
+                // An expired CA may be next to its successor.
+                let last = Certificate::all(pem).into_iter().max_by_key(|ca| ca.not_after);
+                ends.extend(last.map(|ca| (ca.not_after, path, Some(ca.subject))));
+            } else {
+                ends.extend(Certificate::first(pem).map(|own| (own.not_after, path, None)));
+                chains.push((if key.starts_with("peer-") { "peer-" } else { "" }, path, pem));
+            }
+        }
+        let of_api_server = self.service.client_certificates().into_iter().filter(|one| one.is_of_api_server);
+        chains.extend(of_api_server.map(|one| ("", one.path, one.file.certificates.as_str())));
+        for (prefix, path, pem) in chains {
+            let bundle_path = tls_file(&self.service.config.settings, prefix, "trusted-ca-file").unwrap_or_default();
+            let bundle = self.certificates(bundle_path).unwrap_or_default();
+            if let Some(ca) = find_limiting_ca(&all(pem), &all(bundle)) {
+                let path = if Certificate::all(bundle).contains(&ca) { bundle_path } else { path };
+                ends.push((ca.not_after, path, Some(ca.subject)));
+            }
+        }
+        ends
     }
 
     /// The file that expires first, by the host's clock, unless the check of the client port reports it.
     fn validity(&self) -> Option<Problem> {
         let now = self.now()?;
-        let (end, path, is_ca) =
-            self.file_ends().filter(|(end, ..)| Some(*end) != self.seen.certificate_not_after).min()?;
+        let mut ends = self.file_ends();
+        ends.retain(|(end, _, ca)| Some(*end) != self.seen.certificate_not_after || ca.is_some() && *end < now);
+        // Renewing a certificate does not help if its CA expires with it.
+        let (end, path, ca) = ends.into_iter().min_by_key(|(end, path, ca)| (*end, ca.is_none(), *path))?;
         let (code, verb) = match end.duration_since(now) {
             left if left.is_negative() => (Code::CertificateExpired, "expired"),
             left if left <= SOON => (Code::CertificateExpiring, "expires"),
             _ => return None,
         };
-        let (what, hint) = if is_ca {
-            let replace = etcdops("certs replace-ca").arg("--ca").placeholder("NEW.crt");
-            ("CA", replace.arg("--ca-key").placeholder("NEW.key"))
-        } else {
-            ("certificate", etcdops("certs renew").arg(self.host))
+        let (what, hint) = match ca {
+            Some(subject) => (format!("CA `{}` in", subject.escape_debug()), replace_ca_command()),
+            None => ("certificate".to_owned(), etcdops("certs renew").arg(self.host)),
         };
         Some(warning(code, format!("The {what} {path} on {} {verb} at {}.", self.host, rfc3339(end)), hint))
     }

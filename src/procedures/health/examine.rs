@@ -19,6 +19,7 @@ use super::risk;
 use super::verdict::{Circumstances, Health, verdict};
 use super::{
     addresses, certificates, compaction, data_disks, data_files, leftovers, next_start, package_defaults, peer_links,
+    requirements,
 };
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
@@ -230,6 +231,7 @@ fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer], str
     let evidence = Evidence { links: links.clone(), spares, ..with_services(state.evidence.clone(), &hosts) };
     let observed = &evidence.observed;
     let mut health = verdict(&evidence, cluster, state.around);
+    health.report.add(requirements::check(&hosts));
     health.report.add(next_start::check(cluster, observed, &hosts));
     health.report.add(data_files::check(cluster, observed, &hosts));
     health.report.add(certificates::check(cluster, observed, &hosts));

@@ -129,7 +129,9 @@ fn on_host(left: &LeftoversSeen, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Lefto
         OFTEN => run_hint_or(etcdops("restart").arg(ALL).into()),
         _ => run_hint_or(etcdops("runs list").into()),
     };
-    for name in &left.overrides {
+    // Up to etcd 3.4, debug logging has a timer but no override. Later versions keep the timer until the restart.
+    let is_unlisted = |name: &&String| !left.overrides.contains(name) && !left.leases_given_up.contains_key(*name);
+    for name in left.overrides.iter().chain(left.leases.keys().filter(is_unlisted)) {
         let until = left.leases.get(name).filter(|_| !left.leases_given_up.contains_key(name));
         let text = match until {
             Some(until) => format!("The {name} override is active on {ALL} until {until}."),

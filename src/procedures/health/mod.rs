@@ -20,6 +20,7 @@ pub mod notes;
 mod package_defaults;
 pub mod peer_links;
 pub mod problems;
+mod requirements;
 pub mod risk;
 mod settings_drift;
 pub mod summary;

@@ -97,7 +97,8 @@ impl Job {
         };
         Ok(match calendar {
             Some(calendar) => format!("OnCalendar={calendar}\nPersistent=true"),
-            None => format!("OnActiveSec=15min\nOnUnitActiveSec={seconds}s"),
+            // `OnActiveSec` would start again at each daemon-reload.
+            None => format!("OnStartupSec=15min\nOnUnitActiveSec={seconds}s"),
         })
     }
 }
@@ -143,8 +144,8 @@ mod tests {
             ("1d", "OnCalendar=*-*-* 00:00:00\nPersistent=true\nRandomizedDelaySec=900s\n"),
             ("7d", "OnCalendar=Sun *-*-* 00:00:00\nPersistent=true\nRandomizedDelaySec=900s\n"),
             ("15m", "OnCalendar=*-*-* *:00/15:00\nPersistent=true\nRandomizedDelaySec=75s\n"),
-            ("5h", "OnActiveSec=15min\nOnUnitActiveSec=18000s\nRandomizedDelaySec=900s\n"),
-            ("1h30m", "OnActiveSec=15min\nOnUnitActiveSec=5400s\nRandomizedDelaySec=450s\n"),
+            ("5h", "OnStartupSec=15min\nOnUnitActiveSec=18000s\nRandomizedDelaySec=900s\n"),
+            ("1h30m", "OnStartupSec=15min\nOnUnitActiveSec=5400s\nRandomizedDelaySec=450s\n"),
         ] {
             let [_, timer] = job(every).units().unwrap();
             assert!(timer.contains(expected), "{every}: {timer}");

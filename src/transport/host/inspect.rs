@@ -135,6 +135,7 @@ fn installed(files: &str) -> BTreeMap<String, u64> {
 }
 
 fn read_versions(service: &mut ServiceSeen, frame: &Frame) {
+    service.unmet_requirements = service::requirements::read_unmet(frame);
     service.programs = frame.all("program");
     service.tool_paths = titled(frame, "tool_path").into_iter().collect();
     let is_noexec =

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::programs::ProgramVersions;
 use super::{HostCall, inspect};
-use crate::host::service::{ServiceSeen, boot, kubelet, manager, signs};
+use crate::host::service::{ServiceSeen, boot, kubelet, manager, requirements, signs};
 use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::check_flags::EtcdBinary;
 use crate::op::host::script::{FILE, Script};
@@ -80,6 +80,7 @@ impl HostCall<'_> {
                 .with("sign_words", signs::words_since_start())
                 .with("lasting_words", signs::lasting_words())
                 .flag("for_upgrade", for_upgrade)
+                .maybe("tool_probes", (!known.meets_requirements).then(requirements::build_probes))
                 .with("programs_then", known.files)
                 .with("versions_then", known.versions);
             let inspect = match links {
@@ -88,6 +89,10 @@ impl HostCall<'_> {
                 None => inspect,
             };
             let frame = self.look(&inspect).await?;
+            if !frame.yes("inspected") {
+                let why = "the inspection returned no result. Check that the host has coreutils with dd and timeout";
+                return Err(self.error(Fault::Missing, why));
+            }
             *lock(&self.state.programs) = ProgramVersions::read(&frame);
             let seen = inspect::read(host, &frame);
             if let Some(op) = links.take() {

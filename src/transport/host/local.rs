@@ -1,12 +1,14 @@
 //! The shell of this machine.
 
 use super::wire::Pipes;
+use crate::base::machine;
 use crate::op::{CallError, Fault};
 use crate::transport::process;
 
 /// Starts the command line with `sh` here.
 pub(super) fn open(place: &str, what: &str, command_line: &str) -> Result<Pipes, CallError> {
     let refused = |why: String| CallError::new(Fault::Missing, what, place, why);
+    machine::require_linux("a local host").map_err(|error| refused(error.to_string()))?;
     let mut child = process::spawn(&["sh", "-c", command_line]).map_err(|error| refused(error.to_string()))?;
     let (Some(stdin), Some(stdout), Some(stderr)) = (child.stdin.take(), child.stdout.take(), child.stderr.take())
     else {
@@ -17,6 +19,6 @@ pub(super) fn open(place: &str, what: &str, command_line: &str) -> Result<Pipes,
         stdin: Box::new(stdin),
         stdout: Box::new(stdout),
         stderr: Box::new(stderr),
-        _guard: Box::new(child),
+        exit_code: Box::pin(async move { child.wait().await.ok()?.code() }),
     })
 }

@@ -1,6 +1,7 @@
 //! The versions of etcd's programs on a host.
 
 use super::frame::Frame;
+use crate::host::service::requirements::read_unmet;
 
 /// The smallest of etcd's programs has several times as many bytes. A smaller file may be a script that calls another program.
 const LEAST_PROGRAM: u64 = 1 << 20;
@@ -11,18 +12,26 @@ pub(super) struct ProgramVersions {
     /// `SIZE DEVICE:INODE:MODIFIED:CHANGED PATH` of each program, one per line. Empty: the programs must be started.
     pub(super) files: String,
     pub(super) versions: String,
+    /// The system tools have passed their probes, which need not run again.
+    pub(super) meets_requirements: bool,
 }
 
 impl ProgramVersions {
     /// Valid while the files are unchanged. Nothing is kept if a file may be a script, which could report another version the next
     /// time.
     pub(super) fn read(frame: &Frame) -> Self {
+        let meets_requirements = read_unmet(frame).is_empty();
         let found = Self {
+            meets_requirements,
             files: frame.text("programs_now").unwrap_or_default(),
             versions: frame.text("versions").unwrap_or_default(),
         };
         let is_program = |line: &str| line.split(' ').next().and_then(|size| size.parse().ok()) >= Some(LEAST_PROGRAM);
         let is_complete = found.files.lines().count() == found.versions.lines().count();
-        if is_complete && found.files.lines().all(is_program) { found } else { Self::default() }
+        if is_complete && found.files.lines().all(is_program) {
+            found
+        } else {
+            Self { meets_requirements, ..Self::default() }
+        }
     }
 }

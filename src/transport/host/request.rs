@@ -14,6 +14,7 @@ use super::wire::{Exchange, ExchangeError, Flow, Sudo};
 use super::{HostCall, Values, inspect, lease, local, ssh, sudo};
 use crate::base::clock;
 use crate::cluster::host::Become;
+use crate::cluster::observed::Symptom;
 use crate::host::settings::ConfigSeen;
 use crate::op::host::script::{FILE, Script};
 use crate::op::host::{
@@ -275,7 +276,8 @@ impl HostCall<'_> {
             ExchangeError::NotStarted(said) if said.is_empty() => {
                 self.not_sent(Fault::Connect, "the host's shell said nothing")
             }
-            ExchangeError::NotStarted(said) => self.not_sent(Fault::Connect, said),
+            // Whatever the text says, the host has sent it after the login.
+            ExchangeError::NotStarted(said) => self.not_sent(Fault::Connect, said).with_symptom(Symptom::SshRestricted),
             ExchangeError::Disconnected => {
                 CallError { maybe_done: self.change, ..self.error(Fault::Lost, "the connection ended in the middle") }
             }

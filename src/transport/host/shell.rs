@@ -28,9 +28,6 @@ use crate::op;
 use crate::op::host::script::{Script, Values};
 use crate::op::host::{HostOp, Tag, detached};
 
-/// The program that checks a data directory on its host; empty if it could not be built for this target.
-pub(super) const READER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/reader"));
-
 /// What a script reads from its input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Feed {

@@ -5,12 +5,14 @@ pub(super) fn refusal(said: &str) -> Option<String> {
     if let Some((whom, _)) = said.split_once(" is not allowed to execute ") {
         return Some(format!("{whom} is not allowed to execute `sh`"));
     }
-    (said.contains("sudo:") || said.contains("sudoers")).then(|| said.to_owned())
+    said.contains("sudo").then(|| said.to_owned())
 }
 
 /// `password`: sudo was given one.
 pub(super) fn hint(said: &str, password: bool) -> &'static str {
-    if said.contains("must have a tty") {
+    if said.starts_with("env:") {
+        "install sudo on the host"
+    } else if said.contains("must have a tty") {
         "add `Defaults:USER !requiretty` to sudoers on the host"
     } else if ["is not allowed to execute", "not in the sudoers", "I'm afraid I can't do that"]
         .iter()
@@ -48,6 +50,12 @@ mod tests {
                 "sudo: I'm sorry ops. I'm afraid I can't do that",
                 "ALL=(ALL)",
             ),
+            (
+                "sudo-rs: interactive authentication is required",
+                "sudo-rs: interactive authentication is required",
+                "-K",
+            ),
+            ("env: 'sudo': No such file or directory", "env: 'sudo': No such file or directory", "install sudo"),
             ("sudo: a password is required", "sudo: a password is required", "-K"),
         ] {
             assert_eq!(refusal(said).as_deref(), Some(told));

@@ -6,6 +6,7 @@ mod upload;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use memchr::memmem;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Mutex, mpsc, watch};
@@ -26,14 +27,15 @@ const LONGEST_ERROR: usize = 64 * 1024;
 /// Decodes its first argument, which `portable` has encoded, and runs it with the other arguments.
 const DECODE: &str = r#"b=$1; shift; eval "$(printf %b "$b")""#;
 
-/// The three streams of a shell, and a guard that keeps its process alive.
+/// The three streams of a shell, and its process.
 pub(super) struct Pipes {
     /// The nonce of its first exchange, if it has answered and waits for another script.
     pub(super) first: Option<String>,
     pub(super) stdin: Box<Input>,
     pub(super) stdout: Box<dyn AsyncRead + Send + Unpin>,
     pub(super) stderr: Box<dyn AsyncRead + Send + Unpin>,
-    pub(super) _guard: Box<dyn std::any::Any + Send>,
+    /// Owns the process, and waits for its exit code. A lost connection has none.
+    pub(super) exit_code: BoxFuture<'static, Option<i32>>,
 }
 
 /// The input of a shell.
@@ -183,6 +185,11 @@ impl Exchange<'_> {
             }
             (Ok((frame, _)), _) => (Ok(frame), None),
             (Err(error @ ExchangeError::NotStarted(_)), _) if first.is_some() => (Err(error), None),
+            (Err(ExchangeError::NotStarted(printed)), _) if printed.is_empty() && said.is_empty() => {
+                let code = tokio::time::timeout(std::time::Duration::from_millis(500), pipes.exit_code).await;
+                let why = code.ok().flatten().map(|code| format!("the login shell exited with status {code}"));
+                (Err(ExchangeError::NotStarted(why.unwrap_or_default())), None)
+            }
             (Err(error), _) => (Err(self.explain(error, &String::from_utf8_lossy(&said))), None),
         }
     }
@@ -190,7 +197,7 @@ impl Exchange<'_> {
     fn explain(&self, error: ExchangeError, said: &str) -> ExchangeError {
         let said = said.replace(&self.prompt(), "").trim().to_owned();
         match error {
-            ExchangeError::NotStarted(_) => {
+            ExchangeError::NotStarted(_) if !said.is_empty() => {
                 sudo::refusal(&said).map_or(ExchangeError::NotStarted(said), ExchangeError::Sudo)
             }
             ExchangeError::Incomplete(_) if said.is_empty() => ExchangeError::Disconnected,
@@ -335,7 +342,9 @@ impl Exchange<'_> {
                 }
             }
             if count == 0 {
-                return Err(if begun { ExchangeError::Disconnected } else { ExchangeError::NotStarted(String::new()) });
+                let printed = String::from_utf8_lossy(&output);
+                let last_line = printed.trim().lines().last().unwrap_or_default().chars().take(200).collect();
+                return Err(if begun { ExchangeError::Disconnected } else { ExchangeError::NotStarted(last_line) });
             }
             if output.len() > LONGEST_ANSWER {
                 return Err(ExchangeError::Malformed("the answer is too long".to_owned()));

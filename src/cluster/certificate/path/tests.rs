@@ -100,6 +100,31 @@ fn a_renewed_ca_is_preferred_to_its_expired_predecessor() {
     assert_eq!(verify_server(leaf.der(), &roots, &roots[..1], now()), Ok(Certificate::read(expired.der())));
 }
 
+#[test]
+fn the_expiry_is_the_earliest_on_the_path_that_lasts_longest() {
+    let until = |year| move |params: &mut CertificateParams| params.not_after = rcgen::date_time_ymd(year, 1, 1);
+    let (root, unrelated) = (issue("root", None, until(2040)), issue("unrelated", None, until(2031)));
+    let middle = issue("middle", Some(&root), until(2035));
+    let leaf = issue("leaf", Some(&middle), until(2050));
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, "middle");
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let renewed = params.signed_by(middle.key(), &root).unwrap();
+    let [root, unrelated, middle, leaf] = [&root, &unrelated, &middle, &leaf].map(Signer::der);
+    for (presented, trusted, expected) in [
+        (vec![leaf, middle, unrelated], vec![unrelated, root], Some(middle)),
+        (vec![leaf, middle], vec![], Some(middle)),
+        (vec![leaf, middle, renewed.der()], vec![root], Some(root)),
+        (vec![leaf, renewed.der(), root], vec![renewed.der()], Some(renewed.der())),
+        (vec![leaf, middle], vec![leaf], None),
+        (vec![leaf], vec![root], None),
+    ] {
+        let [presented, trusted] = [presented, trusted].map(|list| list.into_iter().cloned().collect::<Vec<_>>());
+        let found = crate::cluster::certificate::find_limiting_ca(&presented, &trusted);
+        assert_eq!(found, expected.and_then(|ca| Certificate::read(ca)));
+    }
+}
+
 fn now() -> Timestamp {
     "2030-01-01T00:00:00Z".parse().unwrap()
 }

@@ -38,6 +38,11 @@ pub(crate) struct Plain {
 }
 
 impl Plain {
+    fn of_unnamed(file: Arc<File>) -> Result<Self, CallError> {
+        let path = unnamed_file::path(&file).map_err(|error| refused("read the backup", error))?;
+        Ok(Self { path, _file: Some(file) })
+    }
+
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
@@ -60,7 +65,7 @@ impl Library {
             return Ok((folder.join(name), None));
         }
         let file = unnamed_file::create(folder).map_err(|error| disk_error(what, folder, &error))?;
-        Ok((unnamed_file::path(&file), Some(file)))
+        Ok((unnamed_file::path(&file).map_err(|error| refused(what, error))?, Some(file)))
     }
 
     /// Puts the file into the folder of a new backup, and completes the manifest. The file is encrypted to the recipients in the
@@ -96,7 +101,7 @@ impl Library {
     /// The content of a backup. Parallel callers share one decrypted file.
     pub(crate) fn plain(&self, kept: &StoredBackup) -> Result<Plain, CallError> {
         if let Some(file) = self.unpacked(kept) {
-            return Ok(Plain { path: unnamed_file::path(&file), _file: Some(file) });
+            return Plain::of_unnamed(file);
         }
         if kept.manifest.encrypted.is_none() {
             return Ok(Plain { path: PathBuf::from(&kept.path), _file: None });
@@ -111,7 +116,7 @@ impl Library {
                 file
             }
         };
-        Ok(Plain { path: unnamed_file::path(&file), _file: Some(file) })
+        Plain::of_unnamed(file)
     }
 
     /// The content of the encrypted backup whose file has this path; `None`: there is no such backup.
@@ -135,6 +140,7 @@ impl Library {
     }
 
     fn open(&self, kept: &StoredBackup) -> Result<Box<dyn Read>, CallError> {
+        unnamed_file::check_paths_supported().map_err(|error| failed(kept, Fault::Unsupported, &error.to_string()))?;
         let file =
             directory::open(&kept.path).map_err(|error| failed(kept, Fault::of_disk(&error), &error.to_string()))?;
         let keys = self.private_keys().map_err(|why| failed(kept, Fault::Auth, &why))?;
@@ -188,7 +194,7 @@ fn write_encrypted(file: &File, to: &Path, recipients: &Recipients) -> io::Resul
     let goal = directory::create_new(to)?;
     let goal = Sha256Writer::new(Blake3Writer::new(BufWriter::with_capacity(1 << 20, goal)));
     // Opened again, so that it is read from the beginning.
-    let plain = unnamed_file::path(file);
+    let plain = unnamed_file::path(file).map_err(io::Error::other)?;
     let mut packed = zstd::stream::read::Encoder::new(directory::open(&plain)?, LEVEL)?;
     let (goal, sha256) = encrypt(&mut packed, goal, recipients)?.finish();
     let (goal, blake3) = goal.finish();

@@ -202,7 +202,7 @@ fn twin<'s>(shelf: &'s Shelf, file: &File) -> io::Result<Option<&'s StoredBackup
     Ok(alike().find(|kept| kept.manifest.sha256 == digest))
 }
 
-fn from_start(file: &File) -> io::Result<File> {
+pub(super) fn from_start(file: &File) -> io::Result<File> {
     let mut file = file.try_clone()?;
     file.seek(SeekFrom::Start(0))?;
     Ok(file)

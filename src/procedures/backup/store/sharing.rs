@@ -9,6 +9,7 @@ use super::{CHECK_FILE_SERVER, Library, STORE_TIMEOUT, off_site, on_disk, refuse
 use crate::base::directory::{self, Directory};
 use crate::base::files::{create_private_dir, existing_folder, read_limited, scratch_dir, write_private};
 use crate::base::group::Group;
+use crate::base::machine::NeedsLinux;
 use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::StoredBackup;
@@ -39,10 +40,8 @@ impl Library {
                 hint: format!("run `usermod -aG {name} ACCOUNT` as root, then log in again"),
             }),
             None => Err(NoAccess {
-                why: format!("cannot use the backup store: the group {name} is not in /etc/group"),
-                hint: format!(
-                    "create the group, or set `backups.group` to the number that `getent group {name}` prints"
-                ),
+                why: format!("cannot use the backup store: the group {name} does not exist"),
+                hint: format!("correct `backups.group` in the inventory, or run as root: groupadd {name}"),
             }),
         }
     }
@@ -55,6 +54,12 @@ impl Library {
 
     fn check_permissions(&self) -> Result<(), NoAccess> {
         self.group()?;
+        if !self.encryption.to.is_empty() {
+            super::unnamed_file::check_paths_supported().map_err(|error| NoAccess {
+                why: format!("cannot use the backup store: {error}"),
+                hint: NeedsLinux::HINT.to_owned(),
+            })?;
+        }
         if let Err(error) = Directory::open(&self.folder)
             && error.kind() == std::io::ErrorKind::InvalidInput
         {

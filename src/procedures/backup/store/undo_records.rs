@@ -75,7 +75,7 @@ impl UndoDraft {
     }
 
     pub(crate) fn finish(self, file: &File, watch: &dyn Watch) -> Result<(), CallError> {
-        let reopened = File::open(unnamed_file::path(file)).map_err(|error| self.error(&error))?;
+        let reopened = super::intake::from_start(file).map_err(|error| self.error(&error))?;
         let found = Inspected {
             form: Form::Database,
             size: file.metadata().map_err(|error| self.error(&error))?.len(),

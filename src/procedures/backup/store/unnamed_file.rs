@@ -6,22 +6,31 @@ use std::io::{self, Seek, SeekFrom};
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, CWD, Mode, OFlags};
+use rustix::fs::{AtFlags, CWD, Mode};
 
 use crate::base::directory::{Directory, Entry};
 use crate::base::file_draft::FileDraft;
+use crate::base::machine::{self, NeedsLinux};
 
 /// A new file on the disk of this folder.
 pub(super) fn create(folder: &Path) -> io::Result<File> {
-    Entry::at(folder)?.open(OFlags::TMPFILE | OFlags::RDWR).or_else(|_| {
-        // Not every file system supports `O_TMPFILE`. Dropping the draft removes its name.
-        FileDraft::beside(&Directory::open(folder)?.entry("unnamed"))?.file().try_clone()
-    })
+    #[cfg(target_os = "linux")]
+    if let Ok(file) = Entry::at(folder)?.open(rustix::fs::OFlags::TMPFILE | rustix::fs::OFlags::RDWR) {
+        return Ok(file);
+    }
+    // Not every file system supports `O_TMPFILE`. Dropping the draft removes its name.
+    FileDraft::beside(&Directory::open(folder)?.entry("unnamed"))?.file().try_clone()
+}
+
+/// On macOS, all readers of `/dev/fd/N` would share one offset, and a file with a name would leave plaintext after a crash.
+pub(super) fn check_paths_supported() -> Result<(), NeedsLinux> {
+    machine::require_linux("an encrypted or packed backup")
 }
 
 /// The path at which this process, and the programs that it starts, can open the file again while it is held.
-pub(super) fn path(file: &File) -> PathBuf {
-    PathBuf::from(format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd()))
+pub(super) fn path(file: &File) -> Result<PathBuf, NeedsLinux> {
+    check_paths_supported()?;
+    Ok(PathBuf::from(format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd())))
 }
 
 /// Gives the file a name. It becomes private, and is synced to the disk.
@@ -30,7 +39,9 @@ pub(super) fn link(file: &File, to: &Path) -> io::Result<()> {
     rustix::fs::fchmod(file, Mode::RUSR | Mode::WUSR)?;
     file.sync_all()?;
     let to = Entry::at(to)?;
-    if rustix::fs::linkat(CWD, path(file), to.parent(), to.name(), AtFlags::SYMLINK_FOLLOW).is_ok() {
+    if path(file)
+        .is_ok_and(|from| rustix::fs::linkat(CWD, from, to.parent(), to.name(), AtFlags::SYMLINK_FOLLOW).is_ok())
+    {
         return Ok(());
     }
     let mut from = file.try_clone()?;
@@ -53,7 +64,7 @@ mod tests {
         for mut made in [create(folder.path()).unwrap(), tempfile::tempfile_in(folder.path()).unwrap()] {
             made.write_all(b"secret").unwrap();
             assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
-            assert_eq!(std::fs::read(path(&made)).unwrap(), b"secret");
+            assert_eq!(std::fs::read(path(&made).unwrap()).unwrap(), b"secret");
             let named = folder.path().join("x");
             link(&made, &named).unwrap();
             assert_eq!(std::fs::read(&named).unwrap(), b"secret");

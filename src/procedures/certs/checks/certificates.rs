@@ -33,6 +33,8 @@ fn why_not(host: &str, one: &CertificateSeen, seen: &CertificatesSeen) -> Option
         format!("is valid only from {} on", rfc3339(one.not_before))
     } else if seen.now > one.not_after {
         format!("was valid until {}", rfc3339(one.not_after))
+    } else if seen.now > seen.chain_expiry(one) {
+        format!("has a CA that expired at {}", rfc3339(seen.chain_expiry(one)))
     } else {
         return None;
     };
@@ -60,7 +62,7 @@ impl Condition for CertificatesValid {
             }
             let read = || seen.files.iter().filter(|one| !one.setting.ends_with("auto-tls") && !one.is_of_client());
             wrong.extend(read().filter_map(|one| why_not(host, one, seen)));
-            ends.extend(read().map(|one| (one.not_after, host, &one.path)));
+            ends.extend(read().map(|one| (seen.chain_expiry(one), host, &one.path)));
         }
         if !wrong.is_empty() {
             return refuse(

@@ -13,6 +13,7 @@ use crate::findings::CheckResult;
 use crate::findings::problem::{Code, warning};
 use crate::host::service::ServiceSeen;
 use crate::op::comparison::place_of;
+use crate::procedures::certs::listing::replace_ca_command;
 use crate::step::explain::HOST;
 
 /// Certificates that end sooner than this are reported.
@@ -23,14 +24,17 @@ pub(super) fn certificates(members: &[MemberSeen], now: Timestamp) -> Vec<CheckR
     let Ok(soon) = now.checked_add((24 * CERTIFICATE_DAYS).hours()) else {
         return Vec::new();
     };
-    let mut by_day: BTreeMap<i64, Vec<(&MemberSeen, Timestamp)>> = BTreeMap::new();
+    let mut by_day: BTreeMap<_, Vec<(&MemberSeen, Timestamp)>> = BTreeMap::new();
     for seen in members {
-        if let Some(end) = seen.certificate_not_after.filter(|end| *end <= soon) {
+        let Some(end) = seen.certificate_not_after.filter(|end| *end <= soon) else { continue };
+        let ca = seen.trusted_ca.as_ref().filter(|ca| ca.not_after == end).map(|ca| &ca.subject);
+        // `chains` reports an expired CA.
+        if ca.is_none() || end >= now {
             let days = end.duration_since(now).as_hours().max(0) / 24;
-            by_day.entry(days).or_default().push((seen, end));
+            by_day.entry((days, ca)).or_default().push((seen, end));
         }
     }
-    let warnings = by_day.into_values().map(|ending| {
+    let warnings = by_day.into_iter().map(|((_, ca), ending)| {
         let names: Vec<String> = ending.iter().map(|(seen, _)| name(seen)).collect();
         let hosts: Vec<String> = ending.iter().map(|(seen, _)| host_or_name(seen)).collect();
         let first = ending.iter().map(|(_, end)| *end).min().unwrap_or(now);
@@ -42,11 +46,17 @@ pub(super) fn certificates(members: &[MemberSeen], now: Timestamp) -> Vec<CheckR
         };
         let left = days_left(first, now);
         let code = if first < now { Code::CertificateExpired } else { Code::CertificateExpiring };
-        let problem = warning(
-            code,
-            format!("The server {whose} of {} {verb} {left} ({}).", and_list(&names), rfc3339(first)),
-            etcdops("certs renew").args(hosts),
-        );
+        let (names, date) = (and_list(&names), rfc3339(first));
+        let problem = match ca.map(|subject| subject.escape_debug()) {
+            Some(ca) => {
+                warning(code, format!("The CA `{ca}` of {names} expires {left} ({date})."), replace_ca_command())
+            }
+            None => warning(
+                code,
+                format!("The server {whose} of {names} {verb} {left} ({date})."),
+                etcdops("certs renew").args(hosts),
+            ),
+        };
         CheckResult::failed(ending.iter().map(|(seen, _)| place_of(seen)).collect(), problem)
     });
     warnings.collect()

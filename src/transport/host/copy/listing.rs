@@ -15,6 +15,8 @@ pub(in crate::transport::host) struct Listing {
     /// Databases that a leader has sent: index → size.
     pub(super) received: BTreeMap<u64, u64>,
     pub(super) database: Option<u64>,
+    /// The host's architecture, as `uname -m` prints it.
+    pub(super) machine: String,
     /// Changes whenever the database does.
     pub(super) database_state: String,
     /// Changes whenever the log does.
@@ -33,6 +35,7 @@ impl Listing {
     pub(in crate::transport::host) fn read(frame: &Frame) -> Self {
         let mut found = Self {
             database_state: frame.text("database_state").unwrap_or_default(),
+            machine: frame.text("machine").unwrap_or_default(),
             log_state: frame.text("log_state").unwrap_or_default(),
             changed: frame.number("changed"),
             ended: frame.number("ended"),

@@ -10,8 +10,11 @@ use crate::etcd_files::wal::SegmentName;
 use crate::op::CallError;
 use crate::op::host::read_copy;
 use crate::op::host::script::Script;
-use crate::transport::host::shell::{Feed, READER};
+use crate::transport::host::shell::Feed;
 use crate::transport::lock;
+
+/// The binaries that check a data directory, by architecture. `build.rs` decides which are included.
+const READERS: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/readers.rs"));
 
 /// A third of a call's time, but at least 5 seconds, is left for the log and everything else.
 const REST: (u64, u64) = (3, 5);
@@ -35,11 +38,14 @@ impl HostCall<'_> {
         names: &[SegmentName],
     ) -> Result<Option<Judged>, CallError> {
         let listing = &folder.listing;
+        let Some((_, reader)) = READERS.iter().find(|(machine, _)| *machine == listing.machine) else {
+            return Ok(None);
+        };
         let state = format!("{} {} {} {names:?}", listing.database_state, folder.covered(), listing.log_state);
         let place = (folder.member.to_owned(), folder.log.to_owned());
         {
             let judged = lock(&self.state.judged);
-            if judged.unable || READER.is_empty() {
+            if judged.unable {
                 return Ok(None);
             }
             if let Some((_, known)) = judged.known.get(&place).filter(|(then, _)| *then == state) {
@@ -57,7 +63,7 @@ impl HostCall<'_> {
             segments: names.iter().map(ToString::to_string).collect(),
         };
         let judge = Script::new(&[read_copy::FUNCTIONS], "eval \"op_judge $words\"").with("words", join(task.words()));
-        let frame = self.run(self.scripts().step(&judge, Feed::Bytes(READER.to_vec()))).await?;
+        let frame = self.run(self.scripts().step(&judge, Feed::Bytes(reader.to_vec()))).await?;
         let answer = frame.text("judged").unwrap_or_default();
         let Ok(found) = serde_json::from_str::<Judged>(&answer) else {
             lock(&self.state.judged).unable = true;

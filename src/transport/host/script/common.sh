@@ -116,6 +116,17 @@ searched() {
     }
     END { print (NR < most ? "whole" : "cut"), first }' | tail -n "$((lines + 1))" | pute searched
 }
+uses_systemd() { [ "$init" = systemd ] && [ -d /run/systemd/system ]; }
+# Starts no process, because every script asks.
+may_have_kubelet() { [ -d /etc/kubernetes ] || [ -d /var/lib/kubelet ] || [ -L /run/systemd/units/invocation:kubelet.service ]; }
+# Starts the transient timer $1, which is due in $2 seconds. The other arguments go to systemd-run.
+# A relative time starts again at each daemon-reload, and an absolute one is late if the clock is set back. The timer has both, so it can fire twice.
+start_timer() {
+  timer=$1 delay=$2
+  shift 2
+  try systemd-run --quiet --collect --unit="$timer" --timer-property=AccuracySec=1s --on-active="${delay}s" \
+    --on-calendar="$(date -u -d "@$(($(date +%s) + delay + 1))" '+%Y-%m-%d %H:%M:%S UTC')" "$@"
+}
 # A timer starts etcd only with the settings that were checked when it was set.
 settings_digest() {
   text=$(settings_files)

@@ -109,5 +109,6 @@ else
   until in_turn; do n=$((n + round)); [ $n -lt 21600 ] || give_up; sleep 10; done
   as_judged || give_up
   op_restart
+  end_patience timer
 fi
 rm -f "$ours/$name.lease" "$ours/$name.lease.sh" "$ours/$name.lease.pid"

@@ -13,13 +13,19 @@ pub(super) async fn preferred(settings: Option<&SshSettings>) -> Option<String> 
     let ciphers = |settings: Option<SshSettings>| settings?.get("ciphers").map(str::to_owned);
     let own = OWN.get_or_init(async || {
         let without_configuration = ["-F", "/dev/null", "any"].map(str::to_owned);
-        let processor = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-        let helps = processor.split_whitespace().any(|word| word == "aes");
-        if helps { ciphers(SshSettings::of(&without_configuration).await) } else { None }
+        if has_aes_instructions() { ciphers(SshSettings::of(&without_configuration).await) } else { None }
     });
     let own = own.await.as_deref()?;
     let configured = settings?.get("ciphers")?;
     (configured == own).then(|| reordered(own)).flatten()
+}
+
+fn has_aes_instructions() -> bool {
+    cfg_select! {
+        target_arch = "x86_64" => std::arch::is_x86_feature_detected!("aes"),
+        target_arch = "aarch64" => std::arch::is_aarch64_feature_detected!("aes"),
+        _ => false,
+    }
 }
 
 fn reordered(own: &str) -> Option<String> {

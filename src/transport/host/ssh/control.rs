@@ -6,6 +6,7 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
+use crate::base::machine;
 use crate::base::ownership::{self, CONTROL_MARKER_FILE as MARK, Kind, Owned};
 use crate::transport::lock;
 
@@ -65,7 +66,7 @@ fn claim_abandoned(entry: &DirEntry) -> Option<Owned> {
     let process: u32 = name.to_str()?.strip_prefix("etcdops-")?.split_once('-')?.0.parse().ok()?;
     let directory = ownership::claim(&entry.path(), Kind::ControlSockets).ok()?;
     let names_process = fs::read_to_string(entry.path().join(MARK)).is_ok_and(|text| text == mark_of(process));
-    (names_process && !Path::new(&format!("/proc/{process}")).exists()).then_some(directory)
+    (names_process && !machine::has_process(process)).then_some(directory)
 }
 
 #[cfg(test)]

@@ -9,7 +9,8 @@ use openssh::Session;
 use tempfile::TempDir;
 
 use super::effective::SshSettings;
-use super::messages::is_dropped_before_login;
+use super::messages::{PORT_IS_OPEN, is_dropped_before_login, is_unrecognized};
+use super::port_probe::{accepts_connection, ssh_port};
 use super::session_cache::FRESH;
 use super::{ALIVE, IDLE, SshTarget};
 use crate::transport::process;
@@ -37,6 +38,9 @@ pub(super) async fn start(
                 if is_dropped_before_login(&said) && started.elapsed() + RETRY_AFTER < FRESH.min(patience / 2) =>
             {
                 tokio::time::sleep(RETRY_AFTER).await;
+            }
+            Err(said) if is_unrecognized(&said) && accepts_connection(&ssh_port(settings), patience / 2).await => {
+                return Err(format!("{said}; {PORT_IS_OPEN}"));
             }
             ended => return ended,
         }

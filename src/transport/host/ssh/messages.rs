@@ -68,6 +68,7 @@ pub(super) fn symptom(fault: Fault, said: &str) -> Option<Symptom> {
         Fault::Auth => Some(Symptom::SshDenied),
         Fault::Connect if said.contains("Connection refused") => Some(Symptom::ConnectionRefused),
         Fault::Connect if is_dropped_before_login(said) && !said.contains(PROXY) => Some(Symptom::SshRestricted),
+        Fault::Connect if said.contains(PORT_IS_OPEN) => Some(Symptom::SshRestricted),
         _ => None,
     }
 }
@@ -75,9 +76,18 @@ pub(super) fn symptom(fault: Fault, said: &str) -> Option<Symptom> {
 /// How ssh names the other side if it connects through a proxy.
 const PROXY: &str = "UNKNOWN port 65535";
 
-/// Whether the other side accepted the connection, and closed it without a greeting.
+/// Follows a message of ssh that is not recognized, if a direct connection to the port succeeds.
+pub(super) const PORT_IS_OPEN: &str = "the SSH port is open";
+
+/// Whether the message leaves it open if ssh has reached the host.
+pub(super) fn is_unrecognized(said: &str) -> bool {
+    classify(said).0 == Fault::Connect && !is_dropped_before_login(said) && !said.contains("connect to host")
+}
+
+/// Whether the other side accepted the connection, and closed it before the login.
 pub(super) fn is_dropped_before_login(said: &str) -> bool {
-    said.contains("exchange_identification") && !said.contains("timed out")
+    let signs = ["exchange_identification", "Connection closed by", "Connection reset by"];
+    signs.iter().any(|sign| said.contains(sign)) && !said.contains("timed out")
 }
 
 /// Whether the connection works, but sshd refuses another session on it.
@@ -106,9 +116,15 @@ mod tests {
 
     #[test]
     fn a_dropped_connection_proves_a_live_host_only_without_a_proxy() {
-        let dropped = "kex_exchange_identification: Connection closed by remote host; Connection closed by";
-        assert_eq!(symptom(Fault::Connect, &format!("{dropped} 10.0.0.1 port 22")), Some(Symptom::SshRestricted));
-        assert_eq!(symptom(Fault::Connect, &format!("{dropped} UNKNOWN port 65535")), None);
+        // OpenSSH 10 omits the first line.
+        for dropped in [
+            "kex_exchange_identification: Connection closed by remote host; Connection closed by",
+            "Connection closed by",
+            "Connection reset by",
+        ] {
+            assert_eq!(symptom(Fault::Connect, &format!("{dropped} 10.0.0.1 port 22")), Some(Symptom::SshRestricted));
+            assert_eq!(symptom(Fault::Connect, &format!("{dropped} UNKNOWN port 65535")), None);
+        }
     }
 
     #[test]

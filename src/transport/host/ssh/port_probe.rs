@@ -38,6 +38,12 @@ pub(super) async fn is_answered(ssh_port: &SshPort, within: Duration) -> bool {
     timeout(within, attempts).await.is_ok()
 }
 
+/// Whether the port is known to be open.
+pub(super) async fn accepts_connection(ssh_port: &SshPort, within: Duration) -> bool {
+    let SshPort::Direct(name, port) = ssh_port else { return false };
+    matches!(timeout(within, TcpStream::connect((name.as_str(), *port))).await, Ok(Ok(_)))
+}
+
 /// The address to which ssh connects.
 pub(super) fn ssh_port(settings: Option<&SshSettings>) -> SshPort {
     let ssh_port = settings.and_then(destination);

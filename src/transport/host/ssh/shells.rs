@@ -16,6 +16,7 @@ use crate::transport::lock;
 
 /// The size of the pipe to ssh: it holds data while the next portion of a file is read. A lower limit for unprivileged users does no
 /// harm.
+#[cfg(target_os = "linux")]
 const PIPE_SIZE: usize = 1024 * 1024;
 
 impl Connection {
@@ -92,12 +93,17 @@ async fn start(slot: Slot<Session>, command_line: &str) -> Result<Pipes, (openss
     else {
         return Err((openssh::Error::Disconnected, slot));
     };
+    #[cfg(target_os = "linux")]
     let _ = rustix::pipe::fcntl_setpipe_size(&stdin, PIPE_SIZE);
     Ok(Pipes {
         first: None,
         stdin: Box::new(stdin),
         stdout: Box::new(stdout),
         stderr: Box::new(stderr),
-        _guard: Box::new((child, slot)),
+        exit_code: Box::pin(async move {
+            let status = child.wait().await;
+            drop(slot);
+            status.ok()?.code()
+        }),
     })
 }

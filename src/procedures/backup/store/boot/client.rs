@@ -100,9 +100,10 @@ async fn hashed_at(folder: &Path, revision: u64) -> Result<Option<Hashed>, Strin
 
 /// The status and the body of the answer of a socket in this folder.
 async fn get((folder, socket): (&Path, &str), path: &str, body: &str, bound: Duration) -> Option<(u16, String)> {
-    // The path may be too long for a socket, so its folder is opened and named by its descriptor.
-    let folder = std::fs::File::open(folder).ok()?;
-    let short = format!("/proc/self/fd/{}/{socket}", std::os::fd::AsRawFd::as_raw_fd(&folder));
+    // The path may be too long for a socket.
+    let links = tempfile::Builder::new().prefix("etcdops-boot").tempdir_in("/tmp").ok()?;
+    let short = links.path().join("socket");
+    std::os::unix::fs::symlink(std::path::absolute(folder.join(socket)).ok()?, &short).ok()?;
     install_provider();
     let client = reqwest::Client::builder().unix_socket(short).tls_backend_preconfigured(no_tls()).timeout(bound);
     let request = client.build().ok()?.get(format!("http://etcd{path}")).body(body.to_owned());

@@ -27,7 +27,7 @@ const END_BOUND: Duration = Duration::from_secs(10);
 /// Runs a program in the folder $0. When this process ends, for whatever reason, its pipe to the shell closes, and the program is
 /// killed with its process group.
 const START: &str = r#"cd "$0" && exec 3<&0 && { (cat <&3; kill -s KILL 0) >/dev/null 2>&1 & } &&
-exec env -i PATH="$PATH" "$@" >log 2>&1 </dev/null 3<&-"#;
+exec env -i PATH="$PATH" ETCD_UNSUPPORTED_ARCH=arm64 "$@" >log 2>&1 </dev/null 3<&-"#;
 
 /// Restores the backup into the folder `data`.
 pub(super) async fn restore(kept: &StoredBackup, folder: &Path, tools: &Tools) -> Result<(), BootFailure> {

@@ -4,6 +4,7 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::cluster::version::ALLOW_ARM64;
 use crate::cluster::version::Version;
 use crate::etcd_files::data_dir::V2_FOLDER;
 use crate::etcd_files::{Form, StoredBackup};
@@ -98,7 +99,7 @@ fn program(name: &str, folder: Option<&Path>) -> Option<String> {
 
 /// The first version that a program prints.
 pub(in crate::procedures::backup::store) async fn version_of(argv: &[&str]) -> Option<Version> {
-    let ended = process::run(argv, &[("ETCDCTL_API", "3")], Duration::from_secs(10)).await.ok()?;
+    let ended = process::run(argv, &[("ETCDCTL_API", "3"), ALLOW_ARM64], Duration::from_secs(10)).await.ok()?;
     let mut lines = ended.stdout.lines();
     lines.find_map(|line| line.rsplit(' ').next()?.trim().parse().ok())
 }

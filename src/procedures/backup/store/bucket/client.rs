@@ -55,8 +55,10 @@ impl S3Client {
                 .redirect(Policy::none())
                 .user_agent("etcdops")
                 .connect_timeout(CONNECT_TIMEOUT)
-                .tcp_user_timeout(IDLE_TIMEOUT)
                 .read_timeout(read_timeout);
+            // Elsewhere, a stalled upload ends at the read timeout.
+            #[cfg(target_os = "linux")]
+            let builder = builder.tcp_user_timeout(IDLE_TIMEOUT);
             builder.build().map_err(|error| error.to_string())
         };
         // A part can exceed `PART` by the size of one read.

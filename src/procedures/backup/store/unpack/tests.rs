@@ -30,7 +30,7 @@ fn gzip(content: &[u8]) -> File {
 fn database_with_tail(size: usize) -> Vec<u8> {
     let mut writer = crate::etcd_files::bolt::Writer::new(tempfile::tempfile().unwrap()).unwrap();
     writer.end_bucket(b"key").unwrap();
-    let mut bytes = std::fs::read(unnamed_file::path(&writer.finish().unwrap())).unwrap();
+    let mut bytes = std::fs::read(unnamed_file::path(&writer.finish().unwrap()).unwrap()).unwrap();
     bytes.resize(size, 0);
     bytes
 }

@@ -1,0 +1,46 @@
+//! The guard of every runbook against hosts that lack a system tool.
+
+use super::Builder;
+use crate::engine::plan::request::Refusal;
+use crate::host::service::ServiceSeen;
+use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS, Requirement, group_by_tool};
+use crate::op::Look;
+use crate::step::Risk;
+
+impl Builder<'_> {
+    /// Returns refusals that replace all others, because the inspection of such a host is not reliable.
+    pub(super) fn check_requirements(&mut self) -> Vec<Refusal> {
+        if self.refusals.iter().any(|refusal| refusal.usage) {
+            return Vec::new();
+        }
+        let (known, cluster) = (self.known, self.request.cluster);
+        let found = cluster.hosts.iter().flat_map(|host| {
+            let service = known.peek::<ServiceSeen>(&Look::service(&host.name));
+            service.into_iter().flat_map(|seen| &seen.unmet_requirements).map(|unmet| (host.name.as_str(), unmet))
+        });
+        let groups = group_by_tool(found.filter(|(host, unmet)| self.depends_on(host, unmet.requirement)));
+        let mut refusals = Vec::new();
+        for (unmet, hosts) in groups {
+            let hosts = hosts.join(", ");
+            let why = unmet.describe(&hosts);
+            if !self.accept_guard((HOST_TOOLS, HAS_TOOLS), &why) {
+                let hint = format!("install {} on {hosts}, then run: etcdops config check", unmet.requirement.name);
+                refusals.push(Refusal {
+                    hint: Some(hint),
+                    accept: Some(HOST_TOOLS.to_owned()),
+                    ..Refusal::at("", why)
+                });
+            }
+        }
+        refusals
+    }
+
+    fn depends_on(&self, host: &str, requirement: &Requirement) -> bool {
+        let changes = self.steps.iter().filter(|step| step.risk > Risk::Look).flat_map(|step| &step.calls);
+        let mut on_host = changes.filter(|call| call.host.as_deref() == Some(host));
+        // A refusal can end the planning before the host's first step.
+        let is_involved = self.observed.on_host(host).is_some() || self.request.words().any(|word| word == host);
+        let is_refused = is_involved && self.refusals.iter().any(|refusal| refusal.accept.is_none());
+        on_host.any(|call| requirement.is_needed_by(&call.action.name)) || requirement.is_essential() && is_refused
+    }
+}
