@@ -1,16 +1,17 @@
-# The two commands of the README are `make try` and `make test`. Debian 12 with Rust, as root or through sudo.
+# The two commands of the README are `make try` and `make test`. tests/setup installs what each target needs.
 
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 ETCDOPS = $${CARGO_TARGET_DIR:-target}/debug/etcdops
+PLAYGROUND = $${XDG_DATA_HOME:-$$HOME/.local/share}/etcdops/playground/inventory.yaml
 
-.PHONY: try quick test test-slow test-pods check lint-scripts soak sequences gameday bench lab dist
+.PHONY: try quick test test-slow test-pods test-dist check lint-scripts soak sequences gameday bench lab dist
 
 # A local cluster of three members, and its health. The build leaves out what only a developer needs.
 try:
 	tests/setup try
 	CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=none cargo build
 	$(ETCDOPS) playground up
-	$(ETCDOPS) --cluster playground health --timeout 30s
+	env -u ETCDOPS_ENDPOINTS $(ETCDOPS) --config "$(PLAYGROUND)" --cluster playground health --timeout 30s
 	@echo
 	@echo "Now try:  $(ETCDOPS) --cluster playground members        $(ETCDOPS) --help"
 	@echo "At last:  $(ETCDOPS) playground down"
@@ -71,10 +72,17 @@ bench:
 	tests/bench/defrag
 	tests/bench/pods
 
-# What is published of a version, in target/dist: a static program, a Debian package, the list of parts, checksums. 11 CPU minutes.
+# A release in target/dist: the binary, a Debian package, an SBOM and checksums. ARCH=x86_64 or ARCH=arm64 cross-compiles.
 dist:
-	tests/setup build
+	tests/setup dist
 	packaging/dist
+
+# Type-checks macOS, builds the release for both architectures, and runs it on the lab. CI does not run this.
+test-dist:
+	tests/setup dist
+	packaging/cross aarch64-apple-darwin cargo-zigbuild check --locked --target aarch64-apple-darwin
+	ARCH='x86_64 arm64' packaging/dist
+	tests/run dist
 
 # Four real hosts to play with: tests/lab/lab --help
 lab:
