@@ -187,6 +187,7 @@ fn a_cold_copy_comes_from_a_stopped_member_which_serves_again_afterwards() {
     let names = String::from_utf8_lossy(&names.stdout).into_owned();
     assert!(names.contains("./member/snap/db") && names.contains("./member/wal/"), "{names}");
     done(&lab.etcdops(&["backups", "verify"]));
+    assert!(!lab.etcdops(&["health", "-o", "json"]).good().contains("backup-missing"));
 
     // Stopped permanently: the timer of an unfinished run does not start it.
     lab.exec(
@@ -225,6 +226,7 @@ fn a_host_whose_bastion_died_starts_etcd_again_by_itself() {
     assert_eq!(state("etcd"), "inactive\n");
     killed(child);
     assert_eq!(state("'etcdops-start-again*.timer'"), "active\n");
+    super::leases::keep_reloading(&lab, "etcd-3");
     wait_until("the host has started etcd", || state("etcd") == "active\n");
     wait_until("all three serve", || lab.etcdops(&["health"]).code == Some(0));
     assert!(backups(&lab).is_empty());
@@ -242,6 +244,26 @@ fn a_host_whose_bastion_died_starts_etcd_again_by_itself() {
     done(&gone);
     assert_eq!(state("etcd"), "active\n", "{gone:#?}");
     done(&lab.etcdops(&["health"]));
+}
+
+#[test]
+fn a_slow_copy_postpones_the_timer_that_starts_etcd() {
+    let lab = Lab::up(&["--members", "3"]);
+    lab.shadow_tool("etcd-3", "tar", "#!/bin/sh\ncase $* in *-cf*) sleep 45 ;; esac\nexec /usr/bin/tar \"$@\"");
+    let text =
+        include_str!("../../runbooks/backup-offline.yaml").replace("start_again_after: 3m", "start_again_after: 30s");
+    let book = lab.folder().join("offline.yaml");
+    File::create(&book).and_then(|mut file| file.write_all(text.as_bytes())).unwrap();
+    let run = begun(
+        lab.bastion(),
+        &["run", book.to_str().unwrap(), "--set", "host=etcd-3", "--yes"],
+        "host_work/stopped/take",
+    );
+    wait_until("the copy has begun", || lab.try_exec("etcd-3", "pgrep -f '^sleep 45'").code == Some(0));
+    killed(run);
+    super::leases::keep_reloading(&lab, "etcd-3");
+    wait_until("the host has started etcd", || lab.try_exec("etcd-3", "systemctl is-active etcd").code == Some(0));
+    assert_ne!(lab.exec("etcd-3", "find /var/lib/etcdops -name '*.tar'"), "", "the copy was completed first");
 }
 
 /// A separate log is included.

@@ -63,6 +63,16 @@ fn main_commands_on_3_6() {
     run("debian", &["--etcd", "3.6"], |_| true);
 }
 
+#[test]
+fn main_commands_on_debian_11() {
+    run("debian", &["--debian", "11"], |_| true);
+}
+
+#[test]
+fn main_commands_on_debian_13() {
+    run("debian", &["--debian", "13"], |_| true);
+}
+
 /// Both commands test the peer connections, with curl or else with openssl.
 #[test]
 fn members_join_with_certificates_from_an_intermediate_ca() {

@@ -141,3 +141,10 @@ fn the_fence_of_a_container_without_a_unit_survives_a_reboot_until_a_restore_lif
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "kept"]), "yes\n");
     assert_eq!(lab.exec("etcd-1", state), "running always\n");
 }
+
+#[test]
+fn podman_runs_etcd_without_tls() {
+    let lab = Lab::up(&["--engine", "podman", "--members", "1"]);
+    lab.etcdctl(&["put", "key", "value"]);
+    lab.etcdops(&["config", "check"]).good();
+}

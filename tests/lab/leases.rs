@@ -119,3 +119,23 @@ fn a_host_restarts_its_member_without_debug_logging_once_no_run_is_active() {
     assert_eq!(given(&lab, "etcd-1"), "");
     assert_eq!(left(&lab, "etcd-1"), "");
 }
+
+/// Reloads systemd more often than any timer is due, as configuration management may.
+pub fn keep_reloading(lab: &Lab, host: &str) {
+    lab.exec(host, "systemd-run sh -c 'while sleep 3; do systemctl daemon-reload; done'");
+}
+
+#[test]
+fn a_timer_keeps_its_deadline_across_reloads_and_leaves_nothing() {
+    for (debian, etcd) in [("12", "3.4"), ("11", "3.5"), ("13", "3.6")] {
+        let lab = Lab::up(&["--debian", debian, "--etcd", etcd]);
+        lab.exec("etcd-1", "ln -sf /usr/share/zoneinfo/America/Lima /etc/localtime");
+        keep_reloading(&lab, "etcd-1");
+        lab.etcdops(&ON).good();
+        assert!(lab.etcdops(&["health", "-o", "json"]).stdout.contains("override-active"), "{etcd}");
+        wait_until("the timer has reverted the level", || left(&lab, "etcd-1").is_empty());
+        assert!(given(&lab, "etcd-1").is_empty() && last_set(&lab, "etcd-1") != "DEBUG");
+        assert_eq!(lab.exec("etcd-1", "find /run/systemd/system -name '*etcdops*'"), "");
+        lab.etcdops(&["health", "-o", "nagios"]).good();
+    }
+}

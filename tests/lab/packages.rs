@@ -7,7 +7,7 @@ use crate::support::cli::program_path;
 use crate::support::lab::Lab;
 
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
-fn package(goal: &Path) {
+pub fn package(goal: &Path) {
     let output = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/deb"))
         .arg(program_path())
         .arg("amd64")

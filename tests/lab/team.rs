@@ -267,8 +267,8 @@ fn a_private_store_is_shared_by_following_the_hints() {
     assert!(hint_of_refusal().contains("backups.group"));
     configure(", group: operator-a");
     assert!(hint_of_refusal().contains("usermod -aG operator-a"));
-    configure(", group: in-ldap");
-    assert!(hint_of_refusal().contains("getent group in-ldap"));
+    configure(", group: unknown");
+    assert!(hint_of_refusal().contains("groupadd unknown"));
 
     configure(&format!(", group: {}", b.sh("getent group etcdops | cut -d: -f3").good().trim()));
     lab.as_root_beside(&a, hint_of_refusal().strip_prefix("run as root: ").unwrap()).good();

@@ -14,7 +14,7 @@ use crate::support::terminal::Terminal;
 const HOSTS: [(&str, &str); 3] = [("etcd-1", "11"), ("etcd-2", "12"), ("etcd-3", "13")];
 
 /// As `tests/lab` sets it.
-const SUDO_PASSWORD: &str = "lab-sudo-password";
+pub const SUDO_PASSWORD: &str = "lab-sudo-password";
 
 /// An inventory next to the lab's own.
 fn written(lab: &Lab, name: &str, text: &str) -> String {
@@ -33,7 +33,7 @@ fn invocation(lab: &Lab, host: &str) -> String {
 }
 
 /// Runs etcdops on a terminal and types the password of sudo when asked. What was shown after that.
-fn with_password(lab: &Lab, arguments: &[&str], password: &str) -> String {
+pub fn with_password(lab: &Lab, arguments: &[&str], password: &str) -> String {
     let mut command = lab.bastion().etcdops_command(arguments);
     command.stdin(Stdio::inherit());
     let mut terminal = Terminal::of(command);

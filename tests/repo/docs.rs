@@ -77,7 +77,7 @@ impl Page {
             };
             for span in spans {
                 let span = span.split("  ").next().unwrap_or_default().replace("\\|", "|");
-                let span = span.split(" | ").next().unwrap_or_default();
+                let span = span.split(" | ").next().and_then(|span| span.split(" > ").next()).unwrap_or_default();
                 let words = span.split_whitespace().map(|word| word.trim_matches(['[', ']', '…', ',']));
                 let words: Vec<String> = words.map(str::to_owned).collect();
                 let named = words.first().is_some_and(|word| word == "etcdops");

@@ -5,5 +5,6 @@ mod generated;
 mod layering;
 mod layout;
 mod reference;
+mod setup;
 mod sources;
 mod tiers;

@@ -11,7 +11,7 @@ use super::docs::top;
 use super::sources;
 use crate::support::lab::Finished;
 
-const TIERS: [&str; 4] = ["test", "ci", "slow", "soak"];
+const TIERS: [&str; 5] = ["test", "ci", "slow", "soak", "dist"];
 
 fn stdout(command: &mut Command) -> String {
     Finished::from(command.current_dir(top()).output().unwrap()).good()

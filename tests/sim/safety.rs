@@ -10,6 +10,7 @@ mod content;
 mod control_plane;
 pub mod harness;
 mod members;
+mod monitor;
 mod order;
 pub mod scenarios;
 mod short;
@@ -151,6 +152,7 @@ fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
     world.pass(REST);
     let mut wrong = world.check_end(End::Done, scenario.kept);
     wrong.extend(lies);
+    wrong.extend(monitor::find_undeserved_warnings(scenario, &world, &plan, &record));
     wrong.extend((scenario.end)(&world));
     wrong.extend(given_back_inside(&plan));
     wrong.extend(cold::start_too_early(&plan));

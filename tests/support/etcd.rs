@@ -16,7 +16,7 @@ pub const USUAL: &str = "3.5.35";
 
 /// The folder with etcd's programs of one version, as `tests/setup` puts them.
 pub fn programs(version: &str) -> PathBuf {
-    let cache = std::env::var_os("ETCDOPS_CACHE").map_or_else(|| PathBuf::from("/var/cache/etcdops"), PathBuf::from);
+    let cache = super::cache();
     let folder = cache.join("etcd").join(version);
     assert!(folder.join("etcd").exists(), "no etcd {version} in {}: `tests/setup test` fetches it", folder.display());
     folder

@@ -23,7 +23,7 @@ const TOKEN: &str = "token-of-the-test";
 
 /// The path of a Kubernetes binary.
 fn binary(name: &str) -> PathBuf {
-    let cache = std::env::var_os("ETCDOPS_CACHE").map_or_else(|| PathBuf::from("/var/cache/etcdops"), PathBuf::from);
+    let cache = super::cache();
     let path = cache.join("kubernetes/bin").join(name);
     assert!(path.exists(), "{} not found: run `tests/setup pods`", path.display());
     path

@@ -11,6 +11,7 @@ mod hints;
 mod kubeadm;
 mod testbed;
 mod voters;
+mod workstation;
 
 use std::path::{Path, PathBuf};
 use std::process::Output;
@@ -21,6 +22,7 @@ pub use account::Account;
 pub use bastion::Bastion;
 use bastion::{door, run_as_root};
 pub use testbed::RealHosts;
+pub use workstation::Workstation;
 
 const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/lab");
 const ETCDOPS: &str = env!("CARGO_BIN_EXE_etcdops");
@@ -162,6 +164,11 @@ impl Lab {
                 .expect("the lab's program starts"),
         );
         ended.good();
+    }
+
+    /// Puts a script ahead of a tool on root's PATH.
+    pub fn shadow_tool(&self, host: &str, tool: &str, script: &str) {
+        self.exec(host, &format!("install /dev/stdin /usr/local/sbin/{tool} <<'END'\n{script}\nEND"));
     }
 
     /// Power cut.

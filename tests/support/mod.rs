@@ -22,11 +22,17 @@ pub mod slowness;
 pub mod terminal;
 pub mod writer;
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 /// Whether what takes long is tried too (`make soak`).
 pub fn soak() -> bool {
     std::env::var_os("ETCDOPS_SOAK").is_some()
+}
+
+/// Where `tests/setup` installs what is not a package.
+pub fn cache() -> PathBuf {
+    std::env::var_os("ETCDOPS_CACHE").map_or_else(|| PathBuf::from("/var/cache/etcdops"), PathBuf::from)
 }
 
 /// Longer than anything here takes, on a machine that has other work to do, too.

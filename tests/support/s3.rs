@@ -37,8 +37,7 @@ impl Storage {
 
     #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
     pub fn up(&mut self) {
-        let cache =
-            std::env::var_os("ETCDOPS_CACHE").map_or_else(|| PathBuf::from("/var/cache/etcdops"), PathBuf::from);
+        let cache = super::cache();
         let program = cache.join(PROGRAM);
         assert!(program.exists(), "no {}: `tests/setup test` builds it", program.display());
         let server = Command::new(program)

@@ -209,7 +209,11 @@ fn restart(site: &mut Site) -> Checked<Outcome> {
     site.on_all(&format!("{} && systemctl daemon-reload", site.layout.stop))?;
     site.on_all(&site.layout.start)?;
     site.verify()?;
-    eventually(|| site.exits(0, &["health"]).map(drop))?;
+    eventually(|| {
+        let report = site.exits(0, &["health", "-o", "json"])?;
+        let of_runs = ["override-active", "host-fenced", "host-frozen", "run-unfinished", "backup-missing"];
+        require(!of_runs.iter().any(|code| report.contains(code)), || format!("the runs left a warning:\n{report}"))
+    })?;
     if !site.layout.has_unit {
         // Elsewhere, `debug-log` or a recovery has already made etcdops restart a member.
         let member = last_member(site);

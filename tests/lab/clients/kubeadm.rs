@@ -331,3 +331,25 @@ fn one_of_two_nodes_survives(lab: &Lab) {
     assert!(revision(lab) > before + 900_000_000);
     assert_control_plane_works(lab, &[NODE], "after-survivor");
 }
+
+#[test]
+fn the_directories_of_kubelet_come_from_its_configuration() {
+    let lab = Lab::up(&["--kubeadm", "--members", "1"]);
+    lab.exec(
+        NODE,
+        r#"set -e; systemctl stop kubelet; mkdir -p /etc/kubelet.d/more
+        head='"apiVersion":"kubelet.config.k8s.io/v1beta1","kind":"KubeletConfiguration"'
+        echo "{$head,\"podLogsDir\":\"/overridden\"}" >/etc/kubelet.d/10.conf
+        echo "{$head,\"podLogsDir\":\"/var/lib/podlogs\"}" >/etc/kubelet.d/more/20.conf
+        sed -i 's|="|="--config-dir /etc/kubelet.d |' /var/lib/kubelet/kubeadm-flags.env; rm -r /var/log/pods"#,
+    );
+    lab.kill(NODE);
+    lab.start(NODE);
+    lab.wait_for_api_server(NODE);
+    assert!(lab.etcdops(&["logs", "--grep", "ready to serve"]).good().contains("ready to serve client"));
+    let backup = Backup::take(&lab, "one", || lab.etcdops(&["backup", "--yes"]));
+    killed(begun(lab.bastion(), &["recover", "--from-backup", "--yes"], STOPPED));
+    assert_eq!(lab.try_exec(NODE, "pgrep -x kube-apiserver").code, Some(1));
+    ends(&lab, &["resume", "--yes"], 0);
+    backup.assert_restored(&lab, &[NODE]);
+}

@@ -1,0 +1,83 @@
+//! After a successful run and its timers, a monitor has no warning about the work of etcdops.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use etcdops::base::duration::Span;
+use etcdops::base::hint::Hint;
+use etcdops::engine::plan::types::Plan;
+use etcdops::engine::run::state::State;
+use etcdops::engine::run::summary;
+use etcdops::etcd_files::Shelf;
+use etcdops::findings::problem::{Code, Problem, Severity};
+use etcdops::observe::{self, Depth};
+use etcdops::op::{LibraryOp, Look};
+use etcdops::procedures::backup;
+use etcdops::procedures::health::examine::{Request, examine};
+use etcdops::procedures::health::leftovers;
+use etcdops::transport::Transport;
+
+use super::harness::Record;
+use super::scenarios::Scenario;
+use crate::world::World;
+
+const TIMEOUT: Span = Span::seconds(10);
+const LONGEST_TIMER: Duration = Duration::from_mins(70);
+
+/// The warnings that the scenario did not start with, and that the operator did not ask for.
+pub fn find_undeserved_warnings(scenario: &Scenario, after: &World, plan: &Plan, record: &Record) -> Vec<String> {
+    let state = State::replayed(plan, record.events().iter().map(|record| &**record)).unwrap();
+    let departed = summary::of(plan, &state).changes.departed;
+    let after = after.fork();
+    after.pass(LONGEST_TIMER);
+    let mut found = collect_warnings(scenario, &after, &departed);
+    found.retain(|problem| !is_requested(scenario, &after, problem.code));
+    if !found.is_empty() {
+        let before = collect_warnings(scenario, &scenario.world.fork(), &[]);
+        found.retain(|problem| before.iter().all(|known| known.code != problem.code));
+    }
+    found.iter().map(|problem| format!("the monitor reports {:?}: {}", problem.code, problem.text)).collect()
+}
+
+/// Whether the warning describes the very state that the runbook is meant to leave.
+fn is_requested(scenario: &Scenario, after: &World, code: Code) -> bool {
+    let members = |world: &World| {
+        world.model().members.into_iter().map(|one| (one.peer_urls, one.learner)).collect::<BTreeSet<_>>()
+    };
+    match code {
+        Code::MemberStopped | Code::MemberFenced | Code::QuorumLost | Code::HostFenced | Code::HostFrozen => {
+            matches!(scenario.name.as_str(), "stop" | "fence-members")
+        }
+        // The command updates the inventory after the run.
+        Code::StrayEndpoint | Code::EvenVoterCount => members(&scenario.world) != members(after),
+        // The run has removed the cause of an earlier alarm, which the operator then disarms.
+        Code::AlarmStale => scenario.label.contains("diverged"),
+        _ => false,
+    }
+}
+
+fn collect_warnings(scenario: &Scenario, world: &World, departed: &[String]) -> Vec<Problem> {
+    let cluster = &scenario.cluster;
+    let mut found = world
+        .drive(async {
+            let examined = examine(cluster, world, Request::new(TIMEOUT, Depth::Brief)).await;
+            let mut found: Vec<Problem> = examined.health.report.problems().cloned().collect();
+            let mut left = leftovers::ask(&cluster.hosts.iter().collect::<Vec<_>>(), world, TIMEOUT).await;
+            for (host, answer) in &mut left {
+                if let Ok(seen) = answer {
+                    seen.departed |= departed.contains(host);
+                }
+            }
+            found.extend(leftovers::problems(&left, &|_| Hint::text("resume")));
+            let listed = observe::see(&Look::Library(LibraryOp::List), cluster, world, TIMEOUT).await;
+            let store = listed.read::<Shelf>().unwrap();
+            // Unlike the real store, the simulation does not verify the safety copy of a survivor while it fetches it.
+            if store.regular().any(|kept| kept.manifest.verified.is_some()) {
+                found.extend(backup::problems::problems(store, None, world.now()));
+            }
+            found
+        })
+        .unwrap();
+    found.retain(|problem| problem.severity != Severity::Notice);
+    found
+}
