@@ -49,7 +49,8 @@ fn is_requested(scenario: &Scenario, after: &World, code: Code) -> bool {
             matches!(scenario.name.as_str(), "stop" | "fence-members")
         }
         // The command updates the inventory after the run.
-        Code::StrayEndpoint | Code::EvenVoterCount => members(&scenario.world) != members(after),
+        Code::StrayEndpoint => members(&scenario.world) != members(after),
+        Code::EvenVoterCount => members(after).iter().filter(|(_, is_learner)| !is_learner).count() % 2 == 0,
         // The run has removed the cause of an earlier alarm, which the operator then disarms.
         Code::AlarmStale => scenario.label.contains("diverged"),
         _ => false,
