@@ -85,7 +85,11 @@ fn up_twice_status_and_down_twice() {
     let _ = play
         .up("3.4.23")
         .code(0)
-        .shows(&["The playground is up: 3 members, etcd 3.4.23", "etcdops health", "etcdops playground down"])
+        .shows(&[
+            "The playground is up: 3 members, etcd 3.4.23",
+            "etcdops --cluster playground health",
+            "etcdops playground down",
+        ])
         .says(&["not systemd units", "boot"]);
     assert_eq!(fs::metadata(play.folder()).unwrap().permissions().mode() & 0o777, 0o700);
     let pids: Vec<u32> = (1..=3).map(|number| play.pid(number)).collect();
