@@ -27,7 +27,9 @@ take_time() {
 end_patience() {
   [ -e "$drop_in/zz-etcdops-start.conf" ] || return 0
   if [ "${1:-}" = timer ]; then
-    while :; do case $(show Job) in '' | 0) break ;; esac; sleep 0.5; done
+    # After six hours, the drop-in is left for the next run.
+    n=0
+    while [ $n -lt 43200 ]; do case $(show Job) in '' | 0) break ;; esac; n=$((n + 1)); sleep 0.5; done
     find_marker
     [ ! -s "$marker" ] || return 0
   fi
