@@ -26,7 +26,7 @@ use crate::session::settings::{self, GlobalOptions, Surroundings};
 use crate::ui::runbook_view::short;
 use crate::ui::text;
 
-/// The time limit for etcd's answer.
+/// The time limit for etcd's response.
 const BUDGET: Span = Span::milliseconds(80);
 
 /// The kind of name that an argument takes.
@@ -39,7 +39,7 @@ pub(super) enum ValueKind {
     Runs,
     Runbooks,
     Backups,
-    /// A backup of the library, or a file.
+    /// A backup of the backup store, or a file.
     BackupsAndFiles,
     Guards,
     ProblemCodes,
@@ -271,7 +271,7 @@ impl CompletionSource {
     }
 }
 
-/// Asks etcd, if it answers at once and needs no password.
+/// Asks etcd, if it responds at once and needs no password.
 fn ask(cluster: &ClusterConfig) -> Vec<Member> {
     if cluster.auth.user.is_some() || cluster.route == Route::Ssh {
         return Vec::new();

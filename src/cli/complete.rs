@@ -108,7 +108,7 @@ fn candidates(words: Vec<OsString>, command: Command) -> Option<Vec<CompletionCa
     let mut command = with_completers(command, &known);
     let folder = std::env::current_dir().ok();
     let mut found = clap_complete::engine::complete(&mut command, words, index, folder.as_deref()).ok()?;
-    // For an empty path: the current folder is not a candidate for a file.
+    // For an empty path: the current directory is not a candidate for a file.
     found.retain(|candidate| candidate.get_value() != ".");
     // An invisible or untypable character would make it another name on the line.
     found.retain(|candidate| !candidate.get_value().to_string_lossy().contains(is_hidden));

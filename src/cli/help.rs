@@ -70,7 +70,7 @@ pub(super) struct HelpArgs {
     topic: Vec<String>,
 }
 
-/// `etcdops help`. `program` must be built.
+/// `etcdops help`. `root` must be built.
 pub(super) fn run(ui: &Ui, args: &HelpArgs, program: &Command) -> Result<Exit, Failure> {
     let style = Style::of_stdout(ui);
     let text = match args.topic.iter().map(String::as_str).collect::<Vec<_>>()[..] {

@@ -1,4 +1,4 @@
-//! The command line: the way from words to an exit code.
+//! Parses the command line, runs the command, and returns its exit code.
 
 mod candidates;
 mod complete;
@@ -39,17 +39,17 @@ pub use simulation::{Simulated, simulate};
 struct Cli {
     #[command(flatten)]
     global: GlobalOptions,
-    // None: show how the default cluster is.
+    // Without a subcommand, etcdops shows the status of the default cluster.
     #[command(subcommand)]
     command: Option<ProgramCommand>,
 }
 
-/// The whole command line as clap knows it: for completion, manuals and tests.
+/// The clap command tree, for completion, man pages and tests.
 pub fn command() -> clap::Command {
     values::apply(Cli::command())
 }
 
-/// Checks a command line without running it, including spellings of etcdctl. The first word is the program's name.
+/// Validates a command line without running it. Accepts etcdctl spellings. `argv[0]` is the binary name.
 pub fn accepts(words: &[impl AsRef<std::ffi::OsStr>]) -> Result<(), clap::Error> {
     match parse(&mut words.iter().map(|word| word.as_ref().to_owned()).collect()) {
         Ok(_) => Ok(()),
@@ -58,7 +58,7 @@ pub fn accepts(words: &[impl AsRef<std::ffi::OsStr>]) -> Result<(), clap::Error>
     }
 }
 
-/// Runs the program with these arguments (the first is its own name) and returns the exit code. Never exits, never panics.
+/// Runs etcdops and returns the exit code. Never exits or panics. `argv[0]` is the binary name.
 pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
     if let Some(shell) = complete::requesting_shell() {
         complete::answer(shell, words.into_iter(), command());
@@ -91,7 +91,7 @@ enum Rejected {
     Spelling(Failure),
 }
 
-/// Parses a command line. If it uses spellings of etcdctl, `words` is replaced with its translation.
+/// Parses a command line, translating any etcdctl spellings in `argv` in place.
 fn parse(words: &mut Vec<OsString>) -> Result<Cli, Rejected> {
     let strictly = |words: &[OsString]| Cli::from_arg_matches(&command().try_get_matches_from(words)?);
     if let Ok(cli) = strictly(words) {
@@ -160,7 +160,7 @@ fn parse_and_run(mut words: Vec<OsString>, for_monitoring: bool) -> Exit {
     }
 }
 
-/// The error for an output format that only another command has.
+/// Returns an error if the command does not support the output format.
 fn unsupported_format(format: Format, command: Option<&ProgramCommand>) -> Option<Failure> {
     match format {
         Format::Prometheus if !matches!(command, Some(ProgramCommand::Health(_))) => {
@@ -173,12 +173,11 @@ fn unsupported_format(format: Format, command: Option<&ProgramCommand>) -> Optio
     }
 }
 
-/// The names of all subcommands.
 fn subcommands() -> Vec<String> {
     command().get_subcommands().map(|command| command.get_name().to_owned()).collect()
 }
 
-/// Runs the command; without one, shows how the cluster is.
+/// Runs the command, or shows the cluster's status if there is none.
 fn execute(context: &Context, command: Option<&ProgramCommand>) -> Result<FollowUp, Failure> {
     if context.global.no_ssh {
         no_ssh::check(command)?;
@@ -191,7 +190,7 @@ fn execute(context: &Context, command: Option<&ProgramCommand>) -> Result<Follow
         Some(command) => runtime.block_on(dispatch(context, command)).map(FollowUp::End),
         None => runtime.block_on(commands::home::run(context)),
     };
-    // The program ends even if a blocking call (name resolution) still hangs.
+    // Do not wait for blocking calls that may hang, such as DNS lookups.
     runtime.shutdown_background();
     result
 }
@@ -209,7 +208,7 @@ fn show(ui: &Ui, failure: &Failure) {
     });
 }
 
-/// A panic is reported as a bug, on one line, with its place.
+/// Reports panics as bugs, on one line with the source location.
 fn catch_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {

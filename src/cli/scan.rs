@@ -1,4 +1,4 @@
-//! Splits a command line into words and flags, even if the parser rejects it.
+//! Splits a command line into positional arguments and flags, even if the parser rejects it.
 
 use std::ffi::OsString;
 
@@ -23,13 +23,13 @@ pub(super) struct Scan<'a> {
     pub command: &'a Command,
     /// The names of the subcommands that lead to it.
     pub path: Vec<&'a str>,
-    /// The words that are neither flags nor their values, with their indexes.
+    /// The positional arguments, with their indexes.
     pub words: Vec<(usize, String)>,
     pub flags: Vec<Flag>,
 }
 
 impl<'a> Scan<'a> {
-    /// `program` must be built. The first word of `line` is the program's name.
+    /// `root` must be built. `line[0]` is the binary name.
     pub(super) fn new(program: &'a Command, line: &[OsString]) -> Self {
         let mut scan = Self { command: program, path: Vec::new(), words: Vec::new(), flags: Vec::new() };
         let texts = line.iter().map(|word| word.to_string_lossy().into_owned());

@@ -153,7 +153,7 @@ fn starts_with(scan: &Scan<'_>, words: &[&str]) -> bool {
         && std::iter::zip(words, &scan.words).all(|(word, (_, typed))| *word == "*" || *word == typed.as_str())
 }
 
-/// The command line in the spelling of etcdops. `program` must be built.
+/// Translates a command line to the spelling of etcdops. `root` must be built.
 pub(super) fn translate(program: &Command, line: &[OsString]) -> Result<Vec<OsString>, Failure> {
     let line = translate_command(&Scan::new(program, line), line)?;
     translate_flags(&Scan::new(program, &line), &line)

@@ -1,4 +1,5 @@
-//! `etcdops backups list|show|verify|prune|remove|copy|sync|fetch|add|extract|salvage`: the library. It is on this machine; no member is asked for anything.
+//! `etcdops backups list|show|verify|prune|remove|copy|sync|fetch|add|extract|salvage`: the backup store. It is on this
+//! machine; no member is asked for anything.
 
 pub(super) mod add;
 mod changes;
@@ -165,7 +166,7 @@ pub struct AddBackupArgs {
     pub v2_backup: bool,
 }
 
-/// All backups in the library of a cluster; none if it has no library.
+/// All backups in the backup store of a cluster; none if it has no backup store.
 pub(super) fn shelf_of(cluster: &ClusterConfig) -> Result<Shelf, Failure> {
     let found = cluster.library().map_or_else(|| Ok(Shelf::default()), |folder| list(&folder));
     found.map_err(|error| Failure::of(Exit::Refused, &error))

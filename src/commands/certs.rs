@@ -23,7 +23,7 @@ use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::{Context, Exit, Failure};
 use crate::ui::certs_view;
 
-/// A year, as most authorities issue certificates.
+/// A year, as most CAs issue certificates.
 pub(super) const YEAR: &str = "365d";
 
 #[derive(Clone, Debug, clap::Args)]
@@ -114,7 +114,7 @@ fn renewal_parameters(args: &RenewArgs) -> Result<Parameters, Failure> {
     ]))
 }
 
-/// HOST:FILE unchanged; a file of this machine by its absolute path: a run may be resumed in another folder.
+/// HOST:FILE unchanged; a file of this machine by its absolute path: a run may be resumed in another directory.
 pub(super) fn key_location(given: &str) -> Result<String, Failure> {
     if given.split_once(':').is_some_and(|(host, path)| !host.contains('/') && path.starts_with('/')) {
         return Ok(given.to_owned());
@@ -216,7 +216,7 @@ async fn replace(context: &Context, args: &ReplaceCaArgs) -> Result<Exit, Failur
     act(context, &args.act, "replace-ca", parameters).await
 }
 
-/// Refuses the key of another authority. One on a host is read when the plan is made.
+/// Refuses the key of another CA. One on a host is read when the plan is made.
 fn require_key(key: &str, new: &str, file: &Path) -> Result<(), Failure> {
     if !key.starts_with('/') {
         return Ok(());
@@ -229,7 +229,7 @@ fn require_key(key: &str, new: &str, file: &Path) -> Result<(), Failure> {
     })
 }
 
-/// Refuses an authority that this machine does not trust: it could not talk to the first host with a new certificate.
+/// Refuses a CA that this machine does not trust: it could not talk to the first host with a new certificate.
 fn require_trust(tls: &TlsFiles, new: &str, file: &Path) -> Result<(), Failure> {
     let Some(own) = &tls.ca else { return Ok(()) };
     let trusted = read(own)?;

@@ -1,4 +1,4 @@
-//! `etcdops clean`: removes copies of data that earlier runs left on hosts.
+//! `etcdops clean`: deletes old data that earlier runs left on hosts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,7 +24,7 @@ use crate::session::{Context, Exit, Failure, misplaced};
 use crate::transport::Transport;
 use crate::ui::{can_ask, clean_view};
 
-/// Long enough to read some pages of each copy, and the digest of each file.
+/// Long enough to read some pages of each data directory, and the digest of each file.
 const LOOK: Span = Span(Duration::from_secs(300));
 /// The time limit for the removal on a host.
 const REMOVAL: Span = Span(Duration::from_secs(600));
@@ -110,7 +110,7 @@ pub(super) async fn offer(
     }
 }
 
-/// Asks, looks again, and removes. With `yes`, copies that a recovery could use stay.
+/// Prompts, checks again, and deletes. With `yes`, data directories that a recovery could use are kept.
 async fn remove(
     context: &Context,
     settings: &Settings,
@@ -141,7 +141,7 @@ async fn remove(
     };
     confirm(context, &question, yes, "nothing was removed").await?;
     if !yes {
-        // The answer may have taken minutes, in which a member or a backup was lost.
+        // A member or a backup may have been lost while the prompt was open.
         let again = examine(context, settings, transport, hosts, false).await?;
         let still = |fate: &&&CopyDecision| {
             again.iter().any(|now| now.goes && (&now.host, &now.copy.path) == (&fate.host, &fate.copy.path))
@@ -156,7 +156,8 @@ async fn remove(
     delete(context, transport, &going).await
 }
 
-/// Decides for each copy on these hosts whether it can be removed. Asks all hosts of the cluster: one may have entries that another one lacks.
+/// Decides for each data directory on these hosts whether it can be removed. Asks all hosts of the cluster: one may
+/// have entries that another one lacks.
 async fn examine(
     context: &Context,
     settings: &Settings,
@@ -172,7 +173,7 @@ async fn examine(
         shelf(transport, LOOK),
         misplaced::units(settings, &cluster.hosts, transport)
     );
-    // If two names lead to one host, its only copy would count as two.
+    // If two names lead to one host, its only data directory would count as two.
     if let Some(found) = misplaced::among(settings, &cluster.hosts, &observed, &units).first() {
         return Err(misplaced::failure(&cluster.name, found));
     }

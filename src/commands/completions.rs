@@ -16,7 +16,7 @@ pub enum CompletedShell {
 }
 
 impl CompletedShell {
-    /// The file that the shell loads from its folder of completions.
+    /// The file that the shell loads from its directory of completions.
     pub fn file(self) -> &'static str {
         match self {
             Self::Bash => "etcdops.bash",

@@ -1,4 +1,4 @@
-//! `etcdops generate` (hidden): writes the files of the repository that are made from the program.
+//! `etcdops generate` (hidden): writes the repository's generated files.
 
 use std::path::PathBuf;
 
@@ -24,7 +24,7 @@ pub enum GenerateCommand {
     },
 }
 
-/// `program`: the whole command line, for the manual.
+/// `root` is the command tree, for the man pages.
 pub fn run(what: &GenerateCommand, program: clap::Command) -> Result<Exit, Failure> {
     let (folder, files) = match what {
         GenerateCommand::Completions { folder } => {

@@ -27,7 +27,7 @@ use crate::transport::Transport;
 use crate::ui::cluster_flags::ClusterFlags;
 use crate::ui::{Format, fleet_view, health_view};
 
-/// Healthy members have answered by then.
+/// Healthy members have responded by then.
 const LATE: Duration = Duration::from_secs(1);
 
 /// Monitoring usually ends a check after 10 s, the default time limit: the result must be there so much earlier.
@@ -84,7 +84,7 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
     Ok(watch::run(context, &settings, &transport, interval, rounds).await)
 }
 
-/// The time for the cluster to answer. `given`: by the operator, who knows how long the check may take.
+/// The time for the cluster to respond. `given`: by the operator, who knows how long the check may take.
 fn time_limit(format: Format, given: Option<Span>, left: Span) -> Span {
     let is_early = format == Format::Nagios && given.is_none();
     if is_early { Span(left.0.saturating_sub(MONITORING_MARGIN)) } else { left }

@@ -23,7 +23,7 @@ Common commands:
   etcdops replace-member     Replace a member
   etcdops --help             List all commands";
 
-/// The words of the command that was chosen to follow, or the exit code.
+/// The command line that the operator chose to run next, or the exit code.
 pub enum FollowUp {
     Command(Vec<String>),
     End(Exit),

@@ -255,7 +255,7 @@ fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: 
     }
 }
 
-/// The first look with the new inventory.
+/// Runs the first check with the new inventory.
 async fn show_health(context: &Context, place: &write::InventoryFile, draft: &ClusterDraft) -> Result<Exit, Failure> {
     let global = GlobalOptions {
         config: place.is_named.then(|| place.file.clone()),

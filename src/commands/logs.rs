@@ -67,7 +67,7 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
         let first = async { tokio::join!(query(context, &transport, &hosts, args, bound, &stream), checked) };
         let (answers, unknown) = tokio::select! {
             found = first => found,
-            // A silent host is given up sooner if its etcd does not answer either.
+            // A silent host is given up sooner if its etcd does not respond either.
             never = observe_endlessly(&settings.cluster, &transport, bound) => match never {},
         };
         // What another service has logged is not the member's log.
@@ -201,7 +201,7 @@ impl LogStream {
         }
     }
 
-    /// The message if a host has logged more than one look reads, with the command that shows the rest.
+    /// The message for a host that has logged more than one query reads, with the command that shows the rest.
     fn missed_lines(&self, host: &Host, log: &LogSeen) -> Option<(String, String)> {
         let read = self.read.get(&host.name).unwrap_or(&self.oldest);
         let from = log.from.filter(|from| log.cut && from > read)?;
@@ -246,7 +246,7 @@ impl LogStream {
         records
     }
 
-    /// Reports an error once, until the host answers again or the error changes.
+    /// Reports an error once, until the host responds again or the error changes.
     fn report(&mut self, context: &Context, host: &str, error: &CallError) {
         let text = error.to_string();
         if self.reported.insert(host.to_owned(), text.clone()).as_ref() != Some(&text) {

@@ -172,8 +172,8 @@ impl<'a> ConnectedCluster<'a> {
         }
     }
 
-    /// Asks for another host if the old member's host does not answer or is unknown. `None`: that host can be used, or no other can be chosen;
-    /// the plan then has the advice.
+    /// Asks for another host if the old member's host does not respond or is unknown. `None`: that host can be used, or
+    /// no other can be chosen; the plan then has the advice.
     async fn choose_other_host(&self, member: &str) -> Result<Option<String>, Failure> {
         let may_ask = !self.options.act.yes && !self.options.act.only_shows();
         let observed = self.members().await;

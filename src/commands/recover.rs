@@ -1,4 +1,5 @@
-//! `etcdops recover`: examines everything that is left, shows each way to recover and what it would lose, and carries out the chosen one.
+//! `etcdops recover`: examines the remaining data, lists the recovery methods with their losses, and runs the chosen
+//! one.
 
 mod chain;
 mod disable_auth;

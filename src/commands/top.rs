@@ -18,7 +18,7 @@ use crate::ui::table::{Column, Table};
 use crate::ui::text::{self, visible_bytes};
 
 const SCHEMA: &str = "etcdops/top/v1";
-/// The time limit of each answer, not of the stream.
+/// The time limit of each response, not of the stream.
 const BOUND: Span = Span::seconds(30);
 /// The file of the cluster's data.
 const FILE: &str = "snapshot.db";
@@ -85,7 +85,8 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// A snapshot of the cluster, in a folder that is deleted when it is dropped; after a kill by the next command that uses the library.
+/// A snapshot of the cluster, in a directory that is deleted when it is dropped; after a kill by the next command that
+/// uses the backup store.
 async fn snapshot(context: &Context, settings: &Settings) -> Result<FolderDraft, Failure> {
     let transport = context.connect(settings).await?;
     let near = settings.cluster.library().filter(|folder| folder.is_dir());

@@ -39,7 +39,7 @@ pub struct InstallOptions {
 impl InstallOptions {
     /// The parameters of the runbook `upgrade`; empty: the inventory says how.
     pub(super) fn parameters(&self) -> Result<Parameters, Failure> {
-        // Hosts and records know no current folder.
+        // Hosts and records know no current directory.
         let binaries = self.binaries.as_ref().map(std::path::absolute).transpose();
         let binaries = binaries.map_err(|error| Failure::usage(error.to_string()))?;
         Ok(given([("binaries", json!(binaries)), ("package", json!(self.package)), ("command", json!(self.command))]))

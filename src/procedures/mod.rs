@@ -1,4 +1,4 @@
-//! What etcdops does, one directory per procedure. `steps` holds its actions, and `checks` holds its conditions.
+//! One directory per procedure. In each, `steps` has the runbook actions and `checks` has the conditions.
 
 pub mod backup;
 pub mod certs;

@@ -44,7 +44,7 @@ impl BackupCommands<'_> {
     }
 }
 
-/// The command that makes a backup of a file that was refused: it unpacks the file, or reads what is left of a damaged one.
+/// Suggests a command that makes a rejected file usable, by unpacking or salvaging it.
 pub(in crate::commands) fn way_in(file: &Path, error: &CallError, then: &str) -> Option<String> {
     let is_damaged = || {
         let source = File::open(file).and_then(FileSource::new);
@@ -58,7 +58,8 @@ pub(in crate::commands) fn way_in(file: &Path, error: &CallError, then: &str) ->
 /// Endings that concern only the form of a file.
 const ENDINGS: &[&str] = &["db", "snapshot", "gz", "gzip", "tgz", "tar", "zip", "zst", "zstd", "tzst", "age"];
 
-/// The name of a file in the library. For a `member` folder the data directory counts, and for the file of a backup of etcdops its folder.
+/// The name of a file in the backup store. For a `member` directory the data directory counts, and for the file of a
+/// backup of etcdops its directory.
 pub(in crate::commands) fn own_name(file: &Path) -> String {
     let whole = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
     let named = match whole.file_name() {

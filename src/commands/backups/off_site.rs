@@ -1,4 +1,4 @@
-//! `etcdops backups sync` and `fetch`, and the copies in `list`: backups away from this machine.
+//! `etcdops backups sync` and `fetch`, and the off-site section of `list`.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -32,7 +32,7 @@ impl BackupCommands<'_> {
         }
     }
 
-    /// Below the library's table: the number of copies at each place, and the backups that exist only there.
+    /// Below the backup store's table: the number of copies at each place, and the backups that exist only there.
     pub(super) fn show_copies(&self, library: &Shelf, copies: &[OffSiteCopies]) {
         let ui = &self.context.ui;
         for place in copies {

@@ -92,7 +92,7 @@ impl<'a> BackupReader<'a> {
         self.settings.as_ref().map_or("", |settings| &settings.cluster.name)
     }
 
-    /// The library that has the backup with this name or path.
+    /// The backup store that has the backup with this name or path.
     pub(super) fn library(&self, name: &str) -> Library {
         let settings = self.settings.as_ref().filter(|_| !is_path(name));
         settings.and_then(|settings| Library::of(&settings.cluster)).unwrap_or_else(|| self.files.clone())

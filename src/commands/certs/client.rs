@@ -50,7 +50,7 @@ pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, F
     Ok(Exit::Done)
 }
 
-/// Lets the first host issue it that has the authority's key, or that knows the authority of the given key.
+/// Issues the certificate through the first host that has the CA key, or the CA certificate for the given key.
 async fn issue(
     settings: &Settings,
     transport: &dyn Transport,

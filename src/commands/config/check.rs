@@ -273,7 +273,7 @@ mod tests {
     use std::pin::Pin;
     use std::time::Duration;
 
-    /// Hosts by what they say of their service; etcd never answers.
+    /// A mock that returns each host's service state. etcd never responds.
     struct Stage(BTreeMap<&'static str, Result<ServiceSeen, CallError>>);
 
     impl Transport for Stage {

@@ -8,7 +8,7 @@ use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceSeen;
 
-/// `services`: the units of the hosts, in their order, as far as they answered.
+/// `services` has the units of the hosts that responded, in host order.
 pub(super) fn missing_lines(
     cluster: &ClusterConfig,
     observed: &Observed,

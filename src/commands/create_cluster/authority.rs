@@ -10,7 +10,7 @@ use crate::session::confirm::confirm_yes_no;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 
-/// The authority as the plan needs it.
+/// The CA as the plan needs it.
 pub(super) struct ClusterAuthority {
     /// As PEM.
     pub(super) certificate: String,
@@ -56,7 +56,7 @@ pub(super) async fn prepare(
     write(context, settings, args, [ca, &own, cert, key]).await
 }
 
-/// The authority, its key, the client certificate, its key: whether each is secret, and its content.
+/// The CA, its key, the client certificate, its key: whether each is secret, and its content.
 fn generate(context: &Context, settings: &Settings, args: &CreateClusterArgs) -> Result<[(bool, String); 4], Failure> {
     let wrong = |why: String| Failure::new(Exit::Failed, format!("failed to create a CA: {why}"));
     let authority = new_authority(&format!("etcd {}", settings.cluster.name), context.now()).map_err(wrong)?;
@@ -84,7 +84,7 @@ async fn write(
     ];
     confirm_yes_no(context, question, detail, args.act.yes, "nothing was changed").await?;
     let contents = generate(context, settings, args)?;
-    // The authority comes last: once it is there, the rest is too.
+    // The CA comes last: once it is there, the rest is too.
     for (path, (secret, content)) in places.iter().zip(&contents).rev() {
         if let Some(folder) = path.parent() {
             let made = std::fs::create_dir_all(folder);

@@ -16,13 +16,13 @@ use crate::session::Context;
 use crate::session::remembered::last_known;
 use crate::session::settings::Settings;
 
-/// The backup library, read in parallel: it may be on a file server that never answers.
+/// The backup store, read in parallel: it may be on a file server that never responds.
 #[derive(Default)]
 pub(super) struct LibraryReading {
     reading: Option<JoinHandle<Result<(Shelf, Sent), CallError>>>,
-    /// It did not answer in time before, and is no longer waited for.
+    /// It did not respond in time before, and is no longer waited for.
     late: bool,
-    /// What it has; nothing if there is no library. `None`: not known.
+    /// What it has; nothing if there is no backup store. `None`: not known.
     pub(super) found: Option<Shelf>,
     /// When its newest verified backup of the cluster was taken.
     pub(super) newest: Option<jiff::Timestamp>,
@@ -32,8 +32,8 @@ impl LibraryReading {
     pub(super) fn look(&mut self, settings: &Settings) {
         let by_default = settings.origins.of("backups.store") == Origin::Default;
         if let (None, Some(folder)) = (&self.reading, settings.cluster.library()) {
-            // The records next to this folder are read in any case. Starting a thread takes longer than finding out that the folder does not
-            // exist.
+            // The records next to this directory are read in any case. Starting a thread takes longer than finding out
+            // that the directory does not exist.
             if by_default && !folder.exists() {
                 return;
             }

@@ -148,7 +148,7 @@ fn hashing(mode: Mode, is_recent: bool) -> Hashing {
     }
 }
 
-/// Whether no run is at work on the host, so that its answer can be used again.
+/// Whether no run is at work on the host, so that its response can be used again.
 fn is_idle(left: &[LeftOnHost], host: &str) -> bool {
     leftovers::markers(left).iter().all(|(_, hosts)| !hosts.contains(&host))
 }

@@ -19,7 +19,7 @@ use crate::procedures::discovery::{Connect, Seed, hosts};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::{Context, Exit, Failure};
 
-/// The time limit for the members to answer.
+/// The time limit for the members to respond.
 const BOUND: Span = Span::seconds(10);
 
 /// The attempts to get the member list.

@@ -158,7 +158,7 @@ impl<'a> Restore<'a> {
 /// The failure of a later run. If that run did not begin, the command has stopped halfway, when `done` was done, and `then` continues. If it
 /// was interrupted, it is resumed first, followed by `after`.
 pub(super) fn stopped_between_runs(failure: Failure, done: &str, (then, after): (&str, Option<&str>)) -> Failure {
-    // The backup lacks the new writes, so its restore is no way to continue.
+    // The backup lacks the new writes, so restoring it is not an option.
     if failure.needs_new_plan {
         return Failure { exit: Exit::Stopped, ..failure };
     }

@@ -67,7 +67,8 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
 }
 
 impl ChosenCopy {
-    /// Chooses the copy on `host`, or else the newest. `shut_down`: the hosts on which this command has stopped etcd.
+    /// Chooses the data directory on `host`, or else the newest. `shut_down`: the hosts on which this command has
+    /// stopped etcd.
     pub(super) fn of(
         restorer: &Restorer<'_>,
         found: &Findings,
@@ -143,7 +144,7 @@ impl ChosenCopy {
         restore.preview(self.forecast(restore.restorer)?).await
     }
 
-    /// The backup that this copy is expected to give.
+    /// The backup that this data directory is expected to give.
     pub(super) fn forecast(&self, restorer: &Restorer<'_>) -> Result<StoredBackup, Failure> {
         let mut expected = restorer.library()?.expected_database(&self.host, &self.copy);
         let content = &mut expected.manifest.content;
@@ -151,7 +152,7 @@ impl ChosenCopy {
         Ok(expected)
     }
 
-    /// The runbook that backs up this copy, and its parameters.
+    /// The runbook that backs up this data directory, and its parameters.
     pub(super) fn backup(&self, notice: &str) -> (&'static str, Parameters) {
         let runbook = match &self.capture {
             Capture::Database => "backup-database",

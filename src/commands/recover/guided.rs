@@ -1,4 +1,4 @@
-//! `etcdops recover` without an option for the way: examines everything, shows what can be done and what it loses, asks.
+//! `etcdops recover` without a method flag: examines the cluster, lists the options with their losses, and prompts.
 
 use super::survey::{self, Survey};
 use super::{RecoverArgs, Restorer, carry_out, full};
@@ -177,7 +177,7 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
     Exit::Degraded
 }
 
-/// Asks for the way. With `--yes` a way that loses nothing is taken without a question.
+/// Prompts for the method. With `--yes`, a method that loses no data is chosen automatically.
 async fn choose<'a>(
     context: &Context,
     options: &ActOptions,

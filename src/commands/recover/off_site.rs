@@ -1,4 +1,4 @@
-//! Backups that are only away from this machine: a recovery finds them, and brings the chosen one into the library first.
+//! Finds backups that exist only off-site, and downloads the chosen one before the recovery.
 
 use super::from_backup::Chosen;
 use super::{ADDING, Restorer};
@@ -27,7 +27,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
     let Some(kept) = kept else { return Ok(None) };
     let name = kept.manifest.name.clone();
     if !is_url(&kept.path) {
-        // The library has it, but under its name and not under a URL.
+        // The backup store has it, but under its name and not under a URL.
         return Ok(is_by_url.then_some(Chosen::Named(name)));
     }
     if options.manual || options.plan_out.is_some() {
@@ -51,7 +51,8 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
     Ok(Some(Chosen::Named(name)))
 }
 
-/// The library, and the copies of what it lacks or has damaged. A place that does not answer is reported and left out.
+/// Adds the off-site copies of backups that are missing or damaged locally. Unreachable locations are reported and
+/// skipped.
 pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: Shelf) -> Shelf {
     let Restorer { context, settings, transport, .. } = *restorer;
     if settings.cluster.backups.copies.is_empty() {
@@ -80,9 +81,9 @@ pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: Shelf) -> Shel
     all
 }
 
-/// The URL of a backup's folder, or of a file in it.
+/// The URL of a backup's directory, or of a file in it.
 fn by_url<'s>(shelf: &'s Shelf, url: &str) -> Result<&'s StoredBackup, Failure> {
-    // The cluster, whose folder has the backups, may be called like one of them.
+    // The cluster, whose directory has the backups, may be called like one of them.
     let mut parts = url.trim_end_matches('/').rsplit('/').take(2);
     parts.find_map(|part| shelf.find(part)).ok_or_else(|| {
         Failure::usage(format!("off-site backup {url} was not found"))

@@ -18,7 +18,7 @@ use crate::ui::backups_view;
 /// The loss is known only after the first run, so the operator is asked again unless there is none.
 pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, from: &[String]) -> Result<Exit, Failure> {
     let Restorer { context, settings, .. } = *restorer;
-    // A file or folder here may have the name of a host.
+    // A file or directory here may have the name of a host.
     let is_path =
         |name: &&String| settings.cluster.host(name).is_none() && (name.contains('/') || Path::new(name).exists());
     if let Some(path) = from.iter().find(is_path) {
@@ -52,7 +52,7 @@ struct ChosenHosts {
     limit: LossLimit,
 }
 
-/// Refused if there is an intact copy, unless the operator names the hosts.
+/// Refused if there is an intact data directory, unless the operator names the hosts.
 async fn choose(restorer: &Restorer<'_>, from: &[Host]) -> Result<ChosenHosts, Failure> {
     let found = survey::copies(restorer).await?;
     let assessment = survey::assess(restorer, &found, from.first().map(|host| host.name.as_str()));
@@ -72,7 +72,7 @@ async fn choose(restorer: &Restorer<'_>, from: &[Host]) -> Result<ChosenHosts, F
     let there = copies.read.iter().filter(|(_, copy)| copy.there);
     let there = there.filter(|(host, _)| from.is_empty() || from.iter().any(|named| named.name == *host));
     let mut there: Vec<_> = there.copied().collect();
-    // The most recent copy knows the members.
+    // The most recent data directory knows the members.
     there.sort_by_key(|(_, copy)| std::cmp::Reverse(copy.rank()));
     let Some((_, first)) = there.first() else {
         return Err(Failure::refused("no reachable host has data; nothing was changed").hint(MENU_HINT));

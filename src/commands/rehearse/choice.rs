@@ -1,4 +1,4 @@
-//! The backup of a rehearsal, and the room that it needs.
+//! The backup of a rehearsal, and the space that it needs.
 
 use std::path::{Path, PathBuf};
 
@@ -22,7 +22,7 @@ const LOGS: u64 = 128 << 20;
 pub(super) struct Rehearsed {
     pub(super) kept: StoredBackup,
     pub(super) members: usize,
-    /// The folder in which the temporary one is made.
+    /// The directory in which the temporary one is made.
     pub(super) parent: PathBuf,
     /// The largest size of the temporary cluster, in bytes.
     pub(super) needed: u64,

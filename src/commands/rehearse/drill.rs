@@ -70,7 +70,7 @@ async fn lost_cluster(context: &Context, chosen: &Rehearsed, root: &Path) -> Res
     playground::cut_power(root, &made?.state).await
 }
 
-/// The recovery sees this one backup, in a library of its own: it can neither take another one nor change any.
+/// The recovery sees this one backup, in a backup store of its own: it can neither take another one nor change any.
 fn link_backup(chosen: &Rehearsed, place: &Workspace) -> std::io::Result<()> {
     let shelf = place.folder_for("state").join("etcdops/backups").join(layout::CLUSTER);
     create_private_dir(&shelf).map_err(std::io::Error::other)?;
@@ -106,7 +106,7 @@ fn arguments(settings: &Settings, chosen: &Rehearsed, is_silent: bool) -> Vec<St
     words
 }
 
-/// This process's own, with the temporary folders and the chosen programs first.
+/// The environment of this process, with the temporary directories and with the chosen binaries first on `$PATH`.
 fn environment(own: &Environment, programs: &Programs, place: &Workspace) -> Vec<(String, String)> {
     let mut all: Vec<(String, String)> = own
         .pairs()

@@ -1,4 +1,4 @@
-//! The folder of a rehearsal. A second process waits until this one ends, in whatever way, and then cleans up.
+//! The working directory of a rehearsal. A second process cleans it up when this one exits or is killed.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,18 +15,18 @@ use crate::playground::drill;
 use crate::session::{Exit, Failure};
 use crate::transport::process;
 
-/// A temporary folder, with the process that watches over it.
+/// A temporary directory, with the process that watches over it.
 pub(super) struct Workspace {
     draft: FolderDraft,
     watcher: Child,
 }
 
-/// The playground in the folder.
+/// The playground in the directory.
 fn root(folder: &Path) -> PathBuf {
     folder.join("cluster")
 }
 
-/// Others may share the folder: the name says which machine works in it.
+/// Others may share the directory: the name says which machine works in it.
 fn name() -> String {
     let machine: String = machine::id().chars().take(8).collect();
     format!("rehearsal-{machine}")
@@ -38,7 +38,7 @@ fn sweep(parent: &Path, name: &str) {
     let entries = std::fs::read_dir(parent).into_iter().flatten().flatten();
     for entry in entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(&format!(".{name}-"))) {
         if !draft::is_in_use(&entry.path()) {
-            // Best effort: it is not in the way.
+            // Best effort: a leftover does no harm.
             let _ = draft::discard(&entry.path());
         }
     }
@@ -63,12 +63,12 @@ impl Workspace {
         root(self.draft.folder())
     }
 
-    /// The folder for what the recovery records.
+    /// The directory for what the recovery records.
     pub(super) fn folder_for(&self, name: &str) -> PathBuf {
         self.draft.folder().join("own").join(name)
     }
 
-    /// Returns when all processes have ended and the folder is gone.
+    /// Returns when all processes have ended and the directory is gone.
     pub(super) async fn remove(mut self) -> Result<(), Failure> {
         drop(self.watcher.stdin.take());
         let ended = self.watcher.wait_with_output().await;

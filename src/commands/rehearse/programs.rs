@@ -52,7 +52,7 @@ async fn find_in(place: Option<&Path>) -> Result<Programs, crate::playground::Pl
     Ok(Programs { etcd, version })
 }
 
-/// Suggests to copy the programs from a host.
+/// Suggests to copy the binaries from a host.
 fn how_to_get(cluster: &ClusterConfig, wanted: Option<Version>) -> String {
     let folder = wanted.map_or_else(|| "etcd-programs".to_owned(), |wanted| format!("etcd-{wanted}"));
     let destination = cluster.hosts.iter().find_map(|host| match &host.shell {

@@ -13,8 +13,8 @@ use crate::session::settings::Settings;
 use crate::session::{Context, Failure, misplaced};
 use crate::transport::Transport;
 
-/// Looks at the cluster before anything is asked: the stored plan describes it as it was. Refuses a recovery whose old cluster serves again.
-/// `planned`: the inventory when the plan was made.
+/// Checks the cluster before prompting, because the stored plan may be out of date. Refuses a recovery whose old
+/// cluster is serving again. `planned` is the inventory at planning time.
 pub(super) async fn look_again(
     context: &Context,
     (settings, planned): (&Settings, &ClusterConfig),

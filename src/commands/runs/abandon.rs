@@ -167,7 +167,7 @@ async fn give_up(
     report_fenced_hosts(context, stored, &left);
     changed_settings::report(context, stored, transport).await;
     report_unfinished_members(context, stored, transport).await;
-    // A host that does not answer keeps its marker, and must not keep etcd stopped on the others.
+    // A host that does not respond keeps its marker, and must not keep etcd stopped on the others.
     let started = restarts.run(context, settings, transport).await;
     pins::release(context, &stored.plan).await;
     if let (Err(_), Err(uncleared)) = (&started, &cleared) {

@@ -1,4 +1,4 @@
-//! What a given-up run has changed in the settings of etcd, and the way back.
+//! Reports the etcd settings that an abandoned run changed, and how to revert them.
 
 use crate::base::diff;
 use crate::base::quote::{join, quote};
@@ -65,7 +65,7 @@ fn put_back(kept: &str, path: &str) -> String {
     if path.contains("/systemd/") { format!("{copy} && systemctl daemon-reload") } else { copy }
 }
 
-/// `None`: the host does not answer.
+/// `None`: the host does not respond.
 async fn file(host: &str, path: &str, transport: &dyn Transport) -> Option<StatSeen> {
     ask_host(host, op::Stat { path: path.to_owned() }, transport, CALL_BOUND).await.ok()
 }

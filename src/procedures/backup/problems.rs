@@ -39,7 +39,7 @@ pub fn problems(shelf: &Shelf, whose: impl Whose, now: Timestamp) -> Vec<Problem
     lack.into_iter().chain(future).collect()
 }
 
-/// The age in words, if the backup is old.
+/// The formatted age of the backup, if it is old.
 pub(super) fn too_old(hours: i64) -> Option<String> {
     match hours {
         ..OLD => None,

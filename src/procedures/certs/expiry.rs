@@ -17,7 +17,7 @@ impl Expiry {
         format!("expiry {}, was {}", self.new.strftime("%F"), self.old.strftime("%F"))
     }
 
-    /// The warning if the renewal shortens the certificate's life.
+    /// Returns a warning if the renewed certificate would expire earlier than the current one.
     pub fn warning(self) -> Option<String> {
         (self.old.duration_since(self.new) > TOLERANCE).then(|| {
             format!(

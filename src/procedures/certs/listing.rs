@@ -29,14 +29,14 @@ pub struct FoundCertificate {
     pub places: BTreeMap<String, Vec<String>>,
 }
 
-/// What was seen on all hosts and on this machine.
+/// The certificates on all hosts and on this machine.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Overview {
     /// The first to expire comes first.
     pub found: Vec<FoundCertificate>,
     /// Files that cannot be used, and hosts that could not be asked.
     pub troubles: Vec<String>,
-    /// One of the troubles is a file that cannot be used.
+    /// One of the faults is a file that cannot be used.
     pub has_unusable: bool,
 }
 
@@ -76,7 +76,7 @@ impl FoundCertificate {
 }
 
 impl Overview {
-    /// `seen`: of each host, and of this machine, whose settings are `cert` and `ca`.
+    /// Takes the certificates of each host, and those of this machine, whose settings are `cert` and `ca`.
     pub fn of(seen: &[(String, Result<CertificatesSeen, CallError>)]) -> Self {
         let mut overview = Self::default();
         for (host, seen) in seen {
@@ -148,7 +148,7 @@ impl Overview {
         })
     }
 
-    /// Whether a certificate ends soon or cannot be used. A host that was not looked at proves neither.
+    /// Whether a certificate expires soon or is unusable. Hosts that were not checked do not count.
     pub fn needs_care(&self, now: Timestamp, within: SignedDuration) -> bool {
         self.has_unusable || !self.due(now, within).is_empty()
     }
@@ -261,7 +261,7 @@ mod tests {
         assert_eq!(hints, ["etcdops certs renew etcd-1", "etcdops certs renew --client"]);
         assert_eq!(due[0].text, "etcd-1: expires in 12 days (2026-01-01T00:00:00Z)");
         assert!(overview.due(now, SignedDuration::from_hours(24)).is_empty());
-        // The clock of this machine was set back, or that of the authority was ahead.
+        // The clock of this machine was set back, or that of the CA was ahead.
         let before = "1970-01-01T00:00:00Z".parse().unwrap();
         let early = overview.due(before, SignedDuration::ZERO);
         assert!(early[0].text.starts_with("etcd-1, me, etcd-2, ca: not valid before 1975-01-01"), "{early:?}");

@@ -1,5 +1,5 @@
-//! New certificates for etcd on hosts. The key of the authority is read when it is needed and stored nowhere; the keys of etcd stay on
-//! their hosts.
+//! New certificates for etcd on hosts. The key of the CA is read when it is needed and stored nowhere; the keys of etcd
+//! stay on their hosts.
 
 mod create;
 mod signer;
@@ -251,7 +251,8 @@ fn ports(service: &ServiceSeen) -> Vec<(&'static str, String)> {
     settings.into_iter().filter_map(url).collect()
 }
 
-/// Files in which the key of an authority usually is, next to its certificate; each once, since settings may name one certificate twice.
+/// The usual paths of a CA key, next to its certificate. Deduplicated, because several settings may name one
+/// certificate.
 fn key_candidates<'a>(certificates: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     for certificate in certificates {

@@ -2,8 +2,8 @@
 //!
 //! - Commands: `diagnose`
 //!
-//! `collect` takes the samples, `judge` names the causes that act now, and `past` explains the events in the logs. Only
-//! `collect` does I/O. A diagnosis changes nothing, so it has no runbooks or steps.
+//! `collect` takes samples, `judge` identifies current causes, and `past` explains events in the logs. Only `collect`
+//! does I/O. A diagnosis changes nothing, so it has no runbooks or steps.
 
 pub mod archive;
 pub mod collect;

@@ -28,7 +28,7 @@ pub struct Report {
     pub findings: Vec<Diagnosis>,
     pub members: Vec<Row>,
     pub incidents: Vec<Incident>,
-    /// The incidents in words, and what else the reader should know.
+    /// Descriptions of the incidents, and additional notes.
     pub remarks: Vec<String>,
     pub not_checked: Vec<Gap>,
     #[serde(serialize_with = "steps")]

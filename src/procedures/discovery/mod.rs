@@ -32,9 +32,9 @@ pub(crate) enum DiscoveryError {
     File(FileError),
 }
 
-/// The host from which the discovery starts, and what runs etcd there.
+/// The host on which discovery starts, and its etcd service.
 pub(crate) struct Seed {
-    /// The name under which SSH reaches it.
+    /// The SSH destination.
     pub(crate) host: String,
     pub(crate) service: Box<ServiceSeen>,
 }

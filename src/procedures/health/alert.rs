@@ -22,7 +22,7 @@ pub enum Alert {
 }
 
 impl Alert {
-    /// The words that follow the cluster's name in the headline.
+    /// The text after the cluster name in the headline.
     pub fn predicate(&self) -> String {
         match self {
             // Smaller writes, and writes through other members, may still succeed.

@@ -1,4 +1,4 @@
-//! Examines a cluster: queries etcd and the hosts in parallel, and runs every check on the answers.
+//! Examines a cluster: queries etcd and the hosts in parallel, and runs every check on the responses.
 //!
 //! `health` prints the result, and the guards of a run are evaluated against it.
 
@@ -56,7 +56,7 @@ pub struct Request<'a> {
     pub no_hosts: Option<&'a str>,
     /// Hosts that are declared dead. They are not inspected.
     pub dead: &'a [String],
-    /// Recent answers of hosts, which are used instead of a new inspection.
+    /// Recent responses of hosts, which are used instead of a new inspection.
     pub inspected: &'a [HostAnswer],
     pub hashing: Hashing,
     /// The operator accepts the current state as correct.
@@ -103,7 +103,7 @@ pub struct Examined {
     pub evidence: Evidence,
     /// Its report has at least one result for every check.
     pub health: Health,
-    /// One answer for each host of the cluster.
+    /// One response for each host of the cluster.
     pub hosts: Vec<HostAnswer>,
     /// The new last known state, which the caller may save. `None`: no member reported the member list.
     pub record: Option<LastKnown>,

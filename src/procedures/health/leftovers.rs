@@ -17,7 +17,7 @@ use crate::transport::Transport;
 
 pub use crate::observe::known_runs::LeftOnHost;
 
-/// Asks these hosts in parallel, each within `bound`. Asks none if the transport does not reach hosts.
+/// Asks these hosts in parallel, each within `timeout`. Asks none if the transport does not reach hosts.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span) -> Vec<LeftOnHost> {
     let hosts = if transport.reaches_hosts() { hosts } else { &[] };
     ask_hosts(hosts, op::Leftovers { any_freeze: true }, transport, bound).await
@@ -70,7 +70,7 @@ const ONE: &str = "{host}";
 /// Placeholder in hints for all hosts.
 const ALL: &str = "{hosts}";
 
-/// A leftover in words that do not name its host, so that hosts with the same one can share them.
+/// Describes a leftover without naming its host, so that identical leftovers can be grouped.
 #[derive(PartialEq)]
 struct Leftover {
     code: Code,
@@ -85,7 +85,8 @@ impl Leftover {
     }
 }
 
-/// Reports the hosts that did not answer: their leftovers are unknown. A host whose member is unreachable has a problem already.
+/// Reports the hosts that did not respond: their leftovers are unknown. A host whose member is unreachable has a
+/// problem already.
 pub fn unanswered_host(found: &[LeftOnHost], observed: &Observed) -> Vec<Problem> {
     let is_reported = |host: &str| observed.on_host(host).is_some_and(|seen| seen.standing == Standing::Unreachable);
     let silent: Vec<String> = found

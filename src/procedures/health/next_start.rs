@@ -24,7 +24,7 @@ use crate::transport::Transport;
 /// A host and its unit.
 pub type UnitOnHost = (String, ServiceSeen);
 
-/// The units of these hosts, as far as they answer within the bound.
+/// Inspects the etcd units on these hosts, skipping hosts that fail or time out.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Duration) -> Vec<UnitOnHost> {
     answered(ask_hosts(hosts, op::InspectService, transport, Span(bound)).await)
 }
@@ -72,7 +72,7 @@ fn misplaced(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost])
     cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units)).collect()
 }
 
-/// Leaves out the hosts that lead to another etcd. What is seen there is not about their member.
+/// Skips hosts on which a different etcd was found, because their state says nothing about the member.
 pub(super) fn own_units<'h>(
     cluster: &ClusterConfig,
     observed: &Observed,
@@ -89,7 +89,7 @@ fn unread(service: &ServiceSeen) -> Option<Gap> {
     doubt.or_else(process).map(Gap::Unavailable)
 }
 
-/// What the next start on each host means for one check. Hosts with the same trouble share a problem.
+/// What the next start on each host means for one check. Hosts with the same fault share a problem.
 pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResult> {
     let mut shared: Vec<SharedTrouble<'_>> = Vec::new();
     let mut others = Vec::new();
@@ -156,7 +156,7 @@ fn port(url: &str) -> Option<&str> {
     url.rsplit_once(':').map(|(_, port)| port)
 }
 
-/// One trouble, and all hosts that have it.
+/// One fault, and all hosts that have it.
 struct SharedTrouble<'a> {
     hosts: Vec<&'a str>,
     trouble: StartTrouble,

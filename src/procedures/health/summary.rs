@@ -53,7 +53,7 @@ fn running(observed: &Observed) -> usize {
     running.count()
 }
 
-/// The headline of `health`: the words that follow the cluster's name, and the numbers.
+/// The headline of `health`: the status text and the counts.
 pub fn headline(health: &Health, observed: &Observed) -> (String, String) {
     // An alert matters more than the number of failures that the cluster tolerates.
     if let Some(alert) = &health.alert {
@@ -84,7 +84,7 @@ pub fn is_healthy(observed: &Observed) -> bool {
         && alarm(observed).is_none()
 }
 
-/// The words that follow the cluster's name.
+/// The text after the cluster name.
 pub const fn predicate(verdict: ClusterVerdict) -> &'static str {
     match verdict {
         ClusterVerdict::Healthy => "is healthy",

@@ -1,4 +1,4 @@
-//! The checks that did not run, in words.
+//! Describes the checks that did not run.
 
 use super::problems::and_list;
 use super::verdict::{ClusterVerdict, Health};

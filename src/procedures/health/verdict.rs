@@ -30,7 +30,7 @@ pub enum ClusterVerdict {
     Healthy,
     /// It works, but a member or an alarm reduces service or tolerance.
     Degraded,
-    /// No linearizable read was answered, and the members that answer have no quorum. Others that are out of reach may have one.
+    /// No linearizable read succeeded, and the reachable members have no quorum. The unreachable ones may have one.
     NoQuorum,
     /// No member could be queried, the login failed, or there is a leader but no read succeeds.
     #[default]
@@ -140,7 +140,7 @@ impl Health {
         self.report.add([]);
     }
 
-    /// Completes hints with the names of backups in the library.
+    /// Completes hints with the names of backups in the backup store.
     pub fn with_library(&mut self, evidence: &Evidence, backups: &Shelf) {
         problems::library::complete(self, evidence, backups);
     }
@@ -231,7 +231,7 @@ fn decide(evidence: &Evidence, quorum: Quorum) -> ClusterVerdict {
         return if impaired(evidence, quorum) { ClusterVerdict::Degraded } else { ClusterVerdict::Healthy };
     }
     let stopped = voters(evidence).filter(|seen| cannot_vote(evidence, seen)).count();
-    // So many members are proved down that the others are not a majority, even if they still report a leader.
+    // Too many members are known to be down for the others to form a majority, even if they still report a leader.
     let too_few_run = stopped > 0 && quorum.voters.saturating_sub(stopped) < quorum.needed;
     if !too_few_run && voters(evidence).any(|seen| seen.leader.is_some()) {
         // A member follows a leader, although no read from here succeeded: that is never a reason to recover.
@@ -243,12 +243,12 @@ fn decide(evidence: &Evidence, quorum: Quorum) -> ClusterVerdict {
     ClusterVerdict::Unknown
 }
 
-/// Whether a leader is known, and the quorum is not proved only because etcd denied the reads.
+/// Whether there is a leader, and quorum is unverified only because etcd denied the reads.
 fn reads_were_denied(evidence: &Evidence) -> bool {
     evidence.read_denied && evidence.observed.leader.is_some()
 }
 
-/// Whether the member's answers show that it has no quorum: it knows no leader, or waits for one since its start.
+/// Whether the member's responses show that it has no quorum: it knows no leader, or waits for one since its start.
 pub(super) fn answers_without_leader(evidence: &Evidence, seen: &MemberSeen) -> bool {
     let knows_no_leader = seen.raft_term.is_some() && seen.leader.is_none();
     knows_no_leader
@@ -257,7 +257,8 @@ pub(super) fn answers_without_leader(evidence: &Evidence, seen: &MemberSeen) -> 
         || is_starting(evidence, seen)
 }
 
-/// Whether the member does not answer because it is still starting: its unit becomes active only once etcd has a leader.
+/// Whether the member does not respond because it is still starting: its unit becomes active only once etcd has a
+/// leader.
 fn is_starting(evidence: &Evidence, seen: &MemberSeen) -> bool {
     let is_silent = seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Timeout);
     let starts = |service: &ServiceSeen| {
@@ -266,7 +267,7 @@ fn is_starting(evidence: &Evidence, seen: &MemberSeen) -> bool {
     evidence.service_of(seen).is_some_and(|service| is_silent && starts(service) || service.start_timed_out())
 }
 
-/// Whether the host proves that etcd is stopped, or crashes at every start because its data is lost.
+/// Whether the host reports that etcd is stopped, or crashes at every start because its data is lost.
 fn cannot_vote(evidence: &Evidence, seen: &MemberSeen) -> bool {
     evidence.service_of(seen).is_some_and(|service| {
         let crashes = seen.standing == Standing::Unreachable && (service.is_restarting() || service.has_just_crashed());
@@ -274,7 +275,7 @@ fn cannot_vote(evidence: &Evidence, seen: &MemberSeen) -> bool {
     })
 }
 
-/// Voters whose unit is proved stopped by their host.
+/// Counts the voters whose host confirms that the unit is stopped.
 pub(super) fn proved_stopped(evidence: &Evidence) -> usize {
     let is_stopped = |seen: &&MemberSeen| evidence.service_of(seen).is_some_and(ServiceSeen::proved_stopped);
     voters(evidence).filter(is_stopped).count()

@@ -1,4 +1,4 @@
-//! Finds mistakes in the key history of a backup, and writes keys of a backup into the running cluster.
+//! Finds accidental changes in a backup's key history, and restores keys from a backup into the running cluster.
 //!
 //! - Commands: `history`, `restore-keys`
 //! - Runbooks: `restore-keys`, `undo-restore-keys`

@@ -1,4 +1,4 @@
-//! Copies of data that earlier runs left on hosts: the ones that are no longer needed.
+//! Decides which data directories and files that earlier runs left on hosts can be deleted.
 
 mod history;
 #[cfg(test)]
@@ -26,12 +26,12 @@ use crate::transport::{Transport, ask_host};
 /// A host, and what is on it.
 pub type CopiesOnHost = (String, Result<OldCopiesSeen, CallError>);
 
-/// Asks these hosts in parallel. `whole`: also for the last entry of each copy, which takes longer.
+/// Queries the hosts in parallel. `with_last_entry` also reads the last entry of each data directory, which is slower.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span, whole: bool) -> Vec<CopiesOnHost> {
     ask_hosts(hosts, op::OldCopies { whole }, transport, bound).await
 }
 
-/// Reports old copies and their size. Hosts that do not answer are reported elsewhere.
+/// Reports old data directories and their size. Hosts that do not respond are reported elsewhere.
 pub fn problems(found: &[CopiesOnHost]) -> Vec<Problem> {
     let problems = found.iter().filter_map(|(host, seen)| {
         let copies = &seen.as_ref().ok()?.copies;
@@ -50,7 +50,7 @@ pub fn problems(found: &[CopiesOnHost]) -> Vec<Problem> {
     problems.collect()
 }
 
-/// The decision about a copy, and its reason.
+/// Whether an old data directory can be deleted, and why.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CopyDecision {
     pub host: String,
@@ -61,7 +61,7 @@ pub struct CopyDecision {
     pub put_back: bool,
 }
 
-/// A member, a backup or another copy that may have everything in a copy.
+/// A member, backup or data directory that may make an old data directory redundant.
 struct Cover {
     history: History,
     /// When a backup was taken.
@@ -81,7 +81,8 @@ impl Cover {
     }
 }
 
-/// Decides on each copy. It is removed only if a healthy member, a verified backup or another copy that stays surely has everything in it.
+/// An old data directory is removable only if all its entries are certainly in a healthy member, a verified backup, or
+/// another directory that is kept.
 pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec<CopyDecision> {
     let seen = found.iter().filter_map(|(host, seen)| Some((host, &seen.as_ref().ok()?.copies)));
     let mut copies: Vec<(&String, &OldCopy)> =
@@ -101,7 +102,7 @@ pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec
         } else {
             judge(copy, covering.as_deref(), shelf)
         };
-        // What has all of this copy also has all that the copy covers: members may have been replaced one after another.
+        // Coverage is transitive, which matters if members were replaced one after another.
         let name = covering.or_else(|| judged.is_err().then(|| format!("{} on {host}, which stays,", copy.path)));
         covers.extend(history.zip(name).map(|(history, name)| Cover { history, taken: None, v2_data: true, name }));
         let goes = judged.is_ok();
@@ -137,7 +138,8 @@ pub async fn mark_other_histories(
     }
 }
 
-/// Marks copies with which etcd could start again, on hosts without a healthy member. Those on hosts that do not answer are not marked.
+/// Marks data directories with which etcd could start again, on hosts without a healthy member. Those on hosts that do
+/// not respond are not marked.
 pub async fn find_put_back(fates: &mut [CopyDecision], observed: &Observed, transport: &dyn Transport, bound: Span) {
     let hosts: BTreeSet<String> = fates
         .iter()
@@ -176,7 +178,8 @@ fn backup_covers(shelf: &Shelf) -> Vec<Cover> {
     covers.collect()
 }
 
-/// The same for programs, which any release of etcd has. Those that an upgrade replaced are the quickest way back.
+/// Like `judge`, for binaries. They can be downloaded again, but those that an upgrade replaced allow the quickest
+/// rollback.
 fn judge_programs(host: &str, copy: &OldCopy, observed: &Observed) -> Result<String, String> {
     if !copy.path.contains("/programs-before-") {
         return Ok("binary uploaded by a run".to_owned());
@@ -192,7 +195,8 @@ fn healthy_on(observed: &Observed, host: &str) -> bool {
     members.any(|seen| seen.standing == Standing::Healthy && seen.host.as_deref() == Some(host))
 }
 
-/// `Ok`: why the copy can be removed. `Err`: why it stays. `covering`: what has everything in it.
+/// Returns the reason to delete the directory (`Ok`) or to keep it (`Err`). `covering` names a source that has all its
+/// entries.
 fn judge(copy: &OldCopy, covering: Option<&str>, shelf: &Shelf) -> Result<String, String> {
     if copy.in_use {
         let run = copy.run.as_deref().unwrap_or("a run");

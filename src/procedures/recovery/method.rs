@@ -5,7 +5,7 @@ use serde::{Serialize, Serializer};
 use super::source::RestoreSource;
 use crate::cluster::member::Id;
 
-/// A way to recover. Where no host is named, the assessment chooses.
+/// A recovery method. If no host is named, the assessment chooses one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Method {
     /// List the methods and ask.

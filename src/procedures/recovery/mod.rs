@@ -1,5 +1,7 @@
-//! Recovery from quorum loss or data loss. `assess` judges the data, and `planner`, the plan and the guards all use
-//! that judgment. `method` and `source` are what the operator asks for.
+//! Recovery from quorum loss or data loss.
+//!
+//! `assess` evaluates the remaining data for `planner`, the plan and the guards. `method` and `source` represent the
+//! operator's request.
 //!
 //! - Commands: `recover`, `rehearse`
 //! - Runbooks: `recover-start`, `recover-put-back`, `recover-from-backup`, `recover-from-v2-backup`,

@@ -1,3 +1,3 @@
-//! The conditions of this procedure. Pure.
+//! The runbook conditions of this procedure. They do no I/O.
 
 pub mod backup;

@@ -1,8 +1,9 @@
-//! Proves a backup by starting a temporary etcd from it. That etcd listens only on sockets in a folder of mode 0700, and is removed
-//! afterwards with all its files. Its answers need no credentials, even if the backup has authentication on.
+//! Verifies a backup by starting a temporary etcd from it. That etcd listens only on sockets in a directory of mode
+//! 0700, and is removed afterwards with all its files. Querying it needs no credentials, even if the backup has
+//! authentication enabled.
 //!
-//! Only wrong content, or etcd's own report of corrupt data, counts against the backup: a full disk or a program that does not start
-//! proves nothing about it.
+//! The backup counts as corrupt only if its content is wrong or etcd reports corruption. Other failures, such as a full
+//! disk or a binary that does not start, are inconclusive.
 
 mod client;
 mod process;
@@ -24,11 +25,11 @@ use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 
 const WHAT: &str = "boot a backup";
 
-/// Why a boot proves nothing for the backup.
+/// Why booting did not verify the backup.
 pub(super) enum BootFailure {
-    /// It does not serve what the manifest says, or etcd itself says that the data is corrupt: recorded against the backup.
+    /// The content differs from the manifest, or etcd reports corruption. The backup is marked as damaged.
     Damage(String),
-    /// Something else is in the way.
+    /// The failure is unrelated to the backup.
     Failed(CallError),
     /// The etcd of this machine is not suitable for this data.
     NotTried(String),
@@ -41,7 +42,7 @@ impl BootFailure {
         Self::Failed(CallError::new(fault, WHAT, THIS_MACHINE, why))
     }
 
-    /// The failure of a program, according to its output.
+    /// Classifies the failure of a binary by its output.
     fn said(program: &str, words: &str, last: &str) -> Self {
         let why = format!("{program}: {last}");
         if !says_full(words) && CORRUPT.iter().any(|mark| words.contains(mark)) {
@@ -62,7 +63,7 @@ fn says_full(words: &str) -> bool {
 impl Library {
     pub(super) async fn boot(&self, kept: &StoredBackup, watch: &dyn Watch) -> Result<Proof, BootFailure> {
         let tools = tools::find(kept, self.tools.as_deref()).await.map_err(BootFailure::NotTried)?;
-        // etcd's programs can open the file by its path as long as `plain` exists.
+        // etcd's binaries can open the file by its path as long as `plain` exists.
         let plain = self.plain(kept).map_err(BootFailure::Failed)?;
         let parent = workspace(&self.folder);
         draft::sweep(&parent);

@@ -1,6 +1,6 @@
-//! A bucket of S3-compatible storage with copies of backups: `PREFIX/CLUSTER/BACKUP/` has the backup's file and its `manifest.json`, as
-//! in the library. The manifest is uploaded last and deleted first: a folder without one is not a backup.
-//! An upload marker, written first and deleted last, identifies the remains of an interrupted upload.
+//! A bucket of S3-compatible storage with copies of backups: `PREFIX/CLUSTER/BACKUP/` has the backup's file and its
+//! `manifest.json`, as in the backup store. The manifest is uploaded last and deleted first: a directory without one is
+//! not a backup. An upload marker, written first and deleted last, identifies the remains of an interrupted upload.
 
 mod client;
 mod errors;
@@ -44,13 +44,13 @@ pub(super) struct ObjectBucket {
     store: Arc<AmazonS3>,
     /// `PREFIX/CLUSTER`.
     folder: String,
-    /// The URL of `folder`, for messages.
+    /// The URL of `dir`, for messages.
     shown: String,
     access: Access,
 }
 
 impl ObjectBucket {
-    /// Does not connect yet. `cluster` is the name of its folder in the library.
+    /// Does not connect yet. `cluster` is the name of its directory in the backup store.
     pub(super) async fn open(place: &OffSite, cluster: &str) -> Result<Self, CallError> {
         let shown = format!("{}/{cluster}", place.to);
         let failed = |fault, why: String| CallError::new(fault, "use the copies", &place.to, why);
@@ -143,7 +143,7 @@ impl ObjectBucket {
         parse(content, name, &url)
     }
 
-    /// One whole copy; `None`: there is none with this name.
+    /// Finds the intact copy with this name.
     pub(super) async fn find(&self, name: &str) -> Result<Option<StoredBackup>, CallError> {
         let what = format!("check copy {name}");
         let useless = |why| CallError::new(Fault::Refused, &what, &self.shown, why);

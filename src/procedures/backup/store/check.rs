@@ -1,4 +1,4 @@
-//! Checks a backup of the library again.
+//! Re-verifies a stored backup.
 
 use std::path::Path;
 
@@ -94,7 +94,7 @@ impl Library {
         }
         let mut manifest = Manifest { damage: checked.damage, ..kept.manifest.clone() };
         if manifest.damage.is_none() {
-            // It was computed together with a correct SHA-256, and proves as much.
+            // This digest was computed in the same pass as a matching SHA-256, so it is equally trustworthy.
             manifest.blake3 = manifest.blake3.or(checked.blake3);
             manifest.reader = Some(READER);
             manifest.content.log_end = manifest.content.log_end.or(checked.log_end);

@@ -1,4 +1,4 @@
-//! Copies backups out of the library, removes them, and makes the folders of new ones.
+//! Copies backups out of the backup store, removes them, and makes the directories of new ones.
 
 use std::fs::File;
 use std::io;
@@ -14,7 +14,7 @@ use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 
 impl Library {
-    /// The folder for a new backup; no other backup may have its name.
+    /// The directory for a new backup; no other backup may have its name.
     pub(super) fn begin(&self, name: &str, what: &str) -> Result<FolderDraft, CallError> {
         if !shelf::is_name(name) {
             return Err(refused(what, shelf::not_a_name(name)));
@@ -26,7 +26,7 @@ impl Library {
         self.draft(name, what)
     }
 
-    /// Copies the backup to a folder with its name under `to`, which is visible only when it is complete.
+    /// Copies the backup to a directory with its name under `to`, which is visible only when it is complete.
     pub(super) fn copy(&self, name: &str, to: &str, watch: &dyn Watch) -> Result<(), CallError> {
         let what = format!("copy backup {name} to {to}");
         let kept = self.kept(name, &what)?;
@@ -38,8 +38,8 @@ impl Library {
         self.duplicate(kept, draft, &what, watch).map(drop)
     }
 
-    /// Copies the file of a backup, and publishes it with its manifest. What is not encrypted yet may be on its way to another machine, and
-    /// is encrypted like new backups.
+    /// Copies a backup file and publishes it with its manifest. An unencrypted file is encrypted like a new backup,
+    /// because the copy may leave this machine.
     pub(super) fn duplicate(
         &self,
         kept: StoredBackup,

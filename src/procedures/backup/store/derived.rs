@@ -1,4 +1,4 @@
-//! Backups made from another one in the library: the same time and member, in a new file.
+//! Backups made from another one in the backup store: the same time and member, in a new file.
 
 use std::fs::File;
 

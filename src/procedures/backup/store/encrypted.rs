@@ -1,5 +1,5 @@
-//! Encrypted backups: the library holds only the encrypted file. Its content is decrypted into a file without a name, which disappears
-//! with this process, however it ends.
+//! Encrypted backups: the backup store holds only the encrypted file. Its content is decrypted into a file without a
+//! name, which disappears with this process, however it ends.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -58,8 +58,8 @@ impl Library {
         PrivateKeys::read(path, None).map(Arc::new).map_err(|error| error.to_string())
     }
 
-    /// Where a new backup is written: to a file in `folder`; if it will be encrypted, to a file without a name, which the caller must
-    /// keep open.
+    /// Where a new backup is written: to a file in `dir`; if it will be encrypted, to a file without a name, which the
+    /// caller must keep open.
     pub(super) fn new_file(&self, folder: &Path, name: &str, what: &str) -> Result<(PathBuf, Option<File>), CallError> {
         if self.encryption.to.is_empty() {
             return Ok((folder.join(name), None));
@@ -68,8 +68,8 @@ impl Library {
         Ok((unnamed_file::path(&file).map_err(|error| refused(what, error))?, Some(file)))
     }
 
-    /// Puts the file into the folder of a new backup, and completes the manifest. The file is encrypted to the recipients in the
-    /// inventory; if there are none, to `before`, the keys to which it was encrypted until now.
+    /// Puts the file into the directory of a new backup, and completes the manifest. The file is encrypted to the
+    /// recipients in the inventory; if there are none, to `before`, the keys to which it was encrypted until now.
     pub(super) fn store(
         &self,
         (file, folder, before): (&File, &Path, &[String]),

@@ -1,4 +1,4 @@
-//! Copies the archive of a data directory from a host into the library.
+//! Copies the archive of a data directory from a host into the backup store.
 
 use std::io::{self, Write};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Backups made by other tools, added to the library or only looked at. The content is checked before the name.
+//! Imports or inspects backups made by other tools. The content is validated before the name.
 
 use std::fs::{File, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -87,7 +87,8 @@ impl Library {
         self.duplicate(own, draft, what, watch)
     }
 
-    /// The backup that `add` would make, or the one in the library with the same content, with `true`. Writes only temporary files.
+    /// The backup that `add` would make, or the one in the backup store with the same content, with `true`. Writes only
+    /// temporary files.
     pub fn preview(&self, add: &Add) -> Result<(StoredBackup, bool), CallError> {
         let what = format!("read {} as a backup", add.from);
         if let Some(mut own) = self.own_backup(&add.from, &what)? {
@@ -123,7 +124,7 @@ impl Library {
         }
     }
 
-    /// The unpacked file, or the folder as an archive.
+    /// The unpacked file, or the directory as an archive.
     pub(super) fn content(&self, add: &Add, watch: &dyn Watch) -> Result<UnpackedFile, String> {
         let from = Path::new(&add.from);
         let metadata = std::fs::metadata(from).map_err(|error| error.to_string())?;
@@ -220,7 +221,8 @@ fn copy_to(content: &UnpackedFile, folder: &Path, watch: &dyn Watch) -> io::Resu
     Ok(UnpackedFile { file, sha256: Some(digest), is_theirs: false, taken: content.taken, keys: Vec::new() })
 }
 
-/// Copies `source` to a new file in the folder. Returns the file and its SHA-256. `total`: the expected number of bytes, for the progress.
+/// Copies `source` to a new file in the directory. Returns the file and its SHA-256. `total`: the expected number of
+/// bytes, for the progress.
 pub(super) fn copy_into(mut source: impl Read, total: u64, to: &Path, watch: &dyn Watch) -> io::Result<(File, String)> {
     let mut goal = Sha256Writer::new(unnamed_file::create(to)?);
     let mut buffer = vec![0; STRIDE];

@@ -1,7 +1,7 @@
-//! The backup library on this machine: `STORE/CLUSTER/BACKUP/` with the backup's file and its `manifest.json`.
+//! The local backup store. Each `STORE/CLUSTER/BACKUP/` directory contains a backup file and its `manifest.json`.
 //!
-//! A new backup is made in a folder whose name begins with a dot. It gets its name by one rename when everything in it is on the disk:
-//! a visible backup is complete. Folders have mode 0700 and files 0600, unless a group shares the store.
+//! A backup is written to a hidden directory and renamed once it is on disk, so every visible backup is complete.
+//! Directories have mode 0700 and files 0600, unless a group shares the store.
 
 mod aws;
 mod boot;
@@ -71,27 +71,26 @@ const ARCHIVE: &str = "data.tar";
 /// The number of bytes copied at a time.
 const STRIDE: usize = 1 << 20;
 
-/// The library of one cluster.
+/// The backup store of one cluster.
 #[derive(Clone, Debug)]
 pub struct Library {
     folder: PathBuf,
     /// The cluster's name in the inventory.
     cluster: String,
-    /// The Unix group that shares it.
+    /// The Unix group that shares the store.
     group: Option<String>,
     encryption: Encrypt,
     decrypted: encrypted::Decrypted,
     files: outside::OpenFiles,
-    /// The folder of etcd's programs, if the inventory names one.
+    /// The directory with the etcd binaries, if the inventory sets one.
     tools: Option<PathBuf>,
-    /// The rules for removing old backups.
+    /// The retention policy.
     keep: Keep,
-    /// The places away from this machine that get copies.
     off_site: Vec<OffSite>,
 }
 
 impl Library {
-    /// Creates nothing before the first backup. `None`: the inventory names no store.
+    /// Returns `None` if the inventory configures no store. Nothing is created until the first backup.
     pub fn of(cluster: &ClusterConfig) -> Option<Self> {
         Some(Self {
             folder: register(cluster)?,
@@ -106,7 +105,7 @@ impl Library {
         })
     }
 
-    /// Performs one query or change. `bound` is the time limit of each answer; streams end only when they stall.
+    /// Performs one query or change. `timeout` applies to each response, so a stream times out only if it stalls.
     pub async fn perform(
         &self,
         op: &LibraryOp,
@@ -191,7 +190,7 @@ impl Library {
         place(&self.folder)
     }
 
-    /// The hidden folder in which a backup is made.
+    /// Creates the hidden directory to which a new backup is written.
     fn draft(&self, name: &str, what: &str) -> Result<FolderDraft, CallError> {
         draft::sweep(&self.folder);
         let group = self.create(what)?;
@@ -233,7 +232,7 @@ impl Library {
     }
 }
 
-/// Writes the manifest, and gives the backup its name.
+/// Writes the manifest and renames the draft to its final name.
 fn publish(draft: FolderDraft, mut manifest: Manifest, what: &str) -> Result<StoredBackup, CallError> {
     if !manifest.is_regular() {
         HISTORY_SCHEMA.clone_into(&mut manifest.schema);
@@ -252,7 +251,7 @@ fn stored_sha256(manifest: &Manifest) -> &str {
     encrypted.map_or(&manifest.sha256, |encrypted| &encrypted.sha256)
 }
 
-/// The name of the library in errors.
+/// Names the store in error messages.
 fn place(folder: &Path) -> String {
     format!("the backup store {}", folder.display())
 }
@@ -271,7 +270,6 @@ pub(in crate::procedures) fn refused(what: &str, why: impl std::fmt::Display) ->
     CallError::new(Fault::Refused, what, THIS_MACHINE, why.to_string())
 }
 
-/// The error of an operation on hosts, without a transport to them.
 fn hosts_missing(what: &str, host: &str) -> CallError {
     CallError::new(Fault::Unsupported, what, host, "hosts cannot be reached from here")
 }

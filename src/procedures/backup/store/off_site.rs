@@ -1,4 +1,4 @@
-//! Copies of backups away from this machine: sent there, and fetched from there.
+//! Uploads and downloads off-site copies of backups.
 
 use std::fs::File;
 use std::path::Path;
@@ -20,7 +20,7 @@ use crate::etcd_files::{Manifest, StoredBackup};
 use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 use crate::procedures::backup::off_site_retention::due;
 
-/// The record of copies, in the folder of the cluster.
+/// The record of copies, in the directory of the cluster.
 pub(super) const RECORD: &str = ".copies.json";
 /// The lock of a process that sends copies.
 pub(super) const LOCK: &str = ".copies.lock";
@@ -182,7 +182,7 @@ impl Library {
         Ok(manifest)
     }
 
-    /// Fetches a backup from the first place with a whole copy, unless the library has the backup undamaged.
+    /// Downloads a backup from the first location with an intact copy, unless the local backup is intact.
     pub(super) async fn bring(&self, name: &str, watch: &dyn Watch) -> Result<StoredBackup, CallError> {
         let what = format!("fetch backup {name}");
         if let Some(kept) = self.find_checked(name).await?
@@ -250,7 +250,7 @@ impl Library {
     }
 
     pub(super) async fn bucket(&self, place: &OffSite) -> Result<ObjectBucket, CallError> {
-        // The folder has the same name as in the library, so that a copy of it can be used as one.
+        // The directory has the same name as in the backup store, so that a copy of it can be used as one.
         let own = self.folder.file_name().unwrap_or_default();
         ObjectBucket::open(place, &own.to_string_lossy()).await
     }

@@ -28,7 +28,7 @@ pub fn is_path(name: &str) -> bool {
 }
 
 impl Library {
-    /// A library without a cluster, for reading files. It unpacks them in the directory for temporary files.
+    /// A backup store without a cluster, for reading files. It unpacks them in the directory for temporary files.
     pub fn for_files(identity: Option<PathBuf>, tools: Option<PathBuf>) -> Self {
         Self {
             folder: scratch_dir(),

@@ -25,7 +25,7 @@ struct PackedFile {
     modified: u64,
 }
 
-/// The data directory, if the folder is one, or is the `member` of one.
+/// Returns the data directory, given its path or that of its `member` subdirectory.
 pub(super) fn data_dir(from: &Path) -> Option<PathBuf> {
     let is_member = |folder: &Path| folder.join("snap").is_dir() || folder.join("wal").is_dir();
     if is_member(&from.join("member")) {
@@ -73,14 +73,14 @@ pub(super) fn pack(add: &Add, data: &Path, to: File, watch: &dyn Watch) -> io::R
     Ok((digest, taken))
 }
 
-/// An archive in the library's format that is being written.
+/// An archive in the backup store's format that is being written.
 pub(super) struct Packer<W> {
     goal: W,
     prefix: String,
 }
 
 impl<W: Write> Packer<W> {
-    /// `folder`: the path of the data directory in the archive, with a trailing slash.
+    /// `dir`: the path of the data directory in the archive, with a trailing slash.
     pub(super) fn begin(mut goal: W, folder: &str, modified: u64) -> io::Result<Self> {
         let mut folders = vec!["./".to_owned()];
         if !folder.is_empty() {
@@ -132,7 +132,7 @@ fn files_in_snap(member: &Path) -> io::Result<Vec<PackedFile>> {
     }
 }
 
-/// The regular files of a folder, sorted by name, without the log segments that etcd only keeps ready.
+/// The regular files of a directory, sorted by name, without the log segments that etcd only keeps ready.
 fn files_in(folder: &Path, folder_name: &str) -> io::Result<Vec<PackedFile>> {
     let unreadable = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", folder.display()));
     let mut found = Vec::new();

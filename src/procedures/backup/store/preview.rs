@@ -1,4 +1,4 @@
-//! A library that seems to have one more backup: for plans that are only shown.
+//! Simulates an additional backup in the store, for plans that are shown but not run.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -29,7 +29,7 @@ impl Library {
     }
 }
 
-/// A transport, and a backup that its library does not have.
+/// A transport, and a backup that its backup store does not have.
 pub struct PreviewTransport<'a> {
     world: &'a dyn Transport,
     kept: StoredBackup,

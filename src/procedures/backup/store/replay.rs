@@ -9,8 +9,8 @@ use crate::etcd_files::wal::Entries;
 use crate::op::CallError;
 
 impl Library {
-    /// Reduces the copies to the WAL of the first one and a database that it continues: the newest of these hosts, or else the newest backup.
-    /// If there is none, only the first host's own database is left.
+    /// Selects the WAL of the first data directory and a database that it continues: the newest on these hosts, or else
+    /// the newest backup. If there is none, only the first host's own database is left.
     pub(super) async fn pair_wal_with_database(
         &self,
         mut copies: Vec<DamagedCopy>,

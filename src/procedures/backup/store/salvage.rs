@@ -23,7 +23,7 @@ const LEAST: u64 = 4 << 10;
 const PARTS: u64 = 16;
 
 impl Library {
-    /// Copies the files first, as far as their disks can be read. Nothing is written to their folders.
+    /// Copies the files first, as far as their disks can be read. Nothing is written to their directories.
     pub(super) async fn salvage(
         &self,
         wanted: &Salvage,
@@ -204,7 +204,7 @@ impl HostCopier<'_> {
     }
 }
 
-/// Whether the host itself does not answer, or refuses the read: then the error says nothing about its disk.
+/// Whether the host itself does not respond, or refuses the read: then the error says nothing about its disk.
 fn is_host_error(error: &CallError) -> bool {
     error.is_removable_obstacle()
         || matches!(error.fault, Fault::Name | Fault::Connect | Fault::Timeout | Fault::Silent)

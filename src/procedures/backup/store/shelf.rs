@@ -1,4 +1,4 @@
-//! The backups in the library's folder.
+//! Lists the backups in the store.
 
 use std::io;
 use std::path::Path;
@@ -18,7 +18,7 @@ pub(super) const MANIFEST: &str = "manifest.json";
 /// The longest manifest that is read, in bytes: real ones are far shorter.
 pub(super) const LONGEST: u64 = 1 << 20;
 
-/// Whether this can be the name of a backup: a visible folder, and no path.
+/// Whether this can be the name of a backup: a visible directory, and no path.
 pub(super) fn is_name(name: &str) -> bool {
     !name.is_empty()
         && name.len() <= 200
@@ -31,12 +31,12 @@ pub(super) fn not_a_name(name: &str) -> String {
     format!("`{name}` cannot be a name: use letters, digits and -_.:@+, with no dot at the beginning")
 }
 
-/// Whether this can be the name of a folder in the library, even if another program made it.
+/// Whether this can be the name of a directory in the backup store, even if another program made it.
 pub(super) fn is_folder(name: &str) -> bool {
     !name.is_empty() && !name.starts_with('.') && !name.contains('/')
 }
 
-/// All backups, the newest first. A missing folder has none.
+/// All backups, the newest first. A missing directory has none.
 pub fn list(folder: &Path) -> Result<Shelf, CallError> {
     let failed = |error: &io::Error| {
         let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
@@ -65,7 +65,7 @@ pub fn list(folder: &Path) -> Result<Shelf, CallError> {
     Ok(shelf)
 }
 
-/// One backup; a folder without a manifest is not one.
+/// One backup; a directory without a manifest is not one.
 pub(super) fn find(folder: &Path, name: &str) -> Result<Option<StoredBackup>, CallError> {
     if !is_name(name) {
         return Ok(None);
@@ -85,7 +85,7 @@ fn unreadable(folder: &Path, name: &str, why: String) -> CallError {
     CallError::new(Fault::Garbage, format!("read the manifest of backup {name}"), place(folder), why)
 }
 
-/// A backup that etcdops has made, outside of the library; `path`: its folder, or the file in it.
+/// A backup that etcdops has made, outside of the backup store; `path`: its directory, or the file in it.
 pub(super) fn outside(path: &Path) -> Result<Option<StoredBackup>, String> {
     let path = std::path::absolute(path).map_err(|error| error.to_string())?;
     let is_folder = path.is_dir();
@@ -119,7 +119,7 @@ fn read(folder: &Path, name: &str) -> Result<Option<StoredBackup>, String> {
     Ok(Some(StoredBackup::new(manifest, path)))
 }
 
-/// The manifest in the folder `name`, here or elsewhere. `place`: its path, for errors.
+/// The manifest in the directory `name`, here or elsewhere. `place`: its path, for errors.
 pub(super) fn parse(text: &[u8], name: &str, place: &str) -> Result<Manifest, String> {
     let wrong = |error: serde_json::Error| format!("{place}: {error}");
     let header: ManifestHeader = serde_json::from_slice(text).map_err(wrong)?;
@@ -140,7 +140,8 @@ struct ManifestHeader {
     made_by: Option<String>,
 }
 
-/// Why the file is not whole. An interrupted copy may have the manifest, whose name comes first, and only a part of the file.
+/// Describes what is wrong with the backup file. An interrupted copy may leave the manifest, whose name sorts first,
+/// with a truncated file.
 fn incomplete(file: &Path, size: u64) -> Option<String> {
     match directory::open(file).and_then(|file| file.metadata()) {
         Ok(metadata) if metadata.len() == size => None,
@@ -160,7 +161,7 @@ mod tests {
     use crate::base::files::write_private;
     use crate::etcd_files::manifest::tests::sample;
 
-    /// Makes a folder with the manifest of backup `name`, and its file with this size.
+    /// Makes a directory with the manifest of backup `name`, and its file with this size.
     fn put(library: &Path, folder: &str, name: &str, size: Option<u64>) {
         let own = library.join(folder);
         std::fs::create_dir(&own).unwrap();

@@ -1,4 +1,4 @@
-//! Live snapshots, streamed from a member into the library.
+//! Live snapshots, streamed from a member into the backup store.
 
 use std::fs::File;
 use std::io;
@@ -110,7 +110,8 @@ async fn sync(path: &Path) -> Result<(), CallError> {
     synced.map_err(|error| disk_error(WHAT, path, &error))
 }
 
-/// Reads a file of the library outside the threads of the async runtime. If it cannot be read now, that is an error, and not damage.
+/// Reads a file of the backup store outside the threads of the async runtime. If it cannot be read now, that is an
+/// error, and not damage.
 pub(super) async fn read(
     path: &Path,
     form: Form,
@@ -123,7 +124,7 @@ pub(super) async fn read(
     in_background(path, inspected).await
 }
 
-/// The BLAKE3 of a file of the library, read in the same way.
+/// Computes the BLAKE3 digest of a stored file, outside the threads of the async runtime.
 pub(super) async fn digest(path: &Path) -> Result<Result<String, Damage>, CallError> {
     in_background(path, |file| blake3_of(&file)).await
 }

@@ -23,7 +23,7 @@ fn library(folder: &Path) -> Library {
     }
 }
 
-/// A backup with its manifest. Its content is not a database, so only its digests prove it.
+/// A backup with its manifest. The content is not a database, so only its digests can be verified.
 fn put(folder: &Path, name: &str, second: i64) {
     let content = vec![u8::try_from(second).unwrap(); 544];
     let mut manifest = sample(name, Timestamp::from_second(second).unwrap()).manifest;

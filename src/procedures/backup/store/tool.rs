@@ -1,4 +1,5 @@
-//! etcd's programs on this machine. Hosts without `etcdutl`, such as those of Kubernetes, get it from here for a restore.
+//! etcd's binaries on this machine. Hosts without `etcdutl`, such as those of Kubernetes, get it from here for a
+//! restore.
 
 use std::fs::File;
 use std::path::Path;
@@ -9,7 +10,7 @@ use crate::base::hash::sha256_reader;
 use crate::op::CallError;
 use crate::op::library::LocalTool;
 
-/// The program with this name in `folder`, or else on `$PATH`, if it runs and reports its version.
+/// The binary with this name in `dir`, or else on `$PATH`, if it runs and reports its version.
 pub(super) async fn find(name: &str, folder: Option<&Path>) -> Result<Option<LocalTool>, CallError> {
     let Some(path) = place(name, folder) else {
         return Ok(None);

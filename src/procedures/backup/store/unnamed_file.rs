@@ -12,7 +12,7 @@ use crate::base::directory::{Directory, Entry};
 use crate::base::file_draft::FileDraft;
 use crate::base::machine::{self, NeedsLinux};
 
-/// A new file on the disk of this folder.
+/// A new file on the disk of this directory.
 pub(super) fn create(folder: &Path) -> io::Result<File> {
     #[cfg(target_os = "linux")]
     if let Ok(file) = Entry::at(folder)?.open(rustix::fs::OFlags::TMPFILE | rustix::fs::OFlags::RDWR) {

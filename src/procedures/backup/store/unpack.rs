@@ -47,7 +47,7 @@ impl Unpacked {
 
 /// Where to unpack, and how much.
 pub(super) struct Unpacker<'a> {
-    /// Unpacked files are on the disk of this folder.
+    /// Unpacked files are on the disk of this directory.
     folder: &'a Path,
     room: u64,
     /// For encrypted files; an error says why there are none.
@@ -66,7 +66,8 @@ impl<'a> Unpacker<'a> {
         Self { folder, room, keys, watch }
     }
 
-    /// Unpacks the file as often as necessary. `None`: it is not packed, or is an archive that the library keeps unchanged.
+    /// Unpacks the file as often as necessary. `None`: it is not packed, or is an archive that the backup store keeps
+    /// unchanged.
     pub(super) fn unpacked(&self, file: &File) -> Result<Option<Unpacked>, String> {
         let mut found: Option<Unpacked> = None;
         for _ in 0..DEEPEST {
@@ -126,8 +127,8 @@ impl<'a> Unpacker<'a> {
         }
     }
 
-    /// Unpacks the one backup in an archive of several files: a file, or a data directory, which is packed again in the library's
-    /// format.
+    /// Unpacks the one backup in an archive of several files: a file, or a data directory, which is packed again in the
+    /// backup store's format.
     fn unpack_one(&self, archive: &mut dyn Archive) -> Result<Unpacked, String> {
         let names = archive.names();
         match choose(&names)? {

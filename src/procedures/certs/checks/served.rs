@@ -137,7 +137,7 @@ mod tests {
     use crate::step::condition::tests::WithAnswers;
     use crate::step::membership::tests::site_of;
 
-    /// Four hosts with data, of which some run; who answers as healthy; the first two were started.
+    /// Four hosts with data, of which the first two were started. The arguments select which are running and healthy.
     fn judged(running: [bool; 4], quorum: bool, healthy: [bool; 4]) -> String {
         let members = healthy.iter().enumerate().map(|(place, healthy)| MemberSeen {
             host: Some(format!("etcd-{}", place + 1)),

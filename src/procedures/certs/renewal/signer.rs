@@ -19,7 +19,7 @@ pub(super) fn issuers<'a>(
     trusted: impl Iterator<Item = &'a str>,
     chains: impl Iterator<Item = &'a str>,
 ) -> Vec<CertificateDer<'static>> {
-    // The key of an authority that is to be replaced must not pass for that of the wanted one.
+    // The key of the old CA must not be mistaken for the key of its replacement.
     if let Some(wanted) = wanted {
         return all(wanted);
     }

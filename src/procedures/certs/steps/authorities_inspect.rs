@@ -39,24 +39,24 @@ const OUTPUT: &[Output] = &[
     Output::SAYS,
 ];
 
-/// A file of authorities, and its new content.
+/// A CA bundle and its new content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bundle {
     pub path: String,
-    /// The authorities, as PEM.
+    /// The CAs, as PEM.
     pub content: String,
 }
 
 impl AuthoritiesInspect {
-    /// The hosts to look at, the step's own first. The certificates of the others show which authorities are in use.
+    /// The hosts to inspect, starting with the step's host. The certificates of the others show which CAs are in use.
     fn hosts<'a>(&self, site: &'a Site<'_>) -> Vec<&'a str> {
         let others = site.cluster.hosts.iter().map(|host| host.name.as_str());
         let others = others.filter(|name| self.drop_unused && *name != site.host_name());
         std::iter::once(site.host_name()).chain(others).collect()
     }
 
-    /// Who has certificates of each of these authorities, in words. Empty if there is only one.
+    /// Describes who has certificates from each CA. Empty if there is only one CA.
     fn uses(
         &self,
         site: &Site<'_>,
@@ -115,7 +115,7 @@ impl AuthoritiesInspect {
         ))
     }
 
-    /// The new content of a file of authorities.
+    /// The new content of a CA bundle.
     fn content(&self, file: &CertificateSeen, used: &[&str]) -> Vec<CertificateDer<'static>> {
         let mut trusted = all(&file.pem);
         if self.drop_unused {

@@ -42,7 +42,7 @@ const OUTPUT: &[Output] = &[
     Output::SAYS,
 ];
 
-/// Files of authorities, as opposed to etcd's own certificates.
+/// CA bundles, as opposed to etcd's own certificates.
 pub(super) fn is_trusted(file: &CertificateSeen) -> bool {
     file.setting.ends_with("trusted-ca-file")
 }
@@ -107,7 +107,7 @@ impl CertificatesInspect {
         Ok((due, left))
     }
 
-    /// A message if the authority expires more than a day before the new certificates would.
+    /// A message if the CA expires more than a day before the new certificates would.
     fn cut_short(&self, authority: &AuthoritySeen, now: Timestamp) -> Option<String> {
         let length = SignedDuration::try_from(self.valid_for?.0).ok()? - SignedDuration::from_hours(24);
         let authority = Certificate::first(&authority.pem)?;
@@ -125,7 +125,7 @@ impl CertificatesInspect {
         Some(Expiry { old, new: Certificate::first(&authority.pem).map_or(wanted, |ca| ca.not_after.min(wanted)) })
     }
 
-    /// The authority that will issue the certificates; `None`: none is needed.
+    /// The CA that will issue the certificates; `None`: none is needed.
     fn authority<'s>(&self, site: &Site<'_>, seen: &'s Observations) -> Result<Option<&'s AuthoritySeen>, String> {
         let key = AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() };
         let authority = (!self.by_command).then(|| seen.ask(site.host_name(), op::FindAuthority(key)));
@@ -170,7 +170,7 @@ impl Action for CertificatesInspect {
         left.extend((!clients.is_empty()).then(|| format!("the renewal includes {}", clients.join(", "))));
         let made = found.files.iter().filter(|file| file.setting.ends_with("auto-tls"));
         let mut made = made.filter(|file| self.is_due(file, found.now));
-        // When etcd starts, it creates the certificates that are missing in this folder.
+        // When etcd starts, it creates the certificates that are missing in this directory.
         let made = made.find_map(|file| Some(file.path.strip_suffix("/cert.pem")?.rsplit_once('/')?.0));
         let authority = self.authority(site, seen).ok().flatten().filter(|_| !due.is_empty());
         let key = authority.map(|authority| &authority.key);

@@ -1,4 +1,4 @@
-//! The actions of this procedure. Pure.
+//! The runbook actions of this procedure. They do no I/O.
 
 pub mod authorities_inspect;
 pub mod authorities_trust;

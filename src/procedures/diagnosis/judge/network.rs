@@ -107,7 +107,7 @@ pub(super) fn slow_reads(case: &Case<'_>) -> Vec<Finding> {
     }
 }
 
-/// The evidence that linearizable reads take much longer than requests that the member answers alone.
+/// The evidence that linearizable reads take much longer than requests that the member serves locally.
 fn quorum_delay(case: &Case<'_>, index: usize) -> Option<String> {
     let member = case.member(index);
     let reads = Latency::of(&member.reads).filter(|_| has_responded(&member.reads) && case.all().len() > 1)?;

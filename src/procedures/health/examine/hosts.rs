@@ -1,4 +1,4 @@
-//! Inspects the hosts in parallel, with one SSH round trip each. A host without an answer has a reason instead.
+//! Inspects the hosts in parallel, with one SSH round trip each. A host without a response has a reason instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -118,7 +118,7 @@ impl<'a> Inspection<'a> {
         }
     }
 
-    /// Collects answers until `work` is done.
+    /// Collects responses until `work` is done.
     pub(super) async fn during<T>(&mut self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         loop {
@@ -138,7 +138,7 @@ impl<'a> Inspection<'a> {
         open.map(|host| (*host).to_owned()).collect()
     }
 
-    /// Waits for the next answer. Returns whether more answers are expected.
+    /// Waits for the next response. Returns whether more responses are expected.
     pub(super) async fn advance(&mut self, evidence: &Evidence) -> bool {
         let awaited = self.awaited();
         if !awaited.is_empty() {
@@ -173,7 +173,7 @@ impl<'a> Inspection<'a> {
         (is_brief && is_down).then_some(if was_down { Duration::ZERO } else { DOWN_WAIT })
     }
 
-    /// One answer for each host, in the order of the inventory.
+    /// One response for each host, in the order of the inventory.
     pub(super) fn answers(&self) -> Vec<HostAnswer> {
         let waiting = || Err(Gap::Unavailable("no response yet".to_owned()));
         let names = self.cluster.hosts.iter().map(|host| &host.name);

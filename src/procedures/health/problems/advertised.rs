@@ -1,4 +1,4 @@
-//! Members that answer, and advertise a client URL that does not answer. Clients take their endpoints from the member list.
+//! Reachable members that advertise an unreachable client URL. Clients take their endpoints from the member list.
 
 use super::groups::{ENDPOINT, Trouble};
 use crate::base::hint::{Hint, etcdops};
@@ -9,7 +9,7 @@ use crate::findings::problem::{Code, Severity};
 use crate::step::explain::HOST;
 
 pub(super) fn advertised(cluster: &ClusterConfig, seen: &MemberSeen) -> Option<Trouble> {
-    // Only an answer of the member itself shows how it can be reached.
+    // Only a response of the member itself shows how it can be reached.
     let member = seen.member.as_ref().filter(|_| seen.raft_term.is_some())?;
     let answers = parse_url(&seen.endpoint)?;
     let host = seen.host.as_ref().and_then(|name| cluster.host(name));
@@ -48,7 +48,8 @@ pub(super) fn advertised(cluster: &ClusterConfig, seen: &MemberSeen) -> Option<T
     })
 }
 
-/// The URL at which this machine reaches the member: that of the inventory, since the one that answered may be a load balancer's.
+/// The URL at which this machine reaches the member: that of the inventory, since the one that responded may be a load
+/// balancer's.
 fn own_url(host: Option<&Host>, seen: &MemberSeen) -> String {
     host.and_then(|host| host.client_url.clone()).unwrap_or_else(|| seen.endpoint.clone())
 }

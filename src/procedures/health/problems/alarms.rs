@@ -6,7 +6,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::findings::problem::{Code, Problem, critical, notice};
 use crate::observe::alarms::Alarm;
 
-/// The members that raised an alarm of this kind, in words. `None`: there is no such alarm.
+/// Names the members that raised this kind of alarm, if any did.
 fn raised_by(evidence: &Evidence, kind: &str) -> Option<String> {
     let raised: Vec<&Alarm> = evidence.alarms.iter().filter(|alarm| alarm.kind == kind).collect();
     if raised.is_empty() {
@@ -48,7 +48,7 @@ pub(super) fn all(evidence: &Evidence) -> Vec<Problem> {
     found
 }
 
-/// Reports that no answering member says whether there are alarms.
+/// Reports that no responding member says whether there are alarms.
 pub(super) fn unreported(evidence: &Evidence, cluster: &ClusterConfig) -> Option<Problem> {
     let members = &evidence.observed.members;
     let answering = || members.iter().filter(|seen| seen.raft_term.is_some());

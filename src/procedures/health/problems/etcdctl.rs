@@ -12,7 +12,7 @@ use crate::observe::Evidence;
 /// The lowest rate at which a database is rewritten, in bytes per second.
 const REWRITTEN_A_SECOND: u64 = 4 << 20;
 
-/// The first started voter that answers; the leader only if there is no other.
+/// The first started voter that responds; the leader only if there is no other.
 fn serving(evidence: &Evidence) -> Option<&MemberSeen> {
     let observed = &evidence.observed;
     let serves = |seen: &&MemberSeen| {
@@ -23,7 +23,7 @@ fn serving(evidence: &Evidence) -> Option<&MemberSeen> {
     observed.members.iter().filter(serves).min_by_key(leads)
 }
 
-/// The etcdctl command with these words, for a member that serves.
+/// Builds an etcdctl command that targets a serving member.
 pub(super) fn command(evidence: &Evidence, cluster: &ClusterConfig, words: &str) -> String {
     let configured = || cluster.endpoints.first().map(String::as_str);
     let endpoint = serving(evidence).map(|seen| seen.endpoint.as_str()).or_else(configured);

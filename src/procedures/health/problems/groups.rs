@@ -26,7 +26,7 @@ pub(super) struct Trouble {
     pub(super) state: &'static str,
     /// The cause, as a clause without a full stop.
     pub(super) text: String,
-    /// Additional information, shown only if a single member has this trouble.
+    /// Additional information, shown only if a single member has this fault.
     pub(super) detail: Option<String>,
     pub(super) hint: Hint,
 }
@@ -52,13 +52,13 @@ impl NamesOfMember {
     }
 }
 
-/// Members with the same trouble.
+/// Members with the same fault.
 pub(super) struct TroubledMembers {
     names: Vec<NamesOfMember>,
     trouble: Trouble,
 }
 
-/// Groups members by their trouble.
+/// Groups members by their fault.
 pub(super) fn groups<'a>(
     evidence: &Evidence,
     each: impl Iterator<Item = (&'a MemberSeen, Trouble)>,

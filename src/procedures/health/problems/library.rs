@@ -1,4 +1,4 @@
-//! Hints that depend on the backup library, which is read while the members are asked.
+//! Hints that depend on the backup store, which is read while the members are asked.
 
 use super::{from_backup, sides};
 use crate::base::hint::{Hint, etcdops};

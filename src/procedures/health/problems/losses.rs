@@ -1,4 +1,4 @@
-//! Data of an earlier look that is gone, with the hosts that may still have it.
+//! Reports previously observed data that is gone, and the hosts that may still have it.
 
 use super::{Evidence, and_list, difference, from_backup, sides, subject};
 use crate::base::counted::counted;

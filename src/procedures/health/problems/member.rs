@@ -166,7 +166,7 @@ fn code(seen: &MemberSeen, reason: Option<Reason>) -> Code {
     }
 }
 
-/// Whether the member runs without a leader, or may run without answering.
+/// Whether the member runs without a leader, or may run without responding.
 fn may_wait(evidence: &Evidence, seen: &MemberSeen) -> bool {
     moved::runs_without_leader(evidence, seen) || no_quorum::may_run(evidence, seen)
 }
@@ -286,7 +286,8 @@ fn where_configured() -> Hint {
     Hint::when("To see where the endpoint is set", etcdops("config show"))
 }
 
-/// The hint for a member that does not answer, but whose unit is active or whose peer port answers: it need not be started.
+/// The hint for a member that does not respond, but whose unit is active or whose peer port responds: it need not be
+/// started.
 fn hint_if_running(evidence: &Evidence, seen: &MemberSeen) -> Option<Hint> {
     let cause = seen.cause.as_ref()?;
     if !matches!(cause.kind, CauseKind::Connect | CauseKind::Timeout) {

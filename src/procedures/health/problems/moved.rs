@@ -1,4 +1,4 @@
-//! Members that run and look for each other at addresses that their hosts no longer have.
+//! Running members whose peer URLs have addresses that their hosts no longer use.
 
 use super::{and_list, host_or_name};
 use crate::base::hint::etcdops;
@@ -33,20 +33,21 @@ pub(super) fn problem(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quor
     ))
 }
 
-/// Whether the member runs without a leader: by its own answer, or because its unit is active and its client port accepts connections
-/// without answering.
+/// Whether the member runs without a leader: by its own response, or because its unit is active and its client port
+/// accepts connections without responding.
 pub(super) fn runs_without_leader(evidence: &Evidence, seen: &MemberSeen) -> bool {
     let runs = evidence.service_of(seen).is_some_and(ServiceSeen::is_active);
     // A member whose port cannot be reached from here may have a leader.
     answers_without_leader(evidence, seen) || runs && accepts_and_is_silent(seen)
 }
 
-/// Whether the member's client port accepts connections without answering. The kernel also accepts them for a process that hangs.
+/// Whether the member's client port accepts connections without responding. The kernel also accepts them for a process
+/// that hangs.
 pub(super) fn accepts_and_is_silent(seen: &MemberSeen) -> bool {
     seen.symptom() == Some(Symptom::Silent)
 }
 
-/// The peer URL at which the others look for the member, and its present one, if they differ.
+/// The peer URL that the others dial and the member's current one, if they differ.
 fn old_and_new_url<'a>(
     evidence: &'a Evidence,
     cluster: &ClusterConfig,

@@ -15,7 +15,7 @@ use crate::step::explain::Reason;
 
 const QUORUM_LOST: &str = "Quorum is lost, so writes and linearizable reads fail.";
 
-/// `ill`: why members are unhealthy. A single reason is moved into this problem.
+/// `unhealthy`: why members are unhealthy. A single reason is moved into this problem.
 pub(super) fn no_quorum(
     evidence: &Evidence,
     cluster: &ClusterConfig,
@@ -140,7 +140,8 @@ fn is_peer_port_blocked(evidence: &Evidence, cluster: &ClusterConfig, seen: &Mem
     probes.peek().is_some() && probes.all(is_blocked)
 }
 
-/// The problem if enough voters run, and it is known why connections to them fail. That cause is moved out of `ill`.
+/// The problem if enough voters run, and it is known why connections to them fail. That cause is moved out of
+/// `unhealthy`.
 fn failed_connections(evidence: &Evidence, quorum: Quorum, ill: &mut Vec<TroubledMembers>) -> Option<Problem> {
     let runs = |seen: &&MemberSeen| evidence.service_of(seen).is_some_and(ServiceSeen::is_active);
     if voters(evidence).filter(runs).count() < quorum.needed || voters(evidence).any(has_expired) {
@@ -167,7 +168,8 @@ fn if_gone(members: usize) -> Hint {
     Hint::when(if members == 1 { "If it is gone for good" } else { "If they are gone for good" }, etcdops("recover"))
 }
 
-/// Only a minority answers. The others (`away`) cannot be reached from here: they may be off or still booting, or serve.
+/// Only a minority responds. The others (`away`) cannot be reached from here: they may be off or still booting, or
+/// serve.
 fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberSeen]) -> Problem {
     let names: Vec<String> = away.iter().map(|seen| name(seen)).collect();
     let missing = quorum.needed.saturating_sub(waiting(evidence).count());
@@ -194,7 +196,7 @@ fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberSeen]) -> Problem
     critical(Code::MajorityUnreachable, text, hint.line(if_gone(names.len())))
 }
 
-/// Whether the member may run: it does not answer, and nothing proves that it is stopped.
+/// Whether the member may run: it does not respond, and nothing proves that it is stopped.
 pub(super) fn may_run(evidence: &Evidence, seen: &MemberSeen) -> bool {
     let stopped = evidence.service_of(seen).is_some_and(|service| !service.is_active());
     let refused = seen.symptom() == Some(Symptom::ConnectionRefused);

@@ -1,4 +1,4 @@
-//! Members that have become a cluster of their own: a problem for each, with the way back.
+//! Reports members that have formed a separate cluster, with a hint for rejoining them.
 
 use super::{Evidence, and_list};
 use crate::base::counted::counted;

@@ -1,4 +1,4 @@
-//! The database and its quota: full, nearly full, or with room again while the alarm is still raised.
+//! Quota problems: the database is full, nearly full, or below its quota with the alarm still raised.
 
 use super::{and_list, name};
 use crate::base::hint::{Command, Hint, etcdops};

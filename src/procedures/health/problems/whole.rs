@@ -14,7 +14,8 @@ use crate::observe::Evidence;
 use crate::procedures::health::verdict::{ClusterVerdict, Quorum, proved_stopped};
 use crate::step::explain::Reason;
 
-/// The problem of the cluster as a whole. If all unhealthy members share one reason, it is moved from `ill` into this problem.
+/// The problem of the cluster as a whole. If all unhealthy members share one reason, it is moved from `unhealthy` into
+/// this problem.
 pub(super) fn whole(
     evidence: &Evidence,
     cluster: &ClusterConfig,
@@ -92,7 +93,7 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledM
     critical(Code::ClusterUnreachable, text, hint)
 }
 
-/// Whether this is why no member answers.
+/// Whether this is why no member responds.
 fn failed_by(evidence: &Evidence, kind: CauseKind) -> bool {
     let has_kind = |seen: &MemberSeen| seen.cause.as_ref().is_some_and(|cause| cause.kind == kind);
     evidence.observed.members.iter().all(has_kind)

@@ -48,7 +48,7 @@ impl<'a> Query<'a> {
     }
 }
 
-/// The rows that are most likely to be mistakes. `taken` is the time at which the database was at its last revision.
+/// Finds the rows that are most likely to be accidental changes. `taken` is the time of the database's last revision.
 pub fn search(
     source: &DatabasePart,
     query: &Query<'_>,
@@ -65,7 +65,7 @@ pub fn search(
     Ok(history)
 }
 
-/// The first revision of the row that has this revision, and its selected changes. `None`: no row has it.
+/// Finds the row that contains `revision`, and returns its first revision and its selected changes.
 pub fn row_at(source: &DatabasePart, query: &Query<'_>, revision: u64) -> Result<Option<(u64, Members)>, Damage> {
     let values = KeyValues::open(source)?;
     let (changes, times) = changes::read(source, &values, query, Some(revision))?;

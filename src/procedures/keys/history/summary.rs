@@ -1,4 +1,4 @@
-//! Describes each row, and keeps the rows that are most likely to be mistakes.
+//! Describes each row, and keeps those that are most likely to be accidental changes.
 
 use jiff::Timestamp;
 use serde::Serialize;

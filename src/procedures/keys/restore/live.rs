@@ -7,13 +7,13 @@ use crate::etcd_files::keys::Selection;
 use crate::op::keys::KeySeen;
 use crate::op::{CallError, EtcdAnswer, EtcdOp};
 
-/// The number of keys in one answer.
+/// The number of keys in one response.
 const PAGE: u64 = 2000;
 
 pub(super) struct LiveKeys<'a> {
     member: AskedMember<'a>,
     selection: &'a Selection,
-    /// The revision of the first answer, which all later ones must have; 0 before it.
+    /// The revision of the first response, which all later ones must have; 0 before it.
     pub(super) revision: u64,
     from: Vec<u8>,
     below: Vec<u8>,

@@ -1,8 +1,7 @@
-//! Restores keys of a backup in the cluster: compares both, and then writes the differences from the list that the comparison made.
+//! Restores keys from a backup: compares the backup with the cluster, saves the differences in a list, and applies it.
 //!
-//! The list is in a hidden folder of the library, one for each run. It has names of keys and revisions, but no values. With it a run
-//! that was killed continues where it was, and notices which keys other clients have changed since. It is removed when the run no
-//! longer needs it.
+//! Each run keeps its list in a hidden directory of the backup store until it no longer needs it. The list has keys and
+//! revisions, but no values. It lets a killed run resume, and detect keys that other clients have changed since.
 
 mod batch;
 mod compare;
@@ -36,7 +35,6 @@ use crate::transport::etcd::Etcd;
 const READ: &str = "read keys";
 /// The default of etcd's `--max-txn-ops`.
 const MOST_AT_ONCE: usize = 128;
-/// The most names of keys that are reported.
 const NAMES: usize = 20;
 
 /// Restores keys from the backups of one cluster.
@@ -44,7 +42,7 @@ const NAMES: usize = 20;
 pub struct KeyRestorer<'a>(pub &'a Library);
 
 impl KeyRestorer<'_> {
-    /// `None`: the operation is not about keys. `bound` is the time limit of each answer.
+    /// Returns `None` if `op` is not a key operation. `timeout` applies to each response.
     pub async fn perform(
         self,
         op: &LibraryOp,
@@ -66,12 +64,12 @@ impl KeyRestorer<'_> {
         self.0.directory().join(format!("{KEY_LIST_PREFIX}{run}"))
     }
 
-    /// The list of a run with this BLAKE3, if there is one.
+    /// Opens the run's list whose BLAKE3 digest is `list`, if it exists.
     pub fn listed(self, run: &RunId, list: &str) -> Result<Option<KeyChangeList>, CallError> {
         KeyChangeList::open(self.list_folder(run).join(safe_name(list)))
     }
 
-    /// What a run has written.
+    /// The progress of a run's restore.
     pub fn restored(self, run: &RunId) -> KeysRestored {
         KeyChangeList::progress(&self.list_folder(run)).restored
     }
@@ -100,7 +98,7 @@ impl KeyRestorer<'_> {
     }
 }
 
-/// The member that gets the requests.
+/// Sends requests to one member.
 #[derive(Clone, Copy)]
 struct AskedMember<'a> {
     etcd: &'a Etcd,
@@ -129,7 +127,7 @@ impl AskedMember<'_> {
         .await
     }
 
-    /// The keys among these that exist now.
+    /// Returns those of `keys` that exist at the latest revision.
     async fn existing(self, keys: Vec<Vec<u8>>) -> Result<HashSet<Vec<u8>>, CallError> {
         let mut found = HashSet::new();
         self.read_in_parts(keys, 0, false, |seen| {
@@ -163,13 +161,12 @@ impl AskedMember<'_> {
         Ok(())
     }
 
-    /// An answer that does not fit the question.
     fn unexpected_answer(self, what: &str) -> CallError {
         CallError::new(Fault::Garbage, what, self.endpoint, "an answer of another kind")
     }
 }
 
-/// Whether etcd refused a request because it, or its answer, was too long.
+/// Whether etcd rejected a request because the request or its response was too large.
 fn is_too_large(error: &CallError) -> bool {
     ["too large", "larger than max", "too many operations"].iter().any(|text| error.message.contains(text))
 }

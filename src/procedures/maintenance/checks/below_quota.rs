@@ -25,7 +25,7 @@ pub struct BelowQuota {
 
 pub const KIND: ConditionKind = ConditionKind::of::<BelowQuota>("below_quota");
 
-/// What else makes room, or makes a smaller database enough.
+/// Further options for getting below the quota.
 fn fewer_keys(size: u64) -> String {
     format!(
         "delete keys (etcdops top shows what fills the database), then run: etcdops defrag --compact\n\

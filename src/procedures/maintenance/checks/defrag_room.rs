@@ -22,8 +22,8 @@ pub const KIND: ConditionKind = ConditionKind::of::<DefragRoom>("defrag_room").a
 /// The least that stays free besides the new database: the log grows meanwhile.
 const MARGIN: u64 = 16 << 20;
 
-/// The free space that a defragmentation needs: for the used part of the database, which may take a little more room in the new file.
-/// Versions that do not report it may need room for all of it.
+/// The free space that defragmentation needs: the size in use plus a margin. If etcd does not report that size, the
+/// total size is assumed.
 fn needed(seen: &MemberSeen) -> Option<u64> {
     let used = seen.db_size_in_use.or(seen.db_size)?;
     Some(used.saturating_add(used / 10).saturating_add(MARGIN))

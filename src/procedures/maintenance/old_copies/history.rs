@@ -1,4 +1,4 @@
-//! The entries that a member, a backup or a copy has, and whether they surely include all of another one.
+//! Decides whether one member, backup or data directory certainly has all Raft entries of another.
 
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberSeen, Observed};
@@ -6,11 +6,11 @@ use crate::etcd_files::Manifest;
 use crate::etcd_files::wal::Position;
 use crate::op::host::OldCopy;
 
-/// So many common voters prove that there was no forced start in between. It leaves one of the earlier voters, and then other entries get the
-/// same indexes under the same cluster ID.
+/// This many common voters rule out a `--force-new-cluster` in between. That keeps only one voter, and then reuses
+/// indexes for different entries under the same cluster ID.
 const PROOF: usize = 2;
 
-/// The entries of a member, a backup or a copy.
+/// The entries of a member, a backup or a data directory.
 pub(super) struct History {
     cluster: Id,
     /// Whose data directory it is; `None`: that of a member that serves.
@@ -24,7 +24,7 @@ pub(super) struct History {
 }
 
 impl History {
-    /// `None`: the copy cannot be read.
+    /// `None`: the data directory cannot be read.
     pub(super) fn of_copy(copy: &OldCopy) -> Option<Self> {
         let held = copy.holds.as_ref()?;
         Some(Self {

@@ -1,4 +1,4 @@
-//! Which copies go, and which stay.
+//! Tests which old data directories are deleted.
 
 use jiff::Timestamp;
 
@@ -100,7 +100,7 @@ fn the_newest_copy_that_nothing_covers_stays() {
     assert_eq!(going(&found, &serving(NEW, 70), &shelf(damaged)).len(), 3);
 }
 
-/// Even if it is said to have every key.
+/// This holds even if the backup claims to have every key.
 #[test]
 fn a_salvaged_backup_and_one_made_from_another_do_not_cover_a_whole_copy() {
     let found = [on("etcd-1", vec![copy("/a.old", OLD, 50)])];
@@ -155,7 +155,7 @@ fn a_cluster_that_began_again_does_not_cover_the_old_data() {
     assert_eq!(going(&found, &restored, &Shelf::default()), [""; 0], "its log is too short for its revision");
     let elected_often = [on("etcd-1", vec![with(copy("/a.old", OLD, 50), |held| held.last_term = 7)])];
     assert_eq!(going(&elected_often, &serving(OLD, 60), &Shelf::default()), [""; 0], "its term is lower");
-    // The other way round: it was written to, and then the cluster was restored from a backup of its earlier life.
+    // The reverse: the directory received writes, and then the cluster was restored from an earlier backup.
     let written_since = [on("etcd-1", vec![OldCopy { changed: 300, ..copy("/a.old", OLD, 50) }])];
     assert_eq!(going(&written_since, &serving(NEW, 900), &shelf(backup(OLD, 900))), [""; 0]);
 }
@@ -180,7 +180,7 @@ fn a_cold_copy_covers_all_of_its_log() {
     assert_eq!(going_with(backup(OLD, 40)), [""; 0]);
 }
 
-/// Nothing else proves that a cluster with one member has all of it.
+/// For a single-member cluster, nothing else shows that the old data is redundant.
 #[test]
 fn old_data_that_the_library_has_taken_in_goes() {
     let alone = with(copy("/a.old", OLD, 50), |held| held.voters = vec![Id(1)]);

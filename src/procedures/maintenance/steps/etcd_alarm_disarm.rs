@@ -49,7 +49,7 @@ impl AlarmDisarm {
         match &self.member {
             None => {
                 let members: Vec<_> = observed.members.iter().filter(|seen| seen.member.is_some()).collect();
-                // Without any answer, it is unknown whether there is an alarm.
+                // Without any response, it is unknown whether there is an alarm.
                 if members.is_empty() {
                     return Err("no member responds".to_owned());
                 }
@@ -116,7 +116,8 @@ impl Action for AlarmDisarm {
         membership::by_hand(site, self.op(None))
     }
 
-    /// etcd answers after the cluster has agreed. This proves the change, also for versions whose Status does not report alarms.
+    /// etcd responds only after the change is committed, so success verifies it even on versions whose Status omits
+    /// alarms.
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
         matches!(reply, Reply::Etcd(EtcdAnswer::Done)).then(|| json!({}))
     }

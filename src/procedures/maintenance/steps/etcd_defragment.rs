@@ -147,8 +147,8 @@ pub(super) fn largest(observed: &Observed) -> u64 {
     sizes.max().unwrap_or_default()
 }
 
-/// The timeout of a call that rewrites a database of this size, on a slow disk that writes 1 MiB/s. The call ends earlier if the member stops
-/// answering.
+/// The timeout of a call that rewrites a database of this size, on a slow disk that writes 1 MiB/s. The call ends
+/// earlier if the member stops responding.
 pub(super) fn rewrite_timeout(site: &Site<'_>, database: u64) -> Span {
     Span(site.timeout.0 + Duration::from_secs(600 + (database >> 20)))
 }
@@ -224,7 +224,7 @@ mod tests {
             let hint = known.left_behind(&after, &error(false), &answering(known.asks(&after), &answers)).unwrap();
             assert!(hint.contains("62 MiB") && hint.contains("on etcd-2, while no"), "{hint}");
             assert!(hint.ends_with(&format!(": rm {path}")), "{hint}");
-            // Without its host, etcd's answer names the file.
+            // Without its host, etcd's response names the file.
             let hint = action(0)
                 .left_behind(&after, &error(false), &answering(action(0).asks(&after), &answers[..1]))
                 .unwrap();

@@ -1,5 +1,5 @@
-//! The action `etcd.log_level`. Only the unit's log proves the change: the API cannot read the level, and with the new logger it answers 204
-//! and does nothing.
+//! The action `etcd.log_level`. The change is verified in the unit's log, because the API cannot read the level, and
+//! with the new logger it returns 204 and does nothing.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! The action `host.reboot`. A changed boot ID of the kernel proves the restart.
+//! The action `host.reboot`. The reboot is verified by a change of the kernel's boot ID.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -99,7 +99,7 @@ impl Members {
     }
 }
 
-/// The first difference between what the answering members report.
+/// The first difference between what the responding members report.
 fn disagreement(observed: &Observed) -> Option<String> {
     let answer = |seen: &&MemberSeen| seen.member.is_some() && seen.raft_term.is_some();
     let answering = || observed.members.iter().filter(answer);

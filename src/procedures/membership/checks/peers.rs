@@ -65,7 +65,7 @@ struct PeerPath<'a> {
     address: String,
     port: u16,
     tls: bool,
-    /// Towards the new host, on which a test listener answers.
+    /// Towards the new host, on which a test listener responds.
     to_new: bool,
 }
 
@@ -161,7 +161,7 @@ impl Peers {
         None
     }
 
-    /// How the connections were proved, for the message.
+    /// Describes how the connections were verified.
     fn proof(&self, listening: &PeerSeen, reached: &[(&PeerPath<'_>, &PeerSeen)]) -> String {
         let all = format!("{} connections work", reached.len());
         let weak: Vec<&str> =

@@ -20,7 +20,7 @@ pub const KIND: ConditionKind = ConditionKind::of::<Unused>("unused");
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct HostData {
     pub host: String,
-    /// The host answered.
+    /// The host responded.
     pub read: bool,
     /// There is no data.
     pub empty: bool,

@@ -100,7 +100,7 @@ impl Action for MemberPromote {
     fn is_temporary(&self, error: &CallError) -> bool {
         membership::is_temporary(error)
             || error.message.contains("in sync with leader")
-            // Another client has promoted it, or the answer to our own call was lost: the probe will find a voter.
+            // Another client has promoted it, or the response to our own call was lost: the probe will find a voter.
             || error.message.contains("can only promote a learner member")
     }
 

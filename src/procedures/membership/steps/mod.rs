@@ -1,4 +1,4 @@
-//! The actions of this procedure. Pure.
+//! The runbook actions of this procedure. They do no I/O.
 
 pub mod member_add;
 pub mod member_order;

@@ -1,4 +1,4 @@
-//! Compares the copies of a cluster's data: which is the newest, which could still form a quorum, and which are missing.
+//! Compares the members' data directories: which is newest, which could still form a quorum, and which are missing.
 
 use std::collections::BTreeSet;
 
@@ -8,23 +8,23 @@ use crate::cluster::model;
 use crate::op::copy::{CopySeen, MemberRole};
 use crate::op::{Answered, CallError};
 
-/// The copy on each host, or the reason why it was not read.
+/// The data directory on each host, or the reason why it was not read.
 #[derive(Clone, Debug, Default)]
 pub struct Copies<'a> {
     pub read: Vec<(&'a str, &'a CopySeen)>,
     pub blind: Vec<(&'a str, &'a CallError)>,
-    /// The only cluster whose copies may be chosen, if known.
+    /// The only cluster whose data directories may be chosen, if known.
     pub only: Option<Id>,
 }
 
-/// The hosts with intact copies of one cluster.
+/// The hosts with intact data directories of one cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterCopies {
     pub id: Id,
     pub hosts: Vec<String>,
 }
 
-/// A host whose copy was not read.
+/// A host whose data directory was not read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unread {
     pub host: String,
@@ -38,7 +38,7 @@ impl Unread {
     }
 }
 
-/// Why a copy cannot be the survivor, and does not count for a quorum.
+/// Why a data directory cannot be the survivor, and does not count for a quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unfit {
     /// etcd bootstrapped it without any key, although the cluster had keys.
@@ -53,7 +53,7 @@ pub enum Unfit {
 }
 
 impl Unfit {
-    /// `None`: it is an intact copy of a voter.
+    /// `None`: it is an intact data directory of a voter.
     pub fn of(copy: &CopySeen) -> Option<Self> {
         Some(match copy.part {
             _ if copy.eligible() => return None,
@@ -67,7 +67,7 @@ impl Unfit {
     }
 }
 
-/// A voter whose copy was not read.
+/// A voter whose data directory was not read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Absent {
     pub id: Id,
@@ -101,12 +101,12 @@ impl<'a> Copies<'a> {
         found
     }
 
-    /// The hosts of the wanted copies.
+    /// The hosts whose data directory matches `wanted`.
     pub fn hosts(&self, wanted: impl Fn(&str, &CopySeen) -> bool) -> Vec<&'a str> {
         self.read.iter().filter(|(host, copy)| wanted(host, copy)).map(|(host, _)| *host).collect()
     }
 
-    /// The hosts of the voters in `chosen`: by their own copies, or else by the inventory.
+    /// The hosts of the voters in `chosen`: by their own data directories, or else by the inventory.
     pub fn voter_hosts(&self, chosen: &CopySeen, cluster: &ClusterConfig) -> Vec<String> {
         let votes = |copy: &CopySeen| {
             copy.cluster == chosen.cluster && copy.member.is_some_and(|id| chosen.voters.contains(&id))
@@ -118,7 +118,7 @@ impl<'a> Copies<'a> {
         all.into_iter().map(str::to_owned).collect()
     }
 
-    /// The hosts whose copies were not read, with the reason.
+    /// The hosts whose data directories were not read, with the reason.
     pub fn unread(&self) -> Vec<Unread> {
         self.blind.iter().map(|(host, error)| Unread { host: (*host).to_owned(), error: (*error).clone() }).collect()
     }
@@ -133,25 +133,25 @@ impl<'a> Copies<'a> {
         self.unread().into_iter().filter(Unread::is_silent).map(|unread| unread.host).collect()
     }
 
-    /// The copy on a host.
+    /// The data directory on a host.
     pub fn on(&self, host: &str) -> Option<&'a CopySeen> {
         let found = self.read.iter().find(|(name, _)| *name == host);
         found.map(|(_, copy)| *copy)
     }
 
-    /// Of the wanted copies the one whose log goes furthest; the first one if several are equally new.
+    /// The matching data directory with the most recent log. Ties go to the first.
     pub fn most_advanced(&self, wanted: impl Fn(&str, &CopySeen) -> bool) -> Option<(&'a str, &'a CopySeen)> {
         let wanted = self.read.iter().filter(|(host, copy)| self.may_choose(copy) && wanted(host, copy));
         // `max_by_key` takes the last of equal ones.
         wanted.rev().max_by_key(|(_, copy)| copy.rank()).copied()
     }
 
-    /// The newest intact copy of a voter.
+    /// The newest intact data directory of a voter.
     pub(super) fn newest(&self) -> Option<(&'a str, &'a CopySeen)> {
         self.most_advanced(|_, copy| copy.eligible())
     }
 
-    /// The clusters that have intact copies of voters. After an earlier recovery there may be two.
+    /// The clusters that have intact data directories of voters. After an earlier recovery there may be two.
     pub(super) fn clusters(&self) -> Vec<ClusterCopies> {
         let mut found: Vec<ClusterCopies> = Vec::new();
         for (host, copy) in self.read.iter().filter(|(_, copy)| copy.eligible()) {
@@ -168,7 +168,7 @@ impl<'a> Copies<'a> {
         self.only.is_none() || copy.cluster == self.only
     }
 
-    /// Other copies of the same cluster.
+    /// Other data directories of the same cluster.
     pub fn beside(&self, host: &str, chosen: &CopySeen) -> Vec<(&'a str, &'a CopySeen)> {
         let same =
             |(name, copy): &&(&'a str, &'a CopySeen)| *name != host && copy.cluster == chosen.cluster && copy.there;
@@ -180,7 +180,7 @@ impl<'a> Copies<'a> {
         self.quorum_without(chosen, |_| false)
     }
 
-    /// The hosts of voters whose copies are intact.
+    /// The hosts of voters whose data directories are intact.
     pub fn voters_of(&self, chosen: &CopySeen) -> Vec<&'a str> {
         let counted = self.read.iter().filter(|(_, copy)| counts(copy, chosen));
         counted.map(|(host, _)| *host).collect()
@@ -192,9 +192,9 @@ impl<'a> Copies<'a> {
         enough(chosen, hosts.collect()).filter(|_| self.voters_lacking_commits(chosen).is_none())
     }
 
-    /// Hosts whose voters lack committed entries, if they are enough to elect each other: then a start would lose what only the others have.
-    /// This happens if two of three have started again without data, or their disks were rolled back. Running members do not count, because
-    /// they have continued since their copy was read.
+    /// Hosts whose voters lack committed entries, if they are enough to elect each other: then a start would lose what
+    /// only the others have. This happens if two of three have started again without data, or their disks were rolled
+    /// back. Running members do not count, because they have continued since their data directory was read.
     pub(super) fn voters_lacking_commits(&self, chosen: &CopySeen) -> Option<Vec<&'a str>> {
         let lacks = |(_, copy): &&(&'a str, &'a CopySeen)| {
             !copy.running && counts(copy, chosen) && copy.last_index < chosen.committed()
@@ -210,7 +210,7 @@ impl<'a> Copies<'a> {
         (meet < model::needed(chosen.voters.len())).then_some(lost)
     }
 
-    /// The copy with the newest intact database, even if its log is damaged: it can be restored on all hosts.
+    /// The data directory with the newest intact database, even if its log is damaged: it can be restored on all hosts.
     pub(super) fn newest_intact_database(&self) -> Option<(&'a str, &'a CopySeen)> {
         let is_sound = |copy: &CopySeen| copy.there && copy.sound_database && copy.revision > 0;
         let sound = self.read.iter().rev().filter(|(_, copy)| is_sound(copy) && self.may_choose(copy));
@@ -237,8 +237,8 @@ impl<'a> Copies<'a> {
         (!unnamed.is_empty()).then_some(unnamed)
     }
 
-    /// The fenced hosts whose start loses nothing, after an abandoned recovery: they vote in the newest copy. Empty if a copy was not read,
-    /// because it may have newer entries.
+    /// The fenced hosts whose start loses nothing, after an abandoned recovery: they vote in the newest data directory.
+    /// Empty if a data directory was not read, because it may have newer entries.
     pub(super) fn freed(&self) -> Vec<&'a str> {
         let Some((_, newest)) = self.newest() else {
             return Vec::new();
@@ -257,7 +257,8 @@ impl<'a> Copies<'a> {
         fenced.map(|(host, _)| *host).filter(|host| !freed.contains(host)).collect()
     }
 
-    /// Whether there is an intact quorum that must not be started, because it is fenced and some copies could not be read.
+    /// Whether there is an intact quorum that must not be started, because it is fenced and some data directories could
+    /// not be read.
     pub fn quorum_stays_fenced(&self) -> bool {
         let Some((_, newest)) = self.newest() else { return false };
         let held = self.held();
@@ -265,7 +266,7 @@ impl<'a> Copies<'a> {
         is_short && !self.blind.is_empty() && self.quorum(newest).is_some()
     }
 
-    /// The voters of `chosen` that may have a copy which was not read.
+    /// The voters of `chosen` that may have a data directory which was not read.
     pub(super) fn absent(&self, chosen: &CopySeen, cluster: &ClusterConfig) -> Vec<Absent> {
         let mut found = Vec::new();
         for id in &chosen.voters {
@@ -278,7 +279,7 @@ impl<'a> Copies<'a> {
                 continue;
             }
             let host = member.and_then(|member| cluster.host_of_member(member));
-            // Its host has no copy of it any more.
+            // The host no longer has this member's data.
             if host.is_some_and(|host| self.on(&host.name).is_some()) {
                 continue;
             }

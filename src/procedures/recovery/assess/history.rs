@@ -10,10 +10,10 @@ use crate::cluster::member::Id;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::Shelf;
 
-/// The last look at a cluster, and its backups.
+/// The last observed state of a cluster, and its backups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// The ID of the cluster that was seen last.
+    /// The ID of the cluster that was last observed.
     pub(super) last_cluster: Option<Id>,
     pub(super) last_revision: u64,
     /// A revision that the present cluster is known to have reached.
@@ -24,7 +24,7 @@ pub struct History {
 }
 
 impl History {
-    /// The last look alone.
+    /// Uses only the last observed state.
     pub fn of(known: &Remembered) -> Self {
         Self {
             last_cluster: known.cluster_id,
@@ -34,7 +34,7 @@ impl History {
         }
     }
 
-    /// The last look and the backup store.
+    /// Uses the last observed state and the backup store.
     pub fn with_store(cluster: &ClusterConfig, known: &Remembered, store: &Shelf, now: Timestamp) -> Self {
         let candidates = BackupCandidate::all(store, cluster, known, now);
         let others = BackupRevision::newest_of_each_cluster(store, now);

@@ -16,9 +16,9 @@ pub struct Loss {
 /// A loss of unknown size.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OtherLoss {
-    /// A damaged copy has committed entries that the survivor lacks.
+    /// A damaged data directory has committed entries that the survivor lacks.
     InDamagedCopy { host: String, entries: u64 },
-    /// Writes that only these voters had. Their copies were not read.
+    /// Writes that only these voters had. Their data directories were not read.
     OnlyOnVoters(Vec<String>),
     /// No data was found on these hosts of voters. Their disks may not be mounted.
     OnEmptyHosts(Vec<String>),
@@ -42,7 +42,7 @@ pub enum OtherLoss {
     UnlessInWal { stored: u64 },
     /// Writes that only this other cluster has, which may be newer.
     OnlyInCluster(Id),
-    /// The data belongs to another cluster than the one that was seen last.
+    /// The data belongs to another cluster than the one that was last observed.
     NotLastCluster { found: Id, last: Id },
     /// Writes since a backup, which are not recorded anywhere.
     SinceBackup { age: String, gap: BackupGap },

@@ -1,4 +1,4 @@
-//! The assessment of a lost cluster: which copy is the newest, how much each recovery loses, and what prevents it.
+//! Assesses a failed cluster: which data directory is newest, how much each recovery method loses, and what blocks it.
 //!
 //! The menu of `recover`, the facts of a plan and the guards of a run each build an [`Assessment`] from their own observations, so they apply
 //! the same rules. Everything here is pure. Decisions are values, and `text` turns them into sentences.
@@ -41,22 +41,22 @@ use crate::cluster::member::{Id, Member};
 use crate::op::copy::CopySeen;
 use crate::op::{self, Answered, CallError, Look, Observations};
 
-/// What is left of a cluster, and what each recovery would make of it.
+/// The remaining data of a cluster, from which the outcome of each recovery method is derived.
 #[derive(Debug)]
 pub struct Assessment<'a> {
     cluster: &'a ClusterConfig,
-    /// In the order of the inventory. Blank copies are already discounted.
+    /// In inventory order, after `discount_blank` has been applied.
     hosts: Vec<(&'a str, Result<CopySeen, &'a CallError>)>,
     superseded: Vec<(&'a str, CopySeen)>,
     history: History,
-    /// The cluster that was seen last, unless etcd bootstrapped it without any key.
+    /// The last observed cluster, unless etcd bootstrapped it without any keys.
     last_with_keys: Option<Id>,
     /// The cluster with the newest data, if some data was moved aside and its order is certain.
     newest_cluster: Option<Id>,
 }
 
 impl<'a> Assessment<'a> {
-    /// `copies`: the data directory of each host that is not declared dead, or the reason why it was not read.
+    /// `data_dirs` has the data directory, or the read error, of each host that is not declared dead.
     pub fn of(
         cluster: &'a ClusterConfig,
         copies: impl IntoIterator<Item = (&'a str, Answered<'a, CopySeen>)>,
@@ -84,12 +84,13 @@ impl<'a> Assessment<'a> {
         Self::of(cluster, hosts.iter().map(|host| (host.as_str(), read_copy(seen, host))), history)
     }
 
-    /// All copies, as they count for a recovery.
+    /// All data directories. Discounted and superseded ones appear to have no data.
     pub fn copies(&self) -> Copies<'_> {
         Copies::of(self.hosts.iter().map(|(host, copy)| (*host, copy.as_ref().map_err(|error| *error))))
     }
 
-    /// The copies that a recovery chooses from. If there are several clusters, only the one that was seen last is chosen.
+    /// The data directories that a recovery may use. If they belong to several clusters, only the last observed cluster
+    /// is eligible.
     fn candidates(&self) -> Copies<'_> {
         let copies = self.copies();
         let clusters = copies.clusters();
@@ -97,18 +98,18 @@ impl<'a> Assessment<'a> {
         Copies { only: self.history.last_cluster.filter(is_one_of_several), ..copies }
     }
 
-    /// Whether the last look settles the choice between copies of several clusters.
+    /// Whether the hosts have data of several clusters, one of which is the last observed cluster.
     pub fn last_look_chooses_cluster(&self) -> bool {
         self.candidates().only.is_some()
     }
 
-    /// The member list of the most advanced copy that has one, even if that copy is damaged.
+    /// The most recent member list on disk, even if its data directory is damaged.
     pub fn newest_members(&self) -> &[Member] {
         let found = self.candidates().most_advanced(|_, copy| !copy.members.is_empty());
         found.map_or(&[], |(_, copy)| &copy.members)
     }
 
-    /// The highest revision that is known without the hosts: from the last look, or from the newest backup.
+    /// The highest revision in local records: the last observed state and the newest backup.
     pub fn remembered_revision(&self) -> u64 {
         let history = &self.history;
         let last_look = if self.is_superseded(history.last_cluster) { 0 } else { history.last_revision };
@@ -121,7 +122,7 @@ impl<'a> Assessment<'a> {
         self.highest_revision_with_id(cluster).max(if is_last { self.remembered_revision() } else { 0 })
     }
 
-    /// Whether the hosts have data of several clusters, and nothing shows which one counts.
+    /// Whether the hosts have data of several clusters, and it is unknown which one is current.
     pub fn has_rival_clusters(&self) -> bool {
         self.copies().clusters().len() > 1 && !self.last_look_chooses_cluster()
     }
@@ -138,7 +139,8 @@ impl<'a> Assessment<'a> {
         in_place.chain(set_aside).fold(self.remembered_revision(), u64::max)
     }
 
-    /// The highest revision that a recovery from data of `cluster` is measured against: of the present cluster, or of that one.
+    /// The baseline for the data loss of a recovery from `cluster`: its highest revision or that of the current
+    /// cluster, whichever is greater.
     pub fn highest_revision_for(&self, cluster: Option<Id>) -> u64 {
         self.highest_revision().max(self.highest_revision_with_id(cluster))
     }
@@ -157,8 +159,8 @@ impl<'a> Assessment<'a> {
         self.newest_cluster.zip(cluster).is_some_and(|(newest, cluster)| newest != cluster)
     }
 
-    /// If a disk is not mounted, etcd bootstraps its cluster again without any data. A copy without keys therefore counts as no data if any
-    /// source shows that the cluster had keys.
+    /// Treats data directories without keys as missing if any source shows that the cluster had keys. etcd bootstraps
+    /// such an empty cluster when its disk is not mounted.
     fn discount_blank(&mut self) {
         let has_keys = |copy: &CopySeen| copy.reaches() > 1 || copy.beside.iter().any(|old| old.revision > 1);
         if self.remembered_revision() <= 1 && !self.copies().read.iter().any(|(_, copy)| has_keys(copy)) {
@@ -171,7 +173,7 @@ impl<'a> Assessment<'a> {
     }
 }
 
-/// The data directory of a host. A complete read counts if one was made.
+/// Returns the state of a host's data directory, preferring the result of `VerifyDataDir` if there is one.
 pub fn read_copy<'a>(seen: &'a Observations, host: &str) -> Answered<'a, CopySeen> {
     seen.peek(&Look::on_host(host, op::ReadWholeCopy)).map_or_else(|| seen.ask(host, op::ReadCopy), Ok)
 }

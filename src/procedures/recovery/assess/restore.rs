@@ -1,4 +1,4 @@
-//! Restores of all members: from a backup, from the database of one copy, or from damaged data.
+//! Restores of all members: from a backup, from the database of one data directory, or from damaged data.
 
 use super::backups::{BackupRevision, BackupStanding};
 use super::loss::{BackupGap, Loss, OtherLoss};
@@ -6,12 +6,12 @@ use super::{Assessment, Restorable, owned};
 use crate::etcd_files::manifest::Rewound;
 use crate::op::copy::CopySeen;
 
-/// Why restoring all members from one copy is better than starting etcd from a copy.
+/// Why restoring all members from a data directory is better than starting etcd on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoreReason {
     /// The members dial these peer URLs, which no host has any more.
     PeerUrlsGone(Vec<String>),
-    /// etcd cannot start from the copy, but its database or its WAL has more than any intact copy.
+    /// etcd cannot start from the data directory, but its database or its WAL has more than any intact data directory.
     DatabaseAhead,
 }
 
@@ -31,9 +31,9 @@ pub struct RestoredBackup {
     pub revision: BackupRevision,
     /// Its data, if that must be compared with the disks.
     pub data: Option<CopySeen>,
-    /// Its age, in words.
+    /// The formatted age of the backup.
     pub age: String,
-    /// Set if it is a copy as of an earlier revision, whose age is unknown.
+    /// Set if the backup was rewound to an earlier revision, whose age is unknown.
     pub rewound: Option<Rewound>,
     /// The hosts of voters on which no data was found.
     pub empty_hosts: Vec<String>,
@@ -80,7 +80,8 @@ impl Assessment<'_> {
         RevisionsLost { count, highest: highest.max(backup.revision), gap }
     }
 
-    /// The copy whose restore on all hosts loses least: the survivor, unless a damaged copy has more in its database or in its WAL.
+    /// The data directory whose restore on all hosts loses least: the survivor, unless a damaged data directory has
+    /// more in its database or in its WAL.
     pub fn copy_to_restore(&self) -> Option<(&str, &CopySeen)> {
         let database = self.candidates().newest_intact_database();
         let survivor = self.survivor().filter(|(_, copy)| copy.sound_database);
@@ -120,7 +121,7 @@ impl Assessment<'_> {
         (own().all(has_no_more) && self.lost_with_other_voters(newest).is_empty()).then_some((host, newest))
     }
 
-    /// Why this copy should be restored on all hosts. `None`: a start or a survivor keeps as much.
+    /// Why this data directory should be restored on all hosts. `None`: a start or a survivor keeps as much.
     pub fn reason_to_restore(&self, copy: &CopySeen) -> Option<RestoreReason> {
         let Some((_, survivor)) = self.survivor() else {
             return Some(RestoreReason::DatabaseAhead);
@@ -156,7 +157,7 @@ impl Assessment<'_> {
         )
     }
 
-    /// What is lost if all members are restored from this copy.
+    /// What is lost if all members are restored from this data directory.
     pub fn restore_loss(&self, copy: &CopySeen) -> Loss {
         let kept = self.restorable_revision(copy).or(copy.store_revision()).unwrap_or_default();
         let restorable = self.restorable(copy);

@@ -74,7 +74,7 @@ impl<'a> Assessment<'a> {
         }
     }
 
-    /// The data from before a recorded recovery. In [`Self::copies`], these hosts have no data.
+    /// The data from before a recorded recovery. In [`Self::data_dirs`], these hosts have no data.
     pub fn superseded(&self) -> impl Iterator<Item = (&'a str, &CopySeen)> {
         self.superseded.iter().map(|(host, copy)| (*host, copy))
     }

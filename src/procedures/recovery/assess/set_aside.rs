@@ -73,9 +73,9 @@ impl Assessment<'_> {
 }
 
 impl<'a> Copies<'a> {
-    /// Data directories of this cluster that were moved aside, each with its host, if moving them back restores a quorum together with the
-    /// intact copies. Also if the cluster began again without them, and every host has its own: new and old data must not meet. `may_return`:
-    /// the hosts whose old data may be taken.
+    /// Data directories of this cluster that were moved aside, each with its host, if moving them back restores a
+    /// quorum together with the intact data directories. Also if the cluster began again without them, and every host
+    /// has its own: new and old data must not meet. `may_return`: the hosts whose old data may be taken.
     fn put_aside(&self, of: Id, may_return: impl Fn(&str) -> bool) -> Option<Vec<(&'a str, &'a SetAsideData)>> {
         let quorum = self.newest().is_some_and(|(_, chosen)| self.quorum(chosen).is_some());
         let usable = self.read.iter().filter(|(host, copy)| {
@@ -112,19 +112,20 @@ impl<'a> Copies<'a> {
         found
     }
 
-    /// Another cluster that may have newer data than what was moved aside of this one. Revisions and indexes cannot show that: after a restore they
-    /// begin again with lower ones. `last`: the cluster that was seen last.
+    /// Another cluster that may have newer data than what was moved aside of this one. Revisions and indexes cannot
+    /// show that: after a restore they begin again with lower ones. `last`: the cluster that was last observed.
     fn rival(&self, of: Id, last: Option<Id>) -> Option<Id> {
         let known = self.clusters_put_aside();
         let vanished = last.filter(|last| *last != of && !known.contains(last));
         let first_change = self.old_data().filter(|old| old.cluster == Some(of)).map(|old| old.changed).min();
-        // A copy that was made by hand may have the time of the copying, so all data of the other cluster must be older.
+        // A manual copy may carry the time at which it was copied, so all data of the other cluster must be older.
         let mut others = self.old_data().filter(|old| old.cluster != Some(of));
         let later = others.find(|old| Some(old.changed) >= first_change);
         self.other_in_use(of).or(vanished).or_else(|| later?.cluster)
     }
 
-    /// The cluster with the newest data, if some was moved aside and its order is certain. `last`: the cluster that was seen last.
+    /// The cluster with the newest data, if some was moved aside and its order is certain. `last`: the cluster that was
+    /// last observed.
     pub(super) fn newest_cluster(&self, last: Option<Id>) -> Option<Id> {
         let first = *self.clusters_put_aside().first()?;
         match self.other_in_use(first) {
@@ -133,7 +134,7 @@ impl<'a> Copies<'a> {
         }
     }
 
-    /// The cluster that was seen last, unless etcd founded it without any key because it did not find its data.
+    /// The cluster that was last observed, unless etcd founded it without any key because it did not find its data.
     pub(super) fn last_with_keys(&self, last: Option<Id>) -> Option<Id> {
         let is_blank = |id: &Id| self.read.iter().any(|(_, copy)| copy.is_blank() && copy.cluster == Some(*id));
         last.filter(|last| !is_blank(last))

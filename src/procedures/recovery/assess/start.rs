@@ -36,19 +36,19 @@ pub enum StartObstacle {
     PeerUrlsGone(Vec<String>),
     /// These voters lack committed entries, and are enough to elect a leader.
     StaleMajority(Vec<String>),
-    /// The cluster was seen at a later revision than any copy reaches, and all copies were read.
+    /// The cluster was seen at a later revision than any data directory reaches, and all data directories were read.
     RolledBack {
         seen: u64,
         reached: u64,
         voters: Vec<String>,
     },
-    /// The cluster was seen at a later revision, which a copy that was not read may have.
+    /// The cluster was seen at a later revision, which a data directory that was not read may have.
     RevisionsUnread {
         seen: u64,
         reached: u64,
         unread: Vec<Unread>,
     },
-    /// The quorum is fenced, and a copy that was not read may be newer.
+    /// The quorum is fenced, and a data directory that was not read may be newer.
     Fenced {
         fenced: Vec<String>,
         unread: Vec<Unread>,
@@ -70,7 +70,7 @@ pub enum Shortfall {
     NothingRead,
     /// No host has data. `blank`: the hosts on which etcd bootstrapped an empty cluster.
     NoData { blank: Vec<String> },
-    /// There is data, but no intact copy of a voter.
+    /// There is data, but no intact data directory of a voter.
     NoIntactVoter,
     /// `empty`: hosts of voters on which no data was found.
     Minority { intact: usize, voters: usize, empty: Vec<String> },
@@ -103,7 +103,8 @@ impl Assessment<'_> {
         matches!(self.start().outcome, Err(StartObstacle::RolledBack { .. }))
     }
 
-    /// Whether a quorum of intact copies runs. Nothing need be lost then, whatever keeps the members from electing a leader.
+    /// Whether a quorum is running with intact data. Nothing need be lost then, whatever keeps the members from
+    /// electing a leader.
     pub fn quorum_runs(&self) -> bool {
         let copies = self.copies();
         let is_stopped = |host: &&str| copies.on(host).is_none_or(|copy| !copy.running);
@@ -158,8 +159,8 @@ impl Assessment<'_> {
         }
     }
 
-    /// The obstacle if the cluster was seen at a later revision than its copies reach. The whole log of a copy counts, because a start also
-    /// keeps entries that are not known to be committed.
+    /// The obstacle if the cluster was seen at a later revision than its data directories reach. The whole log of a
+    /// data directory counts, because a start also keeps entries that are not known to be committed.
     fn missing_revisions(&self, copies: &Copies<'_>, newest: &CopySeen) -> Option<StartObstacle> {
         newest.store_revision()?;
         let seen = self.remembered_revision().max(self.highest_revision_with_id(newest.cluster));

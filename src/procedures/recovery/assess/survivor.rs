@@ -1,4 +1,4 @@
-//! Which copy is the survivor, what forcing a new cluster from it loses, and what prevents that.
+//! Which data directory is the survivor, what forcing a new cluster from it loses, and what prevents that.
 
 use super::copies::{Absent, ClusterCopies, Copies, Unfit, Unread};
 use super::loss::{Loss, OtherLoss};
@@ -20,10 +20,10 @@ pub struct SurvivorRequest<'a> {
     pub discarded: &'a [String],
 }
 
-/// Why a new cluster must not be forced from a copy.
+/// Why a new cluster must not be forced from a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SurvivorObstacle {
-    /// The survivor's own copy was not read. `None`: its host was not asked.
+    /// The survivor's own data directory was not read. `None`: its host was not asked.
     NotRead(Option<CallError>),
     Unfit(Unfit),
     SeveralClusters(Vec<ClusterCopies>),
@@ -36,9 +36,9 @@ pub enum SurvivorObstacle {
     },
     /// These hosts lack the unit that the inventory names, and may complete a quorum.
     UnitMissing(Vec<String>),
-    /// The copy on this host is newer.
+    /// The data directory on this host is newer.
     NewerCopy(String),
-    /// The copies of these voters may be newer. They were neither read nor declared dead.
+    /// The data directories of these voters may be newer. They were neither read nor declared dead.
     VotersUnread {
         voters: Vec<Absent>,
         unread: Vec<Unread>,
@@ -48,12 +48,13 @@ pub enum SurvivorObstacle {
 }
 
 impl Assessment<'_> {
-    /// The newest intact copy of a voter, with its host. Of equally new ones it is the first in the inventory.
+    /// The newest intact data directory of a voter, with its host. Of equally new ones it is the first in the
+    /// inventory.
     pub fn survivor(&self) -> Option<(&str, &CopySeen)> {
         self.candidates().newest()
     }
 
-    /// What is lost if a new cluster is forced from this copy.
+    /// What is lost if a new cluster is forced from this data directory.
     pub fn survivor_loss(&self, chosen: &CopySeen) -> Loss {
         let copies = self.copies();
         let highest = self.highest_revision_for(chosen.cluster);
@@ -111,12 +112,12 @@ impl Assessment<'_> {
         self.unread_voters(&copies, chosen, &[request.dead, request.discarded].concat())
     }
 
-    /// The voters of this copy whose own copies were not read.
+    /// The voters of this data directory whose own data directories were not read.
     pub fn absent_voters(&self, chosen: &CopySeen) -> Vec<Absent> {
         self.copies().absent(chosen, self.cluster)
     }
 
-    /// What may be lost with voters whose copy was not read, and with hosts on which no data was found.
+    /// What may be lost with voters whose data directory was not read, and with hosts on which no data was found.
     pub(super) fn lost_with_other_voters(&self, chosen: &CopySeen) -> Vec<OtherLoss> {
         let absent: Vec<String> = self.absent_voters(chosen).iter().map(|voter| voter.word().to_owned()).collect();
         let empty = owned(&self.copies().hosts_without_data(chosen, self.cluster));

@@ -13,7 +13,7 @@ fn cluster() -> ClusterConfig {
     ClusterConfig { hosts: HOSTS.map(Host::named).to_vec(), ..ClusterEntry::empty("c").config }
 }
 
-/// The intact copy of one of three voters, with this revision stored in its database.
+/// The intact data directory of one of three voters, with this revision stored in its database.
 fn copy(number: u64, revision: u64) -> CopySeen {
     CopySeen {
         there: true,

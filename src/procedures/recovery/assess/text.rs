@@ -21,7 +21,7 @@ pub const MENU_HINT: &str = "list the recovery options: etcdops recover";
 pub const EXCEEDED: &str = "the recovery would lose more than was confirmed";
 pub const PLAN_AGAIN: &str = "plan again from the present state: etcdops recover";
 
-/// An obstacle in words.
+/// The description of an obstacle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
     /// What was found.
@@ -115,7 +115,7 @@ fn too_few(shortfall: &Shortfall, unfit: &[(String, Unfit)], unread: &[Unread]) 
 }
 
 impl Unfit {
-    /// Why the copy on this host cannot be the survivor.
+    /// Why the data directory on this host cannot be the survivor.
     pub fn describe(&self, host: &str) -> String {
         match self {
             Self::Blank => {
@@ -163,7 +163,8 @@ pub fn start_as_it_is(hosts: &[String]) -> String {
     format!("to start it as it is: etcdops start {}", join(hosts))
 }
 
-/// The advice for hosts whose copies were not read. Only silent hosts may be permanently lost. `command`: the command that takes `--dead`.
+/// The advice for hosts whose data directories were not read. Only silent hosts may be permanently lost. `command`: the
+/// command that takes `--dead`.
 pub fn how_to_read(unread: &[Unread], command: &str) -> String {
     let (silent, answering): (Vec<&Unread>, Vec<&Unread>) = unread.iter().partition(|unread| unread.is_silent());
     let mut ways: Vec<String> =

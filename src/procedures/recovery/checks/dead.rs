@@ -64,7 +64,8 @@ pub(super) const LEAVE_OUT: &str = "leave it out of --dead, so that its data is 
      to abandon a host that responds: etcdops recover --without HOST";
 
 impl Dead {
-    /// What answers on a host that was declared dead, asked from the bastion and from each of the other hosts: `its peer port, asked from etcd-1,`.
+    /// Lists what still responds on a host that was declared dead, as checked from the bastion and each other host.
+    /// Example: `its peer port, asked from etcd-1,`.
     fn signs_of_life(&self, site: &Site<'_>, seen: &Observations, host: &Host) -> Vec<String> {
         let mut signs = Vec::new();
         if has_answered(seen.service(&host.name)) {
@@ -84,7 +85,7 @@ impl Dead {
         signs
     }
 
-    /// The messages about dead hosts that answer.
+    /// The messages about dead hosts that respond.
     fn alive(&self, site: &Site<'_>, seen: &Observations) -> Vec<String> {
         let hosts = self.hosts.iter().filter_map(|name| site.cluster.host(name));
         let first_sign = |host: &Host| {
@@ -94,7 +95,7 @@ impl Dead {
         hosts.filter_map(first_sign).collect()
     }
 
-    /// The URLs at which the host's etcd would answer, from the inventory or else from the members.
+    /// The URLs at which the host's etcd would respond, from the inventory or else from the members.
     fn urls(&self, site: &Site<'_>, host: &Host) -> Vec<(String, &'static str)> {
         let there = |member: &&Member| site.cluster.host_of_member(member).is_some_and(|home| home.name == host.name);
         let known: Vec<&Member> = self.members.iter().filter(there).collect();
@@ -142,7 +143,7 @@ fn has_answered<T>(answer: Answered<'_, T>) -> bool {
     answer.err().is_none_or(comes_from_host)
 }
 
-/// An error that only a running host can cause: ssh or etcd has answered.
+/// An error that only a running host can cause: ssh or etcd has responded.
 fn comes_from_host(error: &CallError) -> bool {
     error.is_ssh_limit()
         || matches!(

@@ -96,7 +96,7 @@ impl DiskSpace {
         all
     }
 
-    /// The host that keeps the old data of the others, and the folder for it.
+    /// The host that keeps the old data of the others, and the directory for it.
     fn keeper(&self) -> Option<(&str, &str)> {
         let keeper = self.kept_on.as_deref().zip(self.kept_in.as_deref());
         keeper.filter(|_| !self.leaving.is_empty())
@@ -132,7 +132,7 @@ impl DiskSpace {
         }
         if let Some((_, folder)) = self.keeper().filter(|(keeper, _)| *keeper == host) {
             let packed = leaving.values().map(|old| old.packed as f64).sum::<f64>();
-            // The folder is also checked while the size is unknown.
+            // The directory is also checked while the size is unknown.
             all.push((Some(folder.to_owned()), packed.max(1.0), 0.0));
         }
         let wanted = all.into_iter().filter_map(|(path, bytes, freed)| Some(SpaceWanted { path: path?, bytes, freed }));

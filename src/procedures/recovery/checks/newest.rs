@@ -61,12 +61,12 @@ pub struct Newest {
 pub const KIND: ConditionKind = ConditionKind::of::<Newest>("newest");
 
 impl Newest {
-    /// The hosts whose copies are read.
+    /// The hosts whose data directories are read.
     fn living(&self) -> Vec<String> {
         self.among.iter().filter(|host| !self.dead.contains(host)).cloned().collect()
     }
 
-    /// The check that dead hosts do not answer, also not to the others.
+    /// The check that dead hosts are unreachable, including from the other hosts.
     fn dead(&self) -> Dead {
         Dead { hosts: self.dead.clone(), asked_from: self.living(), quorum: false, members: self.members.clone() }
     }
@@ -79,7 +79,7 @@ impl Newest {
         serving.all(is_discarded) && revisions.is_some_and(|(own, served)| own > served)
     }
 
-    /// Compares the survivor's copy with all others.
+    /// Compares the survivor's data directory with all others.
     fn compare(&self, site: &Site<'_>, assessment: &Assessment<'_>) -> Verdict {
         let request = SurvivorRequest {
             host: &self.is,
@@ -174,7 +174,7 @@ fn log_end(copies: &Copies<'_>, host: &str) -> String {
     copies.on(host).map(words).unwrap_or_default()
 }
 
-/// The refusal because of voters whose copies were not read. `unread`: their hosts.
+/// The refusal because of voters whose data directories were not read. `unread`: their hosts.
 fn unread_voters(voters: &[Absent], unread: &[Unread]) -> Explanation {
     let names: Vec<&str> = voters.iter().map(Absent::word).collect();
     let causes: String = unread.iter().map(|Unread { host, error }| format!("; {host}: {}", error.message)).collect();

@@ -24,7 +24,7 @@ pub struct OldCopiesUsable {
     /// The hex ID of the cluster to put back. Default: the newest one, if that is unambiguous.
     #[serde(default)]
     pub of_cluster: Option<String>,
-    /// The ID of the cluster that was seen last, in hex.
+    /// The ID of the cluster that was last observed, in hex.
     #[serde(default)]
     pub last_cluster: Option<String>,
 }

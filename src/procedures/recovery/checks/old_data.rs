@@ -52,7 +52,7 @@ fn places(site: &Site<'_>, found: &[HostPaths], host: &str) -> (Option<String>, 
     )
 }
 
-/// Whether a path is the folder or below it.
+/// Whether a path is the directory or below it.
 fn is_within(path: &str, folder: &str) -> bool {
     let folder = folder.trim_end_matches('/');
     path == folder || path.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/'))
@@ -68,7 +68,7 @@ impl OldDataMovable {
         }
     }
 
-    /// Refuses a folder that cannot take the data.
+    /// Refuses a directory that cannot take the data.
     fn check_folder(&self, site: &Site<'_>, stat: &StatSeen) -> Result<(), String> {
         let folder = self.folder()?;
         let place = format!("{}:{folder}", self.on);
@@ -103,7 +103,7 @@ impl Condition for OldDataMovable {
         if site.dead.contains(&self.on) {
             return refuse(format!("{} is declared dead", self.on), another);
         }
-        // A link that ends with a slash would be taken for the folder that it leads to.
+        // A link that ends with a slash would be taken for the directory that it leads to.
         let folder = seen.stat(&self.on, self.folder().unwrap_or("/"));
         let leaving: Vec<_> = self.of.iter().map(|host| (host, ask(site, seen, &self.found, host))).collect();
         if let Err(why) = self.check_folder(site, folder?) {
@@ -128,7 +128,7 @@ impl Condition for OldDataMovable {
     }
 }
 
-/// The places of a host's data, log and programs.
+/// The directories of a host's data, WAL and binaries.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct HostPaths {
     pub host: String,

@@ -68,7 +68,7 @@ fn last_known<'a>(copies: &Copies<'a>, seen: &'a Remembered) -> Option<&'a [Memb
 }
 
 impl UnmanagedVoters {
-    /// `seen`: what was known of the cluster before; `backup`: the members recorded in it.
+    /// `remembered` is the last observed state of the cluster, and `backup` has the members recorded in the backup.
     pub fn of(
         cluster: &ClusterConfig,
         dead: &[String],
@@ -81,7 +81,7 @@ impl UnmanagedVoters {
         let voters: Vec<&Member> = voters.collect();
         let mut given_up = 0;
         let mut loose = Self {
-            // An unreadable copy may contain the members of this cluster.
+            // An unreadable data directory may contain the members of this cluster.
             elsewhere: known.is_none() && copies.blind.is_empty() && copies.read.iter().all(|(_, copy)| !copy.there),
             ..Self::default()
         };
@@ -267,7 +267,7 @@ mod tests {
         // Replaced since the backup was taken: it is harmless.
         assert_eq!(loose(None, &[1, 2, 3], &[7, 8, 9], &[]), (0, false));
         assert_eq!(loose(None, &[], &[7, 8, 9], &[]), (3, true));
-        // A copy that was left behind knows less than a later look, and one of another cluster nothing.
+        // A later observation overrides a stale data directory, and data of another cluster is ignored.
         assert_eq!(loose(Some(&copy(9, 40, &[1, 7, 8])), &[1, 2, 3], &[], &[]), (0, false));
         assert_eq!(loose(Some(&copy(9, 50, &[1, 7, 8])), &[1, 2, 3], &[], &[]), (2, true));
         assert_eq!(loose(Some(&copy(6, 90, &[1, 7, 8])), &[1, 2, 3], &[], &[]), (0, false));

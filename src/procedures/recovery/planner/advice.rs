@@ -74,7 +74,7 @@ fn advise_power_on(assessment: &Assessment<'_>, cluster: &ClusterConfig, members
         });
     };
     if copies.quorum(chosen).is_some() {
-        // An abandoned recovery has fenced it, and the fences are lifted once every copy can be read.
+        // An abandoned recovery has fenced it, and the fences are lifted once every data directory can be read.
         let is_enough = copies.quorum_stays_fenced() && silent.len() == copies.blind.len();
         let advice = format!("Start {} if you can, so that the data of all members can be compared.", list(&silent));
         return is_enough.then_some(advice);

@@ -27,7 +27,7 @@ use crate::transport::Transport;
 pub struct BackupFound {
     pub name: String,
     pub taken: Timestamp,
-    /// The time since then, in words.
+    /// The formatted age of the backup.
     pub age: String,
     pub revision: BackupRevision,
     /// It is what `etcdctl backup` made, with data of the v2 API.
@@ -36,7 +36,7 @@ pub struct BackupFound {
     pub doubt: Option<String>,
     /// A warning, if it has far fewer keys than the backup before it.
     pub fell: Option<String>,
-    /// What is missing compared with the copy from which it was extracted.
+    /// What is missing compared with the data directory from which it was extracted.
     pub lacks: Option<String>,
     /// The members that it contains.
     pub members: Vec<Member>,
@@ -211,7 +211,7 @@ impl Findings {
         unusable.map(Obstacle::HostUnusable).or(copies.read.is_empty().then_some(Obstacle::NoHostReachable))
     }
 
-    /// Whether etcd on this host has answered.
+    /// Whether etcd on this host has responded.
     fn answers(&self, host: &str) -> bool {
         let seen = self.evidence.observed.on_host(host);
         seen.is_some_and(|seen| seen.version.is_some() || seen.raft_term.is_some())

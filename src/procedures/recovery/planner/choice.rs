@@ -8,7 +8,7 @@ use super::obstacle::Obstacle;
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::method::Method;
 
-/// One way to recover.
+/// An option in the recovery menu.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Choice {
     #[serde(rename = "way")]
@@ -59,7 +59,7 @@ pub struct Choice {
 }
 
 impl Choice {
-    /// A way that can be taken and loses nothing.
+    /// An available option that loses no data.
     pub(crate) fn new(method: Method, label: String, command: String) -> Self {
         Self {
             method,
@@ -93,7 +93,7 @@ impl Choice {
     }
 }
 
-/// Every way, the one that loses least first, and which one is recommended.
+/// All options, ordered by increasing data loss, and the recommendation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Choices {
     pub all: Vec<Choice>,
@@ -120,7 +120,7 @@ impl Choices {
         self.full.as_ref().filter(|full| full.sound).or_else(|| self.all.get(self.recommended?))
     }
 
-    /// The recommended way, if it loses nothing: only that is taken without a question.
+    /// The recommended option, if it loses no data. No other option is chosen without a prompt.
     pub fn without_loss(&self) -> Option<&Choice> {
         self.recommended.map(|at| &self.all[at]).filter(|choice| choice.loss.is_nothing())
     }

@@ -24,7 +24,7 @@ const ELECTION: Duration = Duration::from_secs(3);
 const NOSPACE: &str = "NOSPACE";
 const FORCE: &str = "force-new-cluster";
 
-/// A host, and the copy on it.
+/// A host, and the data directory on it.
 type CopyOnHost = (String, Result<CopySeen, CallError>);
 
 /// The findings on the hosts and from the members.
@@ -48,13 +48,13 @@ pub struct Findings {
     /// The newest comes first.
     pub failed_attempts: Vec<FailedAttempt>,
     pub has_unfinished_recovery: bool,
-    /// Hosts whose member belongs to another service. Their `copies` are not the member's.
+    /// Hosts whose member belongs to another service. Their `data_dirs` are not the member's.
     pub wrong_services: Vec<Misplaced>,
     /// From the recorded runs.
     pub placement: Placement,
 }
 
-/// Looks at all copies and members in parallel.
+/// Queries all data directories and members in parallel.
 pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Findings {
     find_without(cluster, &[], transport, bound).await
 }
@@ -138,7 +138,7 @@ impl Findings {
         seen.is_some_and(|(seen, service)| hangs(seen, service))
     }
 
-    /// What is known about the cluster: from the members that answer, or else from the record of earlier looks.
+    /// The cluster's state according to the reachable members, or else the last recorded state.
     pub fn known(&self, record: Option<&LastKnown>) -> Remembered {
         let before =
             Remembered { placement: self.placement.clone(), ..record.map(LastKnown::remembered).unwrap_or_default() };
@@ -173,14 +173,14 @@ impl Findings {
         assessment.superseded().map(|(host, copy)| (host.to_owned(), copy.clone())).collect()
     }
 
-    /// Assesses the copies that were found.
+    /// Assesses the data directories that were found.
     pub fn assess<'a>(&'a self, cluster: &'a ClusterConfig, history: History) -> Assessment<'a> {
         Assessment::of(cluster, self.copies.iter().map(|(host, copy)| (host.as_str(), copy.as_ref())), history)
     }
 
     pub(super) fn history(&self, backups: &[BackupFound], record: Option<&LastKnown>) -> History {
         let known = self.known(record);
-        // The members that answer may have been bootstrapped again since the record was written.
+        // The members that respond may have been bootstrapped again since the record was written.
         let cluster_id = record.and_then(|record| record.cluster_id).or(known.cluster_id);
         History::of(&Remembered { cluster_id, ..known }).with_backups(backups.iter().map(|backup| backup.revision))
     }
@@ -197,7 +197,7 @@ impl Findings {
     }
 
     /// A wiped member may have bootstrapped a cluster of its own, which then responds in place of the real one. If that
-    /// cluster has no keys, its answers are dropped.
+    /// cluster has no keys, its responses are dropped.
     pub fn ignore_empty_cluster(&mut self, cluster: &ClusterConfig, record: Option<&LastKnown>) {
         let copies = || self.copies.iter().filter_map(|(host, copy)| Some((host, copy.as_ref().ok()?)));
         let on_disk =

@@ -32,7 +32,7 @@ pub struct FailedAttempt {
 
 impl Planner<'_> {
     pub(super) fn find_host_faults(self) -> Vec<HostFault> {
-        // A spare host that another cluster uses has no entry in `copies`.
+        // A spare host that another cluster uses has no entry in `data_dirs`.
         let hosts = self.found.copies.iter().map(|(host, _)| host).filter(|host| !self.goal.dead.contains(host));
         let alive = hosts.filter_map(|host| self.found.services.get_key_value(host));
         let faults = alive.filter_map(|(host, service)| {

@@ -3,7 +3,7 @@
 //! 1. `findings` surveys the hosts. Everything after it is pure.
 //! 2. `host_faults` decides where etcd cannot run, and `situation` reduces each member to the values in `states`.
 //! 3. `options` lists the methods that regain quorum, ranked by their loss.
-//! 4. `sequence` completes the best of them to the work of the runbook `recover-full`.
+//! 4. `sequence` extends the best method into the steps of the runbook `recover-full`.
 
 mod advice;
 mod backups;
@@ -40,11 +40,11 @@ use crate::observe::record::LastKnown;
 /// The runbook that runs a [`Sequence`].
 pub const RUNBOOK: &str = "recover-full";
 
-/// What the operator has decided.
+/// The operator's constraints on the recovery.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Goal {
     pub dead: Vec<String>,
-    /// The hosts that respond, and are abandoned anyway.
+    /// Hosts to abandon although they are reachable.
     pub without: Vec<String>,
     /// The number of voters that the inventory declares, or 0.
     pub declared: usize,
@@ -75,9 +75,8 @@ pub struct Planner<'a> {
     pub goal: &'a Goal,
 }
 
-/// The result of planning.
 struct Outlook {
-    /// The single methods, the one that loses the least first.
+    /// The individual recovery methods, ordered by increasing data loss.
     options: Vec<Choice>,
     full: Result<Sequence, Impasse>,
 }
@@ -96,7 +95,8 @@ impl<'a> Planner<'a> {
         hosts
     }
 
-    /// The options with the recommendation. The full recovery comes with the flags that it cannot do without.
+    /// Lists the options and the recommendation. The full recovery includes any `--dead` and `--without` flags that it
+    /// requires.
     pub fn list_choices(self) -> Choices {
         let Outlook { mut options, mut full } = self.plan();
         let mut goal = self.goal.clone();
@@ -124,7 +124,7 @@ impl<'a> Planner<'a> {
         let backup = sequence.method.as_ref().and_then(|method| self.find_backup(method));
         let taken = backup.map(|backup| format!("the backup from {}", backup.taken.strftime("%b %d %H:%M UTC")));
         let choice = Choice::new(Method::Full, sequence.label(), goal.command());
-        // The repair of the network is better than any recovery.
+        // Repairing the network is better than any recovery.
         let is_cut = !self.found.cuts.is_empty() && goal.without.is_empty();
         Choice {
             sound: goal == *self.goal
@@ -148,8 +148,8 @@ impl<'a> Planner<'a> {
         Assessment::of(self.cluster, copies, self.found.history(self.backups, self.record))
     }
 
-    /// A faulty host is abandoned without the operator's word only if the other hosts reach full strength. Otherwise
-    /// it stays a member, and etcd is tried there again unless a check still shows the fault.
+    /// Abandons a faulty host automatically only if the other hosts can provide all voters. Otherwise the host stays a
+    /// member, and etcd is started there again unless a check still shows the fault.
     fn plan(self) -> Outlook {
         let (assessment, faults) = (self.assess(), self.find_host_faults());
         let keeping = self.plan_in(&assessment, &Situation::of(self, &assessment, &faults, false));
@@ -177,7 +177,7 @@ impl<'a> Planner<'a> {
         Outlook { options, full }
     }
 
-    /// Completes a start if one is possible, or else the best option that a full recovery can begin with.
+    /// Builds the full recovery on a plain start if possible, or else on the best option that can be its first step.
     fn complete_best(
         self,
         assessment: &Assessment<'_>,
@@ -233,7 +233,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// The goal with the hosts that the operator must give up for a full recovery. `None`: there are no further ones.
+/// Adds the hosts that the operator must abandon for a full recovery. Returns `None` if there are none to add.
 fn extend_goal(goal: &Goal, planned: Result<&Sequence, &Impasse>) -> Option<Goal> {
     let extended = match planned.map(|sequence| (sequence.gaps.as_slice(), sequence.retried.as_slice())) {
         Err(Impasse::Unreachable(hosts)) | Ok(([Gap::Unreachable(hosts), ..], _)) => goal.with_dead(hosts),

@@ -1,4 +1,4 @@
-//! Why an option of the menu cannot be chosen, and how the menu words that.
+//! The reasons why a recovery option is unavailable, and their text in the menu.
 
 use std::fmt;
 

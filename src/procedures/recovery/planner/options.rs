@@ -201,7 +201,7 @@ impl Planner<'_> {
     }
 }
 
-/// Whether a restore from `copy` keeps writes that a rebuild from `survivor` loses.
+/// Whether a restore from `data_dir` keeps writes that a rebuild from `survivor` loses.
 fn is_ahead(assessment: &Assessment<'_>, copy: &CopySeen, survivor: &CopySeen) -> bool {
     let has_later_writes = copy.eligible() || assessment.restorable_revision(copy) > survivor.store_revision();
     let replays_more =
@@ -209,7 +209,7 @@ fn is_ahead(assessment: &Assessment<'_>, copy: &CopySeen, survivor: &CopySeen) -
     replays_more || copy.revision > survivor.reaches() || copy.committed() > survivor.committed() && has_later_writes
 }
 
-/// The silent hosts of this copy's voters.
+/// The silent hosts of this data directory's voters.
 fn list_absent_hosts(assessment: &Assessment<'_>, copy: &CopySeen) -> Vec<String> {
     let unread = assessment.copies().unread();
     let responds = |host: &String| unread.iter().any(|unread| unread.host == *host && !unread.is_silent());

@@ -13,7 +13,7 @@ pub struct RevisionDrop {
 }
 
 impl Findings {
-    /// The cluster serves, and an earlier look or a stopped copy knows a later revision of it.
+    /// The cluster is serving, but an earlier observation or a stopped member's data has a higher revision.
     pub fn revision_drop(&self, cluster: &ClusterConfig, record: Option<&LastKnown>) -> Option<RevisionDrop> {
         let observed = &self.evidence.observed;
         let leader = observed.by_id(observed.leader?)?;
@@ -33,7 +33,7 @@ impl Findings {
         (highest > now).then_some(RevisionDrop { now, highest })
     }
 
-    /// Copies that the cluster does not use: etcd is stopped, or runs without taking part in the cluster.
+    /// Data directories that the cluster does not use: etcd is stopped, or runs without taking part in the cluster.
     ///
     /// After a drop, this includes a follower that still serves the revision that the leader has lost.
     pub(super) fn find_unused_copies(&self, fallen: Option<RevisionDrop>) -> impl Iterator<Item = (&str, &CopySeen)> {

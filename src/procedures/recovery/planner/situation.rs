@@ -227,7 +227,7 @@ impl Reading<'_> {
         full.map(|(host, _)| host.clone()).collect()
     }
 
-    /// A copy whose WAL cannot be read does not name its cluster.
+    /// A data directory whose WAL cannot be read does not name its cluster.
     fn is_own(&self, copy: &CopySeen) -> bool {
         copy.cluster.zip(self.id).is_none_or(|(own, id)| own == id)
     }

@@ -141,7 +141,7 @@ impl Situation {
         names
     }
 
-    /// A copy whose WAL cannot be read does not name its cluster.
+    /// A data directory whose WAL cannot be read does not name its cluster.
     pub(super) fn includes(&self, copy: &CopySeen) -> bool {
         copy.cluster.zip(self.id).is_none_or(|(own, id)| own == id)
     }

@@ -1,4 +1,4 @@
-//! The offered ways, their order, and their stated losses.
+//! Tests the offered recovery methods, their order, and their stated losses.
 
 mod backups;
 mod copies;
@@ -132,7 +132,7 @@ fn a_survivor_and_a_backup_show_what_they_lose() {
     assert_eq!(choices.all[1].command, "etcdops recover --from-survivor etcd-2 --dead etcd-1 --dead etcd-3");
 }
 
-/// After a power cut their disks were not mounted: the hosts answer, and look empty.
+/// After a power cut their disks were not mounted: the hosts respond, and look empty.
 #[test]
 fn a_host_on_which_no_data_is_found_may_have_some_all_the_same() {
     let choices = found(&[Some(copy(1, 9, 9)), Some(empty()), Some(empty())]).choices(&cluster(), &[], None);
@@ -214,7 +214,7 @@ fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
     assert!(choices.all.iter().any(|choice| choice.refused.is_none()));
     assert_eq!(choices.recommended, None, "a backup would lose what is only fenced");
     assert_contains(&choices.better.unwrap(), "Start etcd-1 if you can, so that the data");
-    // It answers, and would not be taken for dead.
+    // It responds, and would not be taken for dead.
     let mut masked = mute;
     let why = "its unit is masked: systemctl unmask etcd.service";
     masked.copies[0].1 = Err(CallError::new(Fault::Masked, "read", "etcd-1", why));

@@ -73,7 +73,7 @@ pub fn cluster_id(site: &Site<'_>, initial_cluster: &str) -> Option<Id> {
 const UNPACK: &str = "tar";
 /// The name in messages if no tool is used.
 const BUILT_IN: &str = "etcdops";
-/// The folder of the data in an archive made by `etcdctl backup`, and in an archive of a data directory.
+/// The directory of the data in an archive made by `etcdctl backup`, and in an archive of a data directory.
 const V2_BACKUP: &str = "./v2/member";
 const PACKED: &str = "./member";
 
@@ -126,7 +126,7 @@ impl EtcdRestore {
         self.bump.unwrap_or(0)
     }
 
-    /// The folder with the data in an archive.
+    /// The directory with the data in an archive.
     fn inside(&self) -> Option<&'static str> {
         match (self.v2_backup, self.packed) {
             (_, true) => Some(PACKED),

@@ -77,7 +77,7 @@ impl Action for EtcdSurvey {
         "inspect the WAL and the database in the data directory".to_owned()
     }
 
-    /// A host that does not answer is reported as an unusable copy: the others must still be seen.
+    /// A host that does not respond is reported as an unusable data directory: the others must still be seen.
     fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         Ok(match seen.ask(site.host_name(), op::ReadCopy) {
             Ok(copy) => output(site, (copy, self.old_data(copy)), true, &why(copy)),
@@ -86,7 +86,7 @@ impl Action for EtcdSurvey {
     }
 }
 
-/// `old`: the data that was put aside and would return. `read`: the host has answered.
+/// `old`: the data that was put aside and would return. `read`: the host has responded.
 fn output(site: &Site<'_>, (copy, old): (&CopySeen, Option<&SetAsideData>), read: bool, why: &str) -> Value {
     let hosts = copy.members.iter().filter_map(|member| site.cluster.host_of_member(member));
     let member_hosts: Vec<&str> = hosts.map(|host| host.name.as_str()).collect();
@@ -133,7 +133,7 @@ fn output(site: &Site<'_>, (copy, old): (&CopySeen, Option<&SetAsideData>), read
     })
 }
 
-/// The reason why the copy is not intact; empty if it is.
+/// The reason why the data directory is not intact; empty if it is.
 fn why(copy: &CopySeen) -> String {
     if copy.there {
         copy.damage.join("; ")

@@ -198,7 +198,7 @@ impl Restoration<'_> {
         self.remains.names(|host| self.is_other(host))
     }
 
-    /// The units of the members, each with the site of its host.
+    /// The units of the members, each with the context of its host.
     fn units(&self) -> impl Iterator<Item = (&ServiceSeen, Site<'_>)> {
         let members = self.remains.hosts.iter().filter(|host| self.is_member(host));
         members.filter_map(|host| Some((host.service?, Site { host: self.site.cluster.host(host.name), ..*self.site })))
@@ -227,7 +227,7 @@ impl Restoration<'_> {
         self.members().filter(|host| with_data.contains(host) && host != keeper).collect()
     }
 
-    /// The host and the folder to which old data moves.
+    /// The host and the directory to which old data moves.
     fn old_data_place(&self) -> [&str; 2] {
         [&self.wanted.old_data_on, &self.wanted.old_data_path].map(|word| word.as_deref().unwrap_or_default())
     }

@@ -15,7 +15,7 @@ use crate::op::{self, CopySeen, Observations};
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
 
-/// The room for what a run notes on a host, in bytes.
+/// The disk space for a run's records on a host, in bytes.
 const NOTES: u64 = 1 << 20;
 
 /// Selects the survivor, assigns the other hosts their roles, and computes the data loss. Read-only.
@@ -95,7 +95,7 @@ impl Action for RecoveryFromSurvivor {
         let remains = Remains::ask(site, seen)?;
         let assessment = remains.assess(site, &self.known.clone().choosing(self.survivor.as_deref()));
         let newest = self.default_survivor(&assessment);
-        // Without a usable copy any host will do: the condition `newest` gives the reason.
+        // Without a usable data directory any host will do: the condition `newest` gives the reason.
         let any = || remains.hosts.last().map(|host| host.name);
         let Some(name) = self.survivor.as_deref().or(newest).or_else(any) else {
             return conflict("every host is declared dead");

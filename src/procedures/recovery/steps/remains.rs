@@ -1,4 +1,5 @@
-//! What is left of a cluster: the units and copies on the hosts that are not declared dead, the members that answer, and the backups.
+//! What is left of a cluster: the units and data directories on the hosts that are not declared dead, the members that
+//! respond, and the backups.
 
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::model::Model;
@@ -14,7 +15,7 @@ use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
 use crate::step::api_server::ApiServer;
 use crate::step::{Site, Undone};
 
-/// The last look at the cluster and its backups. `library`: `None` if it cannot be read.
+/// The last observed state of the cluster, and its backups. `backup_store` is `None` if the store is unreadable.
 pub(super) fn history(site: &Site<'_>, known: &Remembered, library: Option<&Shelf>) -> History {
     match library {
         Some(library) => History::with_store(site.cluster, known, library, site.run.reference_time()),
@@ -25,7 +26,7 @@ pub(super) fn history(site: &Site<'_>, known: &Remembered, library: Option<&Shel
 /// A host that is not declared dead.
 pub(super) struct HostRemains<'a> {
     pub(super) name: &'a str,
-    /// `None`: the host did not answer.
+    /// `None`: the host did not respond.
     pub(super) service: Option<&'a ServiceSeen>,
     /// Its data directory, or the reason why it could not be read.
     pub(super) copy: Answered<'a, CopySeen>,
@@ -135,7 +136,7 @@ impl<'a> Remains<'a> {
         self.hosts.iter().filter(|host| wanted(host)).map(|host| host.name).collect()
     }
 
-    /// The copies that could be read.
+    /// The data directories that could be read.
     pub(super) fn copies(&self) -> impl Iterator<Item = &'a CopySeen> + Clone {
         self.hosts.iter().filter_map(|host| host.copy.ok())
     }

@@ -54,7 +54,7 @@ impl Revisions {
 
         let restored = revision.revision;
         let cluster = revision.cluster.or(known.cluster_id);
-        // A salvage has replayed the logs of its hosts, and a corrupt copy has not grown since.
+        // A salvage has replayed the logs of its hosts, and a corrupt data directory has not grown since.
         let salvaged = backup.salvaged.as_ref().map_or(&[][..], |salvaged| salvaged.from.as_slice());
         let is_replayed = |name: &str, copy: &CopySeen| !copy.intact() && salvaged.iter().any(|from| from == name);
         let copies =

@@ -1,4 +1,4 @@
-//! The conditions of this procedure. Pure.
+//! The runbook conditions of this procedure. They do no I/O.
 
 pub mod cluster_version;
 pub mod member_store;

@@ -29,10 +29,10 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<SendPrograms>("etcd.send_pro
 
 const PROGRAMS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 
-/// Enough for a large program on a slow connection.
+/// Enough for a large binary on a slow connection.
 const TIMEOUT: Span = Span::seconds(600);
 
-/// The place of a program on the host before it is installed.
+/// The place of a binary on the host before it is installed.
 pub(super) fn place(site: &Site<'_>, program: &str, version: &str) -> String {
     site.own_file(&format!("{program}-{version}")).unwrap_or_default()
 }
@@ -46,12 +46,12 @@ pub(super) fn in_directory_of(folder: &str, version: &str, command: &str) -> Str
     )
 }
 
-/// The command that prints the folder with this version, then the digests of its programs.
+/// The command that prints the directory with this version, then the digests of its binaries.
 fn digest_command(folder: &str, version: &str) -> String {
     in_directory_of(folder, version, "pwd && sha256sum etcd $(ls etcdctl etcdutl 2>/dev/null)")
 }
 
-/// A program on this machine, and its digest.
+/// A binary on this machine, and its digest.
 struct ProgramToSend {
     name: &'static str,
     local: String,
@@ -79,7 +79,7 @@ impl SendPrograms {
         Ok(found)
     }
 
-    /// The first program that is not on the host yet.
+    /// The first binary that is not on the host yet.
     fn next_missing(&self, site: &Site<'_>, seen: &Observations) -> Result<Option<ProgramToSend>, String> {
         for program in self.programs(site, seen)? {
             let there = seen.stat(site.host_name(), &place(site, program.name, &self.version))?;

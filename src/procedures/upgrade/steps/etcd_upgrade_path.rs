@@ -54,7 +54,7 @@ const OUTPUT: &[Output] = &[
     Output::SAYS,
 ];
 
-/// The way to install versions on hosts, from the step or else from the inventory.
+/// The installation method, from the step or else from the inventory.
 pub(super) fn install<'a>(given: Option<&'a Install>, site: &Site<'a>) -> Result<&'a Install, String> {
     given.or(site.cluster.install.as_ref()).ok_or_else(|| {
         "no source for the new version is configured. Give --binaries DIR, --package NAME or --command COMMAND (to `etcdops run`: --set \
@@ -69,13 +69,13 @@ fn versions_of_apt(offered: &str) -> Vec<Version> {
     offered.lines().filter_map(version).collect()
 }
 
-/// The programs of etcd in a folder of this machine.
+/// The binaries of etcd in a directory of this machine.
 fn programs_in(folder: &str, seen: &Observations) -> Result<Vec<room::LocalProgram>, String> {
     Ok(room::programs(&seen.bastion(room::list_command(folder), false)?.stdout))
 }
 
 impl UpgradePath {
-    /// The answers about the versions that can be installed: that of this machine, or those of the hosts.
+    /// Queries the installable versions, either on this machine or on the hosts.
     fn offers<'s>(&self, site: &Site<'_>, seen: &'s Observations) -> Vec<Answered<'s, RunOutput>> {
         match install(self.from.as_ref(), site) {
             Ok(Install::Binaries(folder)) => vec![seen.bastion(room::list_command(folder), false)],
@@ -149,11 +149,11 @@ impl UpgradePath {
         };
         let has_v2_keys = has_v2_keys(old().filter_map(client_url), seen);
         let observed = observed?;
-        // First, because the host of a member that is down often does not answer either.
+        // First, because the host of a member that is down often does not respond either.
         let running = member_versions(observed)?;
         let units = units.into_iter().map(|(host, unit)| Ok((host, unit?)));
         let units = units.collect::<Result<BTreeMap<&str, &ServiceSeen>, String>>()?;
-        // If all members run this version already, nothing is installed, and no source of programs is needed.
+        // If all members run this version already, nothing is installed, and no source of binaries is needed.
         let is_there = running.iter().all(|version| to == WantedVersion::exactly(*version));
         let available = if is_there { None } else { self.available_versions(site, seen, to)? };
         let (lowest, highest) = (running.iter().min(), running.iter().max());

@@ -13,7 +13,8 @@ const ANSWER_BOUND: Duration = Duration::from_secs(10);
 /// Hashing reads the whole store.
 const HASH_BOUND: Duration = Duration::from_secs(600);
 
-/// The sockets in etcd's folder. Up to 3.4 etcd also connects to them as if they were addresses: nothing may listen there.
+/// The sockets in etcd's directory. Up to 3.4 etcd also connects to them as if they were addresses: nothing may listen
+/// there.
 pub(super) const CLIENT: &str = "localhost:0";
 pub(super) const PEER: &str = "localhost:1";
 
@@ -98,7 +99,7 @@ async fn hashed_at(folder: &Path, revision: u64) -> Result<Option<Hashed>, Strin
     }))
 }
 
-/// The status and the body of the answer of a socket in this folder.
+/// Sends a GET request to a socket in this directory, and returns the status and body.
 async fn get((folder, socket): (&Path, &str), path: &str, body: &str, bound: Duration) -> Option<(u16, String)> {
     // The path may be too long for a socket.
     let links = tempfile::Builder::new().prefix("etcdops-boot").tempdir_in("/tmp").ok()?;

@@ -24,12 +24,12 @@ const ASK_EVERY: Duration = Duration::from_millis(100);
 const END_EVERY: Duration = Duration::from_millis(1);
 /// The longest wait for its end: a process that waits for a hanging disk does not end even when it is killed.
 const END_BOUND: Duration = Duration::from_secs(10);
-/// Runs a program in the folder $0. When this process ends, for whatever reason, its pipe to the shell closes, and the program is
-/// killed with its process group.
+/// Runs a binary in the directory $0. When this process ends, for whatever reason, its pipe to the shell closes, and
+/// the binary is killed with its process group.
 const START: &str = r#"cd "$0" && exec 3<&0 && { (cat <&3; kill -s KILL 0) >/dev/null 2>&1 & } &&
 exec env -i PATH="$PATH" ETCD_UNSUPPORTED_ARCH=arm64 "$@" >log 2>&1 </dev/null 3<&-"#;
 
-/// Restores the backup into the folder `data`.
+/// Restores the backup into the directory `data`.
 pub(super) async fn restore(kept: &StoredBackup, folder: &Path, tools: &Tools) -> Result<(), BootFailure> {
     let data = folder.join("data");
     let program = match &tools.restore {
@@ -50,7 +50,7 @@ pub(super) async fn restore(kept: &StoredBackup, folder: &Path, tools: &Tools) -
     let ended = process::run(&argv, &[("ETCDCTL_API", "3")], RESTORE_BOUND)
         .await
         .map_err(|error| BootFailure::failed(format!("{program} cannot be started: {error}")))?;
-    // The exit status alone is not a proof.
+    // A zero exit status does not guarantee success.
     if ended.code == Some(0) && data.join("member/snap/db").exists() {
         return Ok(());
     }
@@ -58,11 +58,11 @@ pub(super) async fn restore(kept: &StoredBackup, folder: &Path, tools: &Tools) -
     Err(BootFailure::said(&format!("{program} cannot restore it"), &ended.stderr, last))
 }
 
-/// Unpacks the data directory in the folder `of` of the archive.
+/// Unpacks the data directory in the directory `of` of the archive.
 fn unpack(from: &Path, of: &str, data: &Path) -> io::Result<()> {
     let source = FileSource::new(directory::open(from)?)?;
     let entries = archive::entries(&source).map_err(|damage| io::Error::other(damage.to_string()))?;
-    // Only created here: if the caller stops waiting, it removes these folders, and no file may appear after that.
+    // Only created here: if the caller stops waiting, it removes these directories, and no file may appear after that.
     for folder in ["member/snap", "member/wal"] {
         DirBuilder::new().recursive(true).mode(0o700).create(data.join(folder))?;
     }
@@ -78,7 +78,7 @@ fn unpack(from: &Path, of: &str, data: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The path of a file in the folder. A name in an archive must not lead out of it.
+/// The path of a file in the directory. A name in an archive must not lead out of it.
 fn path_in(data: &Path, name: &str) -> io::Result<PathBuf> {
     let plain = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
     if plain {
@@ -135,7 +135,7 @@ impl<'a> BootedEtcd<'a> {
 
     fn ended(&self, status: &str) -> BootFailure {
         let log = log(self.folder);
-        // The last writes may be only in the log, which nothing but etcd reads as a whole.
+        // The last writes may be only in the WAL, which only etcd reads completely.
         if log.contains("is lower than determined cluster version") {
             let version = self.tools.version;
             return BootFailure::NotTried(format!(
@@ -153,7 +153,7 @@ impl<'a> BootedEtcd<'a> {
 }
 
 impl Drop for BootedEtcd<'_> {
-    /// Ends etcd before its folder is removed, even if the caller has stopped waiting.
+    /// Ends etcd before its directory is removed, even if the caller has stopped waiting.
     fn drop(&mut self) {
         let _killed = self.child.start_kill();
         let until = Instant::now() + END_BOUND;

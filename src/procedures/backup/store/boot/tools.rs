@@ -1,4 +1,4 @@
-//! The programs of this machine with which a backup can be booted.
+//! Finds the local binaries that can boot a backup.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -30,9 +30,9 @@ pub(super) struct Tools {
 /// How the data directory is made.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum RestoreMethod {
-    /// By `snapshot restore` of this program.
+    /// By `snapshot restore` of this binary.
     Program(String),
-    /// It is in this folder of the archive.
+    /// It is in this directory of the archive.
     Unpack(&'static str),
 }
 
@@ -43,7 +43,7 @@ impl Tools {
     }
 }
 
-/// The programs for this backup, those of `folder` first, or why it cannot be booted.
+/// Finds the binaries for this backup, preferring those in `dir`. The error explains why it cannot be booted.
 pub(super) async fn find(kept: &StoredBackup, folder: Option<&Path>) -> Result<Tools, String> {
     let manifest = &kept.manifest;
     let etcd = program("etcd", folder).ok_or("no etcd here")?;
@@ -67,7 +67,7 @@ pub(super) async fn find(kept: &StoredBackup, folder: Option<&Path>) -> Result<T
     if manifest.v2_data && version >= NEXT {
         return Err(format!("etcd {version} here reads no v2 data"));
     }
-    // A recovery starts from the same folder.
+    // A recovery starts from the same directory.
     let folder = if manifest.form == Form::V2Backup { V2_FOLDER } else { OWN };
     Ok(Tools {
         etcd,
@@ -91,13 +91,13 @@ async fn restorer(folder: Option<&Path>) -> Result<String, String> {
     }
 }
 
-/// The path of a program in `folder`, or else on `$PATH`.
+/// The path of a binary in `dir`, or else on `$PATH`.
 fn program(name: &str, folder: Option<&Path>) -> Option<String> {
     let found = folder.and_then(|folder| place(name, Some(folder))).or_else(|| place(name, None));
     found.map(|path| path.display().to_string())
 }
 
-/// The first version that a program prints.
+/// The first version that a binary prints.
 pub(in crate::procedures::backup::store) async fn version_of(argv: &[&str]) -> Option<Version> {
     let ended = process::run(argv, &[("ETCDCTL_API", "3"), ALLOW_ARM64], Duration::from_secs(10)).await.ok()?;
     let mut lines = ended.stdout.lines();
@@ -106,7 +106,7 @@ pub(in crate::procedures::backup::store) async fn version_of(argv: &[&str]) -> O
 
 pub(crate) fn place(name: &str, folder: Option<&Path>) -> Option<PathBuf> {
     if let Some(folder) = folder {
-        // Programs are also started in other folders.
+        // Binaries are also started in other directories.
         return std::path::absolute(folder.join(name)).ok().filter(|path| path.is_file());
     }
     let folders = env::var_os("PATH")?;

@@ -6,7 +6,7 @@ use crate::op::Fault;
 use crate::procedures::backup::store::aws::Access;
 use crate::transport::causes;
 
-/// The fault and the message for a failure: the server's answer, or why there is none, with advice.
+/// The fault and the message for a failure: the server's response, or why there is none, with advice.
 pub(super) fn explain(error: &(dyn Error + 'static), access: &Access) -> (Fault, String) {
     let root = causes(error).last().unwrap_or(error);
     let text = causes(error).map(ToString::to_string).collect::<Vec<_>>().join(": ");

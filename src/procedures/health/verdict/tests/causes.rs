@@ -365,7 +365,7 @@ fn a_client_url_at_which_a_member_does_not_answer_is_reported_with_the_right_one
     ] {
         assert_eq!(others(seen(1, endpoint, &[advertised])), None, "{endpoint} {advertised}");
     }
-    // Nothing is concluded from a member that does not answer.
+    // Nothing is concluded from a member that does not respond.
     let silent = MemberSeen { raft_term: None, ..secure(1) };
     assert_eq!(others(silent), None);
 }

@@ -30,7 +30,7 @@ fn member(id: u64, host: u64) -> Member {
     Member { id: Id(id), ..sample::member(host) }
 }
 
-/// The answer of member `id` of a cluster on a host, with this number of keys.
+/// The response of member `id` of a cluster on a host, with this number of keys.
 fn answering(host: u64, (cluster_id, id): (u64, u64), members: &[Member], keys: u64) -> EndpointAnswers {
     let status = StatusAnswer {
         member_id: id,

@@ -1,5 +1,8 @@
-//! Prepares a list of differences that has Kubernetes objects: adds the objects that they need, finds conflicts with the cluster, and
-//! sorts the writes. The list is read several times. Only owners, volumes, namespaces, CRDs and services are held in memory.
+//! Prepares Kubernetes objects for a restore: adds their dependencies, finds conflicts with the cluster, and orders the
+//! writes.
+//!
+//! The list of differences is read in several passes. Only owners, volumes, namespaces, CRDs and services are held in
+//! memory.
 
 mod conflicts;
 mod needs;
@@ -43,7 +46,7 @@ impl Changes<'_> {
         KeyChangeList::open(self.folder.join(&self.digest))?.ok_or_else(|| refused(WHAT, "the list of keys is missing"))
     }
 
-    /// The value is `Other` for a deletion, and for a key outside `/registry/`.
+    /// Visits each difference with its value, which is `Other` for deletions and for keys outside `/registry/`.
     fn each(&self, mut visit: impl FnMut(Difference, &Value) -> Result<(), CallError>) -> Result<(), CallError> {
         block_in_place(|| {
             let values = KeyValues::open(self.stored).map_err(|damage| refused(WHAT, damage))?;
@@ -84,9 +87,10 @@ fn value_of(values: &KeyValues<'_, DatabasePart>, difference: &Difference) -> Re
     }
 }
 
-/// Replaces the list of a comparison. A list without readable or encrypted objects stays as it is.
+/// Rewrites the comparison's list in dependency order. Does nothing if it has no Kubernetes objects, whether readable
+/// or encrypted.
 ///
-/// `stored` has the values of the list. The objects that they need are looked up in `earlier`.
+/// Values are read from `stored`, and dependencies are looked up in `earlier`.
 pub(super) async fn prepare(
     mut found: KeysCompared,
     folder: &Path,
@@ -140,7 +144,7 @@ pub(super) async fn prepare(
     findings.warnings.splice(..0, warnings);
     found.objects = Some(findings);
     found.list = write_in_order(&changes, &survey, compare.undo, |difference, value| {
-        // The owner was written since, and has pods of its own.
+        // Skip objects whose owner has been written since the change and has new pods.
         let is_orphan = compare.change.is_some()
             && !difference.is_in_cluster()
             && matches!(value, Value::Object(object) if survey.owners.is_orphan(&difference.key, &parents_of(object)));
@@ -172,7 +176,7 @@ fn write_in_order(
             return Ok(());
         }
         for (position, write) in order.place(difference, value) {
-            // The sorter carries the write behind its sort key.
+            // Append the write to its sort key, and record the offset in `mark`.
             let mut entry = position.sort_key(&write.key);
             let mark = Mark { bytes: entry.len() as u64, ..Mark::default() };
             serde_json::to_writer(&mut entry, &write).map_err(|error| refused(WHAT, error))?;

@@ -121,7 +121,7 @@ fn programs_need_room_where_they_are_installed() {
     });
 }
 
-/// Its need as a member and its need for others are on one disk, which must have room for both.
+/// Its need as a member and its need for others are on one disk, which must have space for both.
 #[test]
 fn the_helper_needs_additional_room() {
     site_of(|site| {
@@ -134,7 +134,7 @@ fn the_helper_needs_additional_room() {
             panic!("each would fit, and both do not");
         };
         assert!(saw.starts_with("etcd-2 has only"), "{saw}");
-        // A helper that is not among the hosts needs room only for uploads and for what it restores.
+        // A helper that is not among the hosts needs space only for uploads and for what it restores.
         let apart = DiskSpace { of: vec!["etcd-1".to_owned()], ..disk };
         assert_eq!(apart.asks(site).len(), 3);
         assert!(judge(&apart, &[1300, 1300, 800]).is_ok());
@@ -175,7 +175,7 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
             };
             assert!(saw.contains(words) && hint.is_some_and(|hint| hint.ends_with("or so")), "{saw}");
         }
-        // A host that keeps the old data and is restored itself needs room for both.
+        // A host that keeps the old data and is restored itself needs space for both.
         let both = DiskSpace {
             of: vec!["etcd-1".to_owned(), "etcd-3".to_owned()],
             leaving: vec!["etcd-1".to_owned()],

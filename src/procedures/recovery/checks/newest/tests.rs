@@ -1,4 +1,4 @@
-//! Which copy is taken, and what is refused.
+//! Which data directory is taken, and what is refused.
 
 mod blank;
 mod dead;
@@ -17,7 +17,7 @@ use crate::step::condition::tests::WithAnswers;
 use crate::step::condition::{Unmet, Verdict};
 use crate::step::membership::tests::{observed, site_of, three};
 
-/// The copy of member `number` of five.
+/// The data directory of member `number` of five.
 fn copy(number: u64, commit: u64, last: (u64, u64), term: u64) -> CopySeen {
     let member = |number: u64| Member {
         id: Id(number),
@@ -135,7 +135,7 @@ fn a_member_that_lost_its_data_does_not_count_for_the_quorum() {
         let knowing = Newest { empty: names(&[3]), ..wanted };
         let verdict = judge(site, &knowing, copies());
         assert!(verdict.is_ok(), "{verdict:?}");
-        // A newer copy still counts, even if the host had no data before.
+        // A newer data directory still counts, even if the host had no data before.
         let newer = vec![read(copy(1, 400, (5, 401), 5)), read(copy(3, 500, (5, 500), 5))];
         let knowing = Newest { among: names(&[1, 3]), ..knowing };
         refused(judge(site, &knowing, newer), "the data on etcd-3 is newer");
@@ -308,7 +308,7 @@ fn too_few_voters_are_not_started() {
     });
 }
 
-/// `data-dir` led to a new folder on all hosts, and etcd founded the cluster once more, under the same IDs.
+/// `data-dir` led to a new directory on all hosts, and etcd founded the cluster once more, under the same IDs.
 #[test]
 fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
     on_five(|site| {

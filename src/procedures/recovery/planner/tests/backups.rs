@@ -3,7 +3,7 @@
 use super::*;
 use crate::cluster::observed::{MemberSeen, Observed};
 
-/// The way back from a backup, on three hosts of which these were read.
+/// The option to restore from a backup, for three hosts of which the given ones were read.
 fn from_backup(found: &Findings, backups: &[BackupFound]) -> Vec<Choice> {
     let choices = found.choices(&cluster(), backups, None);
     let all = choices.all.into_iter();
@@ -48,7 +48,7 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
         }
     }
 
-    // No ssh, and yet its etcd answers: it is not dead.
+    // No ssh, and yet its etcd responds: it is not dead.
     let mut serving = found(&[Some(CopySeen::default()), None, None]);
     let mut row = crate::cluster::observed::MemberSeen::without_answer("http://etcd-2:2379");
     row.host = Some("etcd-2".to_owned());

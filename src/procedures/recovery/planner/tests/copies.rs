@@ -1,4 +1,4 @@
-//! Ways that begin from data which etcd cannot start with as things are.
+//! Tests recovery from data on which etcd cannot start as it is.
 
 use super::*;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
@@ -48,7 +48,7 @@ fn a_damaged_copy_is_not_started_and_a_sound_database_is_restored() {
     assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("from-backup"), "nothing whole is left on the disks");
 }
 
-/// Every host has got a new address: enough intact copies, and no quorum ever.
+/// Every host has got a new address: enough intact data directories, and no quorum ever.
 #[test]
 fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
     let moved = |number: u64| {
@@ -69,7 +69,7 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
     let wanted = ("from-copy", "etcdops recover --from-copy etcd-1", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted.clone()));
 
-    // What only the logs have comes back as well, from the copy that has most of it.
+    // What only the logs have comes back as well, from the data directory that has most of it.
     let behind = |number: u64, last: u64| {
         let behind = CopySeen { revision: 20, consistent_index: 20, unapplied: last - 20, ..copy(number, last, last) };
         moved(number).map(|moved| CopySeen { sound_database: true, lost_address: moved.lost_address, ..behind })
@@ -294,7 +294,7 @@ fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
     assert_eq!(choices.without_loss(), None);
 }
 
-/// The copies that can be read began again, and the one that has the data cannot be read.
+/// The reachable members were bootstrapped again, and the one with the data is unreachable.
 #[test]
 fn less_than_was_seen_is_not_started_while_a_copy_is_out_of_reach() {
     let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(101), ..LastKnown::default() };
@@ -310,7 +310,7 @@ fn less_than_was_seen_is_not_started_while_a_copy_is_out_of_reach() {
     assert!(refused.ends_with("to start it as it is: etcdops start etcd-2 etcd-3"), "{refused}");
 }
 
-/// A database that was read whole, of member `number`, at this revision.
+/// A fully verified database of member `number` at this revision.
 fn sound(number: u64, commit: u64, revision: u64) -> CopySeen {
     CopySeen { sound_database: true, revision, ..copy(number, commit, commit) }
 }

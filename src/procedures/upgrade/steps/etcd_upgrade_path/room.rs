@@ -1,5 +1,4 @@
-//! The room that another version takes on the disks of a host: its programs there, the ones that it replaces, and what etcd itself writes
-//! meanwhile.
+//! The disk space that an upgrade needs on a host: for the new binaries, the replaced ones, and etcd's own writes.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +14,7 @@ const LOG_FILE: u64 = 64 << 20;
 /// What a run notes on a host.
 const NOTES: u64 = 1 << 20;
 
-/// A program of etcd in a folder of this machine.
+/// A binary of etcd in a directory of this machine.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct LocalProgram {
     folder: String,
@@ -23,7 +22,7 @@ pub(super) struct LocalProgram {
     size: u64,
 }
 
-/// The command that lists the programs of etcd in a folder of this machine, with their sizes.
+/// The command that lists the binaries of etcd in a directory of this machine, with their sizes.
 pub(super) fn list_command(folder: &str) -> String {
     format!(
         "find -L {} -maxdepth 2 -type f '(' -name etcd -o -name etcdctl -o -name etcdutl ')' -exec stat -L -c '%s %n' '{{}}' +",
@@ -42,7 +41,7 @@ pub(super) fn programs(listed: &str) -> Vec<LocalProgram> {
 }
 
 impl LocalProgram {
-    /// The version in the name of its folder: `3.6.16`, `etcd-v3.6.16-linux-amd64`.
+    /// The version in the name of its directory: `3.6.16`, `etcd-v3.6.16-linux-amd64`.
     fn version(&self) -> Option<Version> {
         self.folder.rsplit('/').next()?.split('-').find_map(|word| {
             let word = word.strip_prefix('v').unwrap_or(word);
@@ -56,12 +55,12 @@ pub(super) fn versions(programs: &[LocalProgram]) -> Vec<Version> {
     programs.iter().filter(|program| program.name == "etcd").filter_map(LocalProgram::version).collect()
 }
 
-/// Whether the server is in this folder itself, which has no version in its name.
+/// Whether the server is in this directory itself, which has no version in its name.
 pub(super) fn is_bare(programs: &[LocalProgram], folder: &str) -> bool {
     programs.iter().any(|program| program.name == "etcd" && program.folder == folder.trim_end_matches('/'))
 }
 
-/// The bytes of a version's programs. A version may be there for several processors: the largest counts.
+/// The bytes of a version's binaries. A version may be there for several processors: the largest counts.
 fn size_of(programs: &[LocalProgram], wanted: WantedVersion) -> u64 {
     let mut sizes: BTreeMap<&str, u64> = BTreeMap::new();
     let named = programs.iter().any(|program| program.version().is_some_and(|version| wanted.is(version)));
@@ -73,8 +72,10 @@ fn size_of(programs: &[LocalProgram], wanted: WantedVersion) -> u64 {
     sizes.into_values().max().unwrap_or_default()
 }
 
-/// The bytes that each host needs for these steps. `sent`: the programs on this machine, if they come from here. All versions are sent before
-/// the first is installed. While one is installed, the programs that it replaces are still there twice: kept for the way back, and in use.
+/// The bytes that each host needs for these steps. `sent` has the local binaries, if they are uploaded.
+///
+/// All versions are uploaded before the first is installed. During an installation the old binaries exist twice: one
+/// set is in use, and one is kept for a rollback.
 pub(super) fn needed(
     units: &BTreeMap<&str, &ServiceSeen>,
     steps: &[WantedVersion],
@@ -93,7 +94,7 @@ pub(super) fn needed(
     json!({ "own": uploads + replaced + NOTES, "programs": largest, "etcd": LOG_FILE })
 }
 
-/// The folders on each host in which the room is needed.
+/// The directories on each host in which the space is needed.
 pub(super) fn places(units: &BTreeMap<&str, &ServiceSeen>) -> Vec<Value> {
     let place = |(host, unit): (&&str, &&ServiceSeen)| {
         let etcd = unit.installed.keys().find_map(|path| path.strip_suffix("/etcd"));
