@@ -1,4 +1,4 @@
-//! Numbers and ages for people.
+//! Human-readable formatting of counts, lists and durations.
 
 /// `1 entry`, `1,204 entries`.
 pub fn counted(number: u64, one: &str, many: &str) -> String {
@@ -19,7 +19,7 @@ pub fn grouped(number: u64) -> String {
     indicatif::HumanCount(number).to_string()
 }
 
-/// Seconds in the greatest unit in which they are at least one: `41 minutes`.
+/// Formats seconds in one coarse unit, such as `41 minutes`.
 pub fn length(seconds: i64) -> String {
     let (number, one, many) = match seconds {
         ..60 => (seconds, "second", "seconds"),

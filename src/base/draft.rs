@@ -1,4 +1,4 @@
-//! A folder that gets its name only when everything in it is on the disk.
+//! Atomic directory creation: write to a hidden draft directory, then rename it.
 
 use std::ffi::OsStr;
 use std::fs::{File, Permissions};
@@ -17,30 +17,30 @@ use super::group::Group;
 use super::machine::boot_id;
 use super::ownership::{self, Kind, MARKER_FILE, Owned};
 
-/// The end of the names of folders that are still being made; they also begin with a dot.
+/// A draft directory is named `.NAME.part`.
 const PART: &str = ".part";
 
-/// The end of the name of a backup that is being deleted.
+/// The suffix of a backup that is being deleted.
 pub const DELETED: &str = ".old.part";
 
-/// For how long nothing may have changed in a folder of another machine before it is removed: locks of other machines may not be seen over a
-/// network. Long enough for clocks that differ.
+/// How long another machine's draft must be unmodified before it is deleted. Its lock may be invisible on a network
+/// file system. The value allows for clock skew.
 const QUIET: SignedDuration = SignedDuration::from_hours(3);
 
-/// A folder being made. Dropped before `finish`, it is gone with all that is in it.
+/// A directory under construction. Dropping it before `finish` deletes it with its contents.
 #[derive(Debug)]
 pub struct FolderDraft {
     folder: Owned,
     name: String,
-    /// Held while a process works in it.
+    /// Tells other processes that the draft is in use.
     _lock: File,
     finished: bool,
-    /// The group that gets the folder once it is complete.
+    /// The group to share the finished directory with.
     group: Option<Group>,
 }
 
 impl FolderDraft {
-    /// Creates the folder `name` in `parent`, which is also created if missing. The remains of a killed process are deleted.
+    /// Starts a draft of `parent/name`. Creates `parent` if needed, and deletes a draft left by a killed process.
     pub fn begin(parent: &Path, name: &str) -> Result<Self, FileError> {
         create_private_dir(parent)?;
         let folder = parent.join(format!(".{name}{PART}"));
@@ -56,7 +56,7 @@ impl FolderDraft {
         let begin = || -> io::Result<(File, Owned)> {
             let lock = directory::open(&folder)?;
             lock.try_lock()?;
-            // Only now: a folder with the mark and without a lock is removed.
+            // Lock before marking, because other processes delete drafts that are marked but unlocked.
             Ok((lock, ownership::mark_new_directory(&folder, boot_id().as_bytes())?))
         };
         let (lock, folder) = begin().map_err(failed("lock the folder", &folder))?;
@@ -69,12 +69,12 @@ impl FolderDraft {
         self
     }
 
-    /// The path for writing.
+    /// The draft's temporary path.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    /// Gives the folder its name. The files in it must be on the disk already.
+    /// Renames the draft to its final name. The caller must have synced the files in it.
     pub fn finish(mut self) -> Result<PathBuf, FileError> {
         let (draft, goal) = (self.folder.entry(), self.folder.entry().sibling(&self.name));
         if let Some(group) = self.group {
@@ -95,13 +95,14 @@ impl FolderDraft {
 impl Drop for FolderDraft {
     fn drop(&mut self) {
         if !self.finished {
-            // Best effort: the error that ended the work is reported; the next draft deletes the rest.
+            // Best effort. The caller reports the original error, and the next draft deletes any leftovers.
             let _ = throw_away(&self.folder);
         }
     }
 }
 
-/// Removes what killed processes left in `parent`: at once if they ran on this machine, hours later if on another.
+/// Deletes the drafts that killed processes left in `parent`. Drafts from another machine or boot must have been idle
+/// for `MIN_IDLE_TIME`.
 pub fn sweep(parent: &Path) {
     for name in directory::names_in(parent) {
         let path = parent.join(&name);
@@ -111,7 +112,7 @@ pub fn sweep(parent: &Path) {
             && (is_of_this_machine(&path) || is_quiet(&path))
             && let Some(_lock) = abandoned(&path)
         {
-            // Best effort: it is not in anybody's way.
+            // Best effort, because a leftover draft blocks nothing.
             let _ = throw_away(&remains);
         }
     }
@@ -129,7 +130,7 @@ pub fn is_in_use(folder: &Path) -> bool {
     matches!(lock, Ok(Err(std::fs::TryLockError::WouldBlock)))
 }
 
-/// Removes a draft whose process has ended. Nothing else is removed, whatever is named.
+/// Deletes the draft of a process that has exited. Fails if the directory has no draft marker.
 pub fn discard(folder: &Path) -> io::Result<()> {
     if !folder.exists() {
         return Ok(());
@@ -144,7 +145,8 @@ fn is_quiet(folder: &Path) -> bool {
     is_old(OsStr::new(".")) && directory.names().is_ok_and(|names| names.iter().all(|name| is_old(name)))
 }
 
-/// The lock of a folder on which no process works. It is held while the folder is removed, so that a new one of this name is not removed with it.
+/// Locks a draft unless it is in use. Hold the lock while deleting, so that a new draft with the same name is not
+/// deleted too.
 fn abandoned(folder: &Path) -> Option<File> {
     let lock = directory::open(folder).ok()?;
     lock.try_lock().ok()?;
@@ -161,17 +163,18 @@ fn mark(directory: &Directory) -> io::Result<()> {
     draft.rename(&marker)
 }
 
-/// It was made here since the last boot: its lock shows whether it is in use.
+/// Whether this machine created the draft since it booted, in which case the lock is reliable.
 fn is_of_this_machine(folder: &Path) -> bool {
     read_start(&folder.join(MARKER_FILE), 1024).is_ok_and(|made| !made.is_empty() && made == boot_id().as_bytes())
 }
 
-/// Deletes a hidden directory. It is marked as a draft first, so that [`sweep`] completes an interrupted deletion.
+/// Deletes a hidden directory. It is marked as a draft first, so that [`remove_stale_drafts`] completes an interrupted
+/// deletion.
 pub fn throw_away(directory: &Owned) -> io::Result<()> {
     if directory.entry().has_type(FileType::Symlink) {
         return directory.delete();
     }
-    // With the mark and without a lock another process would remove it at the same time.
+    // Lock before marking, or another process could start deleting it concurrently.
     let opened = directory.open_directory()?;
     let _held_already = opened.file().try_lock();
     // A full disk may have no space for the marker, which must not prevent the deletion.
@@ -232,13 +235,13 @@ mod tests {
         assert!(names(draft.folder()).is_empty());
         sweep(root.path());
         assert_eq!(names(root.path()), [".x.part", ".z.part"], "another machine may be writing in the last one");
-        // One of this machine is removed at once: it may have decrypted data.
+        // A local draft is deleted immediately, because it may contain decrypted data.
         let own = root.path().join(".own.part");
         std::fs::create_dir(&own).unwrap();
         mark(&Directory::open(&own).unwrap()).unwrap();
         sweep(root.path());
         assert!(!own.exists());
-        // By its name alone nothing is ours.
+        // A matching name without a marker does not establish ownership.
         let foreign = root.path().join(".mine.part");
         std::fs::create_dir(&foreign).unwrap();
         long_ago(&foreign);

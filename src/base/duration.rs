@@ -1,4 +1,4 @@
-//! Lengths of time as people write them: `30s`, `1m30s`, `250ms`, `4h`, `2d`.
+//! Human-readable durations: `30s`, `1m30s`, `250ms`, `4h`, `2d`.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -20,11 +20,11 @@ const UNITS: [(&str, u128); 7] = [
     ("ns", 1),
 ];
 
-/// A length of time that reads and prints as text with units.
+/// A duration that is parsed and displayed with units.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Span(pub Duration);
 
-/// A text that is not a length of time.
+/// The error for an invalid duration.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("`{text}` is not a duration: {why} (examples: `30s`, `1m30s`, `4h`)")]
 pub struct SpanError {
@@ -44,7 +44,7 @@ impl Span {
     }
 }
 
-/// As it is said of time that has passed, to a tenth of a second: `8 s`, `0.3 s`.
+/// Formats a duration to a tenth of a second: `8 s`, `0.3 s`.
 pub fn in_seconds(length: Duration) -> String {
     let seconds = format!("{:.1}", length.as_secs_f64());
     format!("{} s", seconds.trim_end_matches(".0"))

@@ -1,4 +1,4 @@
-//! Encryption of files to public keys, in the format of age (age-encryption.org): keys of age, and ssh keys.
+//! File encryption in the age format (age-encryption.org), with age or SSH keys.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -11,10 +11,10 @@ use age::secrecy::SecretString;
 use super::files::{FileError, private_bytes};
 use super::secret::Secret;
 
-/// The longest file of recipients that is read, in bytes.
+/// In bytes.
 const LONGEST: u64 = 1 << 20;
 
-/// Asks for a passphrase; `None`: no answer.
+/// Prompts for a passphrase. Returns `None` if the operator enters none.
 pub type AskPassphrase = dyn Fn(&str) -> Option<Secret<String>> + Send + Sync;
 
 /// The public keys to which a file is encrypted.
@@ -24,7 +24,7 @@ pub struct Recipients {
 }
 
 impl Recipients {
-    /// Each of `to` is a public key, or a file with one on each line.
+    /// Each item of `to` is a public key, or the path of a file with one key per line.
     pub fn read(to: &[String]) -> Result<Self, String> {
         let mut found = Self { keys: Vec::new(), names: Vec::new() };
         for text in to {
@@ -67,7 +67,6 @@ pub fn is_key(text: &str) -> bool {
     text.starts_with("age1") || text.starts_with("ssh-")
 }
 
-/// Reads one public key; an error says what is wrong with it.
 #[expect(deprecated, reason = "X25519 and ssh keys are what operators have; post-quantum keys are accepted, too")]
 fn recipient(text: &str) -> Result<Box<dyn age::Recipient + Send + Sync>, String> {
     if text.starts_with("age1pq1") {
@@ -83,7 +82,7 @@ fn recipient(text: &str) -> Result<Box<dyn age::Recipient + Send + Sync>, String
         .map_err(|_| "neither a public key of age nor an ssh key of type ed25519 or rsa".to_owned())
 }
 
-/// Whether a public key can be used; an error says what is wrong with it.
+/// Validates a public key.
 pub fn check_key(text: &str) -> Result<(), String> {
     recipient(text).map(|_| ())
 }
@@ -92,7 +91,7 @@ pub fn check_key(text: &str) -> Result<(), String> {
 #[derive(Default)]
 pub struct PrivateKeys {
     keys: Vec<Box<dyn age::Identity + Send + Sync>>,
-    /// The public keys that belong to them.
+    /// The matching public keys.
     public: Vec<String>,
 }
 
@@ -102,7 +101,7 @@ impl fmt::Debug for PrivateKeys {
     }
 }
 
-/// Private keys that the operator gave while this process runs, instead of those that are configured.
+/// Private keys that the operator supplied at run time. They take precedence over the configured keys.
 static GIVEN: RwLock<Option<Arc<PrivateKeys>>> = RwLock::new(None);
 
 /// Uses these keys from now on.
@@ -110,12 +109,12 @@ pub fn give(keys: PrivateKeys) {
     *GIVEN.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(keys));
 }
 
-/// The keys of `give`.
+/// The keys passed to [`set_key_override`].
 pub fn given() -> Option<Arc<PrivateKeys>> {
     GIVEN.read().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
-/// Why a file gives no private key.
+/// A failure to load a private key file.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
     #[error(transparent)]
@@ -168,7 +167,7 @@ impl PrivateKeys {
         Ok(Self { keys, public })
     }
 
-    /// The public keys that belong to them.
+    /// The matching public keys.
     pub fn public(&self) -> &[String] {
         &self.public
     }
@@ -203,7 +202,7 @@ impl age::Callbacks for Asking {
     }
 }
 
-/// Encrypts all that is read.
+/// Encrypts the stream `from` into `to`.
 pub fn encrypt<W: Write>(from: &mut dyn Read, to: W, recipients: &Recipients) -> io::Result<W> {
     let keys = recipients.keys.iter().map(|key| key.as_ref() as &dyn age::Recipient);
     let encryptor = age::Encryptor::with_recipients(keys).map_err(io::Error::other)?;
@@ -255,7 +254,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::base::files::write_private;
 
-    /// A key pair: the file of the private key is written, the public key is the answer.
+    /// Writes a new private key to `path` and returns its public key.
     #[expect(deprecated, reason = "the usual keys are X25519")]
     pub(crate) fn pair(path: &Path) -> String {
         use age::secrecy::ExposeSecret;

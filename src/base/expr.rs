@@ -1,7 +1,7 @@
-//! Expressions of runbooks and inventories: pure, strict, bounded.
+//! The expression language of runbooks and inventories, built on minijinja.
 //!
-//! In text they are written `${{ … }}`; some fields take them bare. They only compute values, and cannot read the time, chance, the
-//! environment or files.
+//! Expressions are embedded in text as `${{ … }}`, and some fields accept them without delimiters. They have no access
+//! to the clock, randomness, the environment or files. Undefined names are errors, and evaluation cost is limited.
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
@@ -18,20 +18,19 @@ mod filters;
 mod memory;
 mod names;
 
-/// Steps of the engine that one evaluation may take.
+/// The instruction budget for one evaluation.
 const FUEL: u64 = 100_000;
-/// The longest expression in bytes: the engine's own reader recurses on long chains.
+/// In bytes. The limit is needed because minijinja's parser recurses on long chains.
 const LONGEST: usize = 2000;
 const OPEN: &str = "${{";
 const CLOSE: &str = "}}";
 
-/// A mistake in an expression, with its place in the parsed text.
+/// An error in an expression.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct ExprError {
-    /// The mistake.
     pub message: String,
-    /// The bytes of the parsed text that it is about.
+    /// The byte range of the error in the source text.
     pub range: Range<usize>,
     /// The correction, if known.
     pub hint: Option<String>,
@@ -48,7 +47,7 @@ impl ExprError {
     }
 }
 
-/// A value as expressions read it: brought into the engine's form once. Clones share it.
+/// A JSON value that caches its conversion to a minijinja value. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct EngineValue(Arc<(Value, OnceLock<Computed>)>);
 
@@ -69,7 +68,7 @@ impl From<Value> for EngineValue {
     }
 }
 
-/// A bare expression, parsed and with all its functions, filters and tests known. Clones share it.
+/// A parsed expression whose function, filter and test names are validated. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Expr(Arc<Parsed>);
 
@@ -99,7 +98,7 @@ impl Expr {
         }
         let compiled = engine().compile_expression_owned(text.to_owned()).map_err(|error| explain(&error, text))?;
         names::check(text)?;
-        // The engine overlooks the names in a list that is sliced.
+        // minijinja does not report the variables in a slice expression.
         let unsliced = names::without_slices(text).and_then(|text| engine().compile_expression_owned(text).ok());
         let mut references: Vec<String> = unsliced
             .as_ref()
@@ -117,13 +116,13 @@ impl Expr {
         &self.0.references
     }
 
-    /// The names that these paths begin with.
+    /// The first component of each referenced path.
     pub fn roots(&self) -> impl Iterator<Item = &str> {
         let first = |path: &String| path.find('.').unwrap_or(path.len());
         self.references().iter().map(move |path| &path[..first(path)])
     }
 
-    /// The value as these names see it. Reading what is not there is an error.
+    /// Evaluates the expression with these variables. An undefined value is an error.
     pub fn eval_with(&self, names: &[(&str, EngineValue)]) -> Result<Value, ExprError> {
         let Parsed { text, compiled, .. } = &*self.0;
         let names = names.iter().map(|(name, seen)| (*name, seen.computed()));
@@ -138,7 +137,8 @@ impl Expr {
         })
     }
 
-    /// The value at a path such as `host.data_dir`. `None`: there is none, or it must be computed.
+    /// Resolves a plain path such as `host.data_dir` without evaluation. Returns `None` if the value is missing or the
+    /// expression is not a plain path.
     pub fn lookup<'s>(&self, names: &'s [(&str, EngineValue)]) -> Option<&'s Value> {
         let [path] = self.references() else { return None };
         if path != self.as_str().trim() {
@@ -156,7 +156,7 @@ impl Expr {
     }
 }
 
-/// Text with `${{ … }}` in it. Clones share it.
+/// Text with embedded `${{ … }}` expressions. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Template {
     /// Each expression, and the position of its text in the template.
@@ -165,7 +165,7 @@ pub struct Template {
 }
 
 impl Template {
-    /// Parses text; only what is inside of `${{ … }}` has a meaning.
+    /// Parses a template. Everything outside `${{ … }}` is literal.
     pub fn parse(text: &str) -> Result<Self, ExprError> {
         TEMPLATES.or_make(text, || Self::read(text))
     }
@@ -249,7 +249,7 @@ fn engine() -> &'static Environment<'static> {
     })
 }
 
-/// Turns the engine's error into ours, with the part of the text that it is about.
+/// Converts a minijinja error, keeping its span.
 fn explain(error: &Error, text: &str) -> ExprError {
     let range = error
         .range()

@@ -1,4 +1,4 @@
-//! A file that gets its name only when it is complete.
+//! Atomic file creation: write to a temporary file, then rename it.
 
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};

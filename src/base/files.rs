@@ -1,4 +1,4 @@
-//! Private files: written whole, readable only by their owner, and on the disk when the call returns.
+//! Atomic and durable file writes, private files, and size-limited reads.
 
 use std::fs::{DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -20,17 +20,14 @@ pub const LONGEST_TEXT: u64 = 4 << 20;
 /// The longest secret that is read from a file, in bytes.
 const LONGEST_SECRET: u64 = 64 * 1024;
 
-/// A failure with a file.
+/// A failed file operation.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    /// The operating system refused.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
         /// The attempted operation, such as `write`.
         action: &'static str,
-        /// The file or folder.
         path: PathBuf,
-        /// The system's answer.
         source: io::Error,
     },
     /// A secret is in a file that others can read.
@@ -40,7 +37,6 @@ pub enum FileError {
         quote(&path.to_string_lossy())
     )]
     TooOpen {
-        /// The file.
         path: PathBuf,
         /// Its permission bits.
         mode: u32,
@@ -48,15 +44,13 @@ pub enum FileError {
     /// The file holds no usable secret.
     #[error("{} holds no usable secret: {why}", path.display())]
     NoSecret {
-        /// The file.
         path: PathBuf,
-        /// The mistake in its content.
         why: &'static str,
     },
 }
 
 impl FileError {
-    /// Tells whether the disk, or the user's share of it, is full.
+    /// Whether the disk is full or the user's quota is exceeded.
     pub fn is_disk_full(&self) -> bool {
         matches!(self, Self::Io { source, .. } if is_full(source))
     }
@@ -67,12 +61,12 @@ pub(super) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error
     move |source| FileError::Io { action, path, source }
 }
 
-/// The kind of failure behind an error of the disk.
+/// Whether the disk is full or the user's quota is exceeded.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// A text as one visible name of a file: what could climb or hide becomes `_`.
+/// Converts text to a file name that is neither hidden nor a path. Unsafe characters become `_`.
 pub fn safe_name(text: &str) -> String {
     let safe = |c: char| {
         if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' }
@@ -84,7 +78,7 @@ pub fn safe_name(text: &str) -> String {
     name
 }
 
-/// Makes the folder, and the parents that it lacks, with mode 0700; their names are on the disk when the call returns. An existing one stays as it is.
+/// Durably creates a directory and its missing parents with mode 0700. Existing directories are unchanged.
 pub fn create_private_dir(path: &Path) -> Result<(), FileError> {
     let make = || -> io::Result<()> {
         let root = directory::store_root(path);
@@ -100,7 +94,7 @@ pub fn create_private_dir(path: &Path) -> Result<(), FileError> {
     make().map_err(failed("make the folder", path))
 }
 
-/// The folders in which a name will be new when this one has been made.
+/// The directories that gain an entry when `path` is created, and so must be synced.
 fn folders_of_new(path: &Path) -> Vec<PathBuf> {
     let missing = path.ancestors().take_while(|folder| !folder.as_os_str().is_empty() && !folder.exists());
     missing.map(|folder| folder_of(folder).to_owned()).collect()
@@ -114,7 +108,7 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
         let was = real.open(OFlags::RDONLY)?.metadata()?;
         let draft = drafted(&real, content, was.mode() & 0o777)?;
         let give = |owner| std::os::unix::fs::fchown(draft.file(), owner, Some(was.gid()));
-        // Only root can keep another owner. A file that its group may write can change hands within the group.
+        // Only root can preserve another user's ownership. For a group-writable file, preserving the group is enough.
         give(Some(was.uid())).or_else(|error| if was.mode() & 0o060 == 0o060 { give(None) } else { Err(error) })?;
         draft.commit(&real)
     };
@@ -128,7 +122,7 @@ pub fn can_replace(path: &Path) -> bool {
     is_writable(folder_of(&real)) && (file.uid() == rustix::process::geteuid().as_raw() || is_writable(&real))
 }
 
-/// Puts the content into the file with mode 0600, whole or not at all, also through a power cut.
+/// Writes a file with mode 0600 atomically and durably.
 pub fn write_private(path: &Path, content: &[u8]) -> Result<(), FileError> {
     write_with_mode(path, content, 0o600)
 }
@@ -143,7 +137,7 @@ pub fn write_cache(path: &Path, content: &[u8]) -> Result<(), FileError> {
     Entry::at(path).and_then(|entry| drafted(&entry, content, 0o600)?.rename(&entry)).map_err(failed("write", path))
 }
 
-/// Puts the content into a file that everybody may read, whole or not at all; makes the folders that it lacks.
+/// Writes a world-readable file atomically, creating missing parent directories.
 pub fn write_public(path: &Path, content: &[u8]) -> Result<(), FileError> {
     std::fs::create_dir_all(folder_of(path)).map_err(failed("write", path))?;
     write_with_mode(path, content, 0o644)
@@ -157,12 +151,12 @@ fn drafted(target: &Entry, content: &[u8], mode: u32) -> io::Result<FileDraft> {
     Ok(draft)
 }
 
-/// A file that only grows by whole lines, each on the disk when `append_line` returns.
+/// An append-only file of lines. Each line is synced before `append_line` returns.
 #[derive(Debug)]
 pub struct Appender {
     path: PathBuf,
     file: File,
-    /// The start of the next line: everything before it is known to be whole lines.
+    /// The offset after the last complete line.
     end: u64,
 }
 
@@ -189,7 +183,7 @@ impl Appender {
         open().map_err(failed("open", path))
     }
 
-    /// Adds a line. If this fails, for example on a full disk, nothing of the line stays.
+    /// Appends a line. On failure, such as a full disk, the partial line is removed.
     pub fn append_line(&mut self, line: &str) -> Result<(), FileError> {
         let written = self.try_append(line);
         if written.is_err() {
@@ -211,7 +205,7 @@ impl Appender {
     }
 }
 
-/// Reads a secret from a file that only its owner can read, without a byte-order mark and the line ends after it.
+/// Reads a secret from a file that only its owner can read. Strips a byte-order mark and trailing newlines.
 pub fn read_private_secret(path: &Path) -> Result<Secret<String>, FileError> {
     let no_secret = |why| FileError::NoSecret { path: path.to_owned(), why };
     let bytes = private_bytes(path)?;
@@ -249,7 +243,7 @@ fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// The folder itself or, if it does not exist yet, the nearest one above it: both are on the same disk.
+/// Returns the directory or its nearest existing ancestor, which identifies the file system it will be on.
 pub fn existing_folder(folder: &Path) -> PathBuf {
     let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
     let there = folder.ancestors().find(|folder| folder.is_dir());
@@ -281,14 +275,13 @@ pub fn read_limited(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     Ok(content)
 }
 
-/// The free bytes on the disk of a folder, which need not exist yet.
+/// The free bytes on the file system of a directory, which need not exist yet.
 pub fn free_space(folder: &Path) -> Result<u64, FileError> {
     let seen = rustix::fs::statvfs(existing_folder(folder));
     let seen = seen.map_err(|error| failed("read the free space of", folder)(error.into()))?;
     Ok(seen.f_bavail.saturating_mul(seen.f_frsize))
 }
 
-/// Brings the names in a folder to the disk.
 fn sync_dir(folder: &Path) -> io::Result<()> {
     directory::open(folder)?.sync_all()
 }
@@ -306,7 +299,7 @@ mod tests {
     fn folders_and_files_are_private_and_whole() {
         let root = tempfile::tempdir().unwrap();
         let folder = root.path().join("a/b");
-        // Without them on the disk a power cut takes a journal whose every line was synced.
+        // Unless these are synced, a power failure can lose a journal even though its contents were synced.
         assert_eq!(folders_of_new(&folder), [root.path().join("a"), root.path().to_owned()]);
         create_private_dir(&folder).unwrap();
         assert_eq!(folders_of_new(&folder), Vec::<PathBuf>::new());

@@ -1,9 +1,11 @@
-//! Numbers of stored formats: `etcdops/NAME/vN`. Older ones are read; a newer one is refused, with the version that reads it.
+//! Versions of stored formats, written as `etcdops/NAME/vN`. Older versions are accepted and newer ones are rejected.
 
-/// The format of something stored; the first one if it names none.
+/// Returns the version in a schema name, or 1 if there is no name.
 ///
 /// # Errors
-/// This program does not know it; the error names the version that does.
+///
+/// The name is malformed, or its version is above `newest`. In that case the error says which etcdops release to
+/// install.
 pub fn known(schema: Option<&str>, newest: u32, made_by: Option<&str>) -> Result<u32, String> {
     let Some(schema) = schema else { return Ok(1) };
     let number = schema.rsplit_once("/v").and_then(|(_, number)| number.parse().ok());

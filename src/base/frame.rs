@@ -1,5 +1,5 @@
-//! The answer of a script: records between a `ready` and an `end` line that carry a number drawn for this call,
-//! so that what a login shell prints, or a torn connection, is never taken for an answer.
+//! Parses the output of a host script: records between a `ready` line and an `end` line. Both lines carry a per-call
+//! nonce, so login shell noise or truncated output is never mistaken for a response.
 //!
 //! A record is `KEY:LENGTH`, line feed, that many bytes, line feed; or `KEY!`, base64, line feed.
 
@@ -20,7 +20,7 @@ pub struct Frame {
 pub enum FrameError {
     #[error("the host's shell did not answer in the expected form: {0}")]
     Malformed(String),
-    /// It began, and the rest never came.
+    /// The output stops before the `end` line.
     #[error("the connection ended before the answer was complete")]
     Torn,
 }

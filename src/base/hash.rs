@@ -4,7 +4,8 @@ use std::io::{self, Read, Write};
 
 use ring::digest::{Context, SHA256, digest};
 
-/// A SHA-256 in the making: of the library that TLS brings along, which is fast also on processors without instructions for it.
+/// An incremental SHA-256 hasher. It uses ring, which TLS already needs and which is fast even without CPU SHA
+/// extensions.
 #[derive(Clone)]
 pub struct Sha256(Context);
 
@@ -39,14 +40,14 @@ pub fn sha256_hex(bytes: &[u8]) -> String {
     hex(&Sha256::of(bytes))
 }
 
-/// The SHA-256 of all that the reader gives, as hex, with the number of bytes read.
+/// Reads to the end and returns the hex SHA-256 and the byte count.
 pub fn sha256_reader(mut reader: impl Read) -> io::Result<(String, u64)> {
     let mut writer = Sha256Writer::new(io::sink());
     let bytes = io::copy(&mut reader, &mut writer)?;
     Ok((writer.finish().1, bytes))
 }
 
-/// A digest of 32 bytes in the making.
+/// An incremental hasher with a 32-byte output.
 pub trait Digest: Default {
     fn add(&mut self, bytes: &[u8]);
     fn ended(self) -> [u8; 32];
@@ -72,7 +73,7 @@ impl Digest for blake3::Hasher {
     }
 }
 
-/// Passes bytes on to another writer and hashes what that writer took.
+/// A writer that hashes the bytes written through it.
 pub struct HashingWriter<W, D> {
     inner: W,
     digest: D,
@@ -82,12 +83,11 @@ pub type Sha256Writer<W> = HashingWriter<W, Sha256>;
 pub type Blake3Writer<W> = HashingWriter<W, blake3::Hasher>;
 
 impl<W: Write, D: Digest> HashingWriter<W, D> {
-    /// Starts an empty hash before `inner`.
     pub fn new(inner: W) -> Self {
         Self { inner, digest: D::default() }
     }
 
-    /// Gives back the inner writer and the hash as hex.
+    /// Returns the inner writer and the hex digest.
     pub fn finish(self) -> (W, String) {
         (self.inner, hex(&self.digest.ended()))
     }

@@ -1,4 +1,4 @@
-//! Names of runs.
+//! Run IDs.
 
 use std::fmt;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -11,39 +11,37 @@ use serde::{Deserialize, Serialize};
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 const SHAPE: &str = "2026-11-20-1304-k3f9";
 
-/// The name of a run: when it was planned (UTC, to the minute) and four random characters, for example
-/// `2026-11-20-1304-k3f9`. Names sort by that.
+/// A run ID such as `2026-11-20-1304-k3f9`: the UTC minute of planning and four random characters. IDs sort
+/// chronologically.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct RunId(String);
 
-/// A text that names no run, or more than one.
+/// A failure to parse or resolve a run ID.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RunIdError {
-    /// The text has another shape.
     #[error("`{0}` is not the name of a run, which looks like `{SHAPE}`")]
     Malformed(String),
-    /// No run begins so.
+    /// No run matches the prefix.
     #[error("no run is called `{0}`; `etcdops runs list` shows them")]
     Unknown(String),
-    /// Several runs begin so.
+    /// Several runs match the prefix.
     #[error("`{prefix}` is the beginning of several runs: {}", names.join(", "))]
     Ambiguous {
-        /// The requested name.
         prefix: String,
-        /// The runs that begin so.
+        /// The matching run IDs.
         names: Vec<String>,
     },
 }
 
 impl RunId {
-    /// A new name for a run that begins at `moment`.
+    /// Generates an ID for a run that starts at `moment`.
     pub fn new(moment: Timestamp) -> Self {
-        // The hasher's keys are the one random thing that std offers.
+        // `RandomState` is the only source of randomness in std.
         Self::from_parts(moment, RandomState::new().build_hasher().finish())
     }
 
-    /// The name made of a moment and the low 20 bits of `random`; for worlds without chance.
+    /// Builds an ID deterministically from a timestamp and the low 20 bits of `random`.
     pub fn from_parts(moment: Timestamp, random: u64) -> Self {
         let mut name = moment.strftime("%Y-%m-%d-%H%M-").to_string();
         for place in 0..4 {
@@ -53,7 +51,7 @@ impl RunId {
         Self(name)
     }
 
-    /// The latest second at which it can have begun: the name contains only the minute.
+    /// The last second of the minute in the ID.
     pub fn begun_by(&self) -> Option<Timestamp> {
         let minute = self.0.get(..15)?;
         Timestamp::strptime("%Y-%m-%d-%H%M:%S %z", format!("{minute}:59 +0000")).ok()
@@ -64,13 +62,12 @@ impl RunId {
         self.begun_by().unwrap_or(Timestamp::MAX)
     }
 
-    /// The name as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-/// The one run whose name begins with `prefix`. The last four characters alone do as well.
+/// Finds the only run whose ID starts with `prefix`. The four-character suffix is also accepted.
 pub fn resolve<'a>(prefix: &str, runs: &'a [RunId]) -> Result<&'a RunId, RunIdError> {
     let fits = |run: &&RunId| {
         !prefix.is_empty() && (run.0.starts_with(prefix) || (prefix.len() == 4 && run.0.ends_with(prefix)))

@@ -1,4 +1,4 @@
-//! Small things that know nothing of etcd.
+//! General utilities that do not depend on etcd.
 
 pub mod clock;
 pub mod counted;

@@ -1,11 +1,11 @@
-//! The right name nearest to a wrong one.
+//! "Did you mean" suggestions for misspelled names.
 
-/// Words of etcd and etcdctl for what has another name here, which is not the nearest one.
+/// Maps etcd and etcdctl terms to ours where edit distance would suggest the wrong name.
 const OTHER_WORDS: [(&str, &str); 5] =
     [("cacert", "ca"), ("leader", "leads"), ("is_leader", "leads"), ("is_learner", "learner"), ("is_voter", "voter")];
 
-/// The candidate that `word` was probably meant to be, if one is near: about a third of the
-/// letters may differ. Upper and lower case are the same here. The first of equally near ones.
+/// Returns the candidate most similar to `word`, ignoring case. Up to about a third of the characters may differ. The
+/// first candidate wins a tie.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let wanted = word.to_lowercase();
     let near = candidates.into_iter().filter_map(|candidate| {
@@ -18,7 +18,7 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     near.min_by_key(|(distance, _)| *distance).map(|(_, candidate)| candidate)
 }
 
-/// Like [`nearest`], for the names of hosts and members. A name that differs only in its digits is another machine and not a typo.
+/// Like [`closest_match`], for hosts and members. A name with different digits is another machine and not a typo.
 pub fn nearest_host<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let digits = |name: &str| -> Vec<String> {
         let numbers = name.split(|letter: char| !letter.is_ascii_digit()).filter(|number| !number.is_empty());

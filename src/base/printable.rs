@@ -1,26 +1,28 @@
-//! Text from outside as a terminal may show it: what the terminal would obey, reorder or hide is written visibly, as `\u{202e}`.
+//! Escapes untrusted text for terminals. Control, bidirectional and invisible characters are shown as escapes such as
+//! `\u{202e}`.
 
 use std::borrow::Cow;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::LazyLock;
 
-/// Begins every terminal sequence.
+/// The ANSI control sequence introducer.
 const SEQUENCE: &str = "\x1b[";
 
-/// Begins our own colours until they are printed. Text from outside cannot contain the number, so it cannot colour anything.
+/// Stands in for `CSI` in our own colour codes until they are printed. It contains a random number, so untrusted text
+/// cannot forge it.
 static OWN: LazyLock<String> = LazyLock::new(|| {
     let number = format!("{:020}", RandomState::new().build_hasher().finish());
-    // Width measurement supports colours of at most four digits.
+    // Width measurement only recognizes colour parameters of up to four digits.
     let groups = number.as_bytes().chunks(4).map(String::from_utf8_lossy);
     format!("{SEQUENCE}{};", groups.collect::<Vec<_>>().join(";"))
 });
 
-/// Marks the colours in text whose foreign parts are harmless already: [`printable`] lets only these through.
+/// Marks colour codes so that [`sanitize_for_terminal`] keeps them. Untrusted parts of `text` must already be escaped.
 pub fn own_colours(text: &str) -> String {
     text.replace(SEQUENCE, &OWN)
 }
 
-/// The text with our own colours, and everything else harmless.
+/// Keeps trusted colour codes and applies [`escape_controls`] to the rest.
 pub fn printable(text: &str) -> Cow<'_, str> {
     if text.bytes().all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)) {
         return Cow::Borrowed(text);
@@ -41,12 +43,12 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(whole)
 }
 
-/// Several lines from outside; only line feeds and tabs keep their effect.
+/// Escapes control and invisible characters, except line feeds and tabs.
 pub fn harmless(text: &str) -> String {
     visible(text, |letter| letter == '\n' || letter == '\t')
 }
 
-/// Bytes from outside as text: what is not UTF-8 is written as `\xff`.
+/// Converts bytes to text, writing invalid UTF-8 as `\xff`.
 pub fn visible_bytes(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for part in bytes.utf8_chunks() {
@@ -56,7 +58,7 @@ pub fn visible_bytes(bytes: &[u8]) -> String {
     text
 }
 
-/// A key in the form that [`shown_bytes`] reads. Hidden characters and bytes that are not UTF-8 are written as `\x09`.
+/// Writes hidden characters and invalid UTF-8 in a key as `\xNN`. [`unescape_key`] is the inverse.
 pub fn key_text(key: &[u8]) -> String {
     let mut text = String::with_capacity(key.len());
     let escape = |text: &mut String, bytes: &[u8]| text.extend(bytes.iter().map(|byte| format!("\\x{byte:02x}")));
@@ -74,19 +76,19 @@ pub fn key_text(key: &[u8]) -> String {
     text
 }
 
-/// The byte whose escape begins the text. Printable ASCII is not escaped, except for the backslash, so `\x2d` is plain text.
+/// Parses a leading `\xNN`. Printable ASCII other than the backslash is never escaped, so `\x2d` is plain text.
 fn escaped_byte(text: &str) -> Option<u8> {
     let digits =
         text.strip_prefix("\\x")?.get(..2).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
     u8::from_str_radix(digits?, 16).ok().filter(|byte| *byte == b'\\' || !(b' '..=b'~').contains(byte))
 }
 
-/// The key that [`key_text`] writes as this text.
+/// The inverse of [`escape_key`].
 pub fn shown_bytes(text: &str) -> Cow<'_, [u8]> {
     unescape(text, |_| true)
 }
 
-/// The key that [`visible_bytes`] writes as this text, in which only `\x80` to `\xff` are escapes.
+/// The inverse of [`escape_invalid_utf8`]. Only `\x80` to `\xff` count as escapes.
 pub fn literal_bytes(text: &str) -> Cow<'_, [u8]> {
     unescape(text, |byte| !byte.is_ascii())
 }
@@ -107,7 +109,8 @@ fn unescape(text: &str, is_escaped: fn(u8) -> bool) -> Cow<'_, [u8]> {
     Cow::Owned(bytes)
 }
 
-/// A name or an address from outside: a line feed in it could fake a line of ours.
+/// Like [`escape_controls`], but also escapes line feeds and tabs, so that an untrusted name cannot forge a line of
+/// output.
 pub fn one_line(text: &str) -> String {
     visible(text, |_| false)
 }
@@ -116,7 +119,7 @@ fn visible(text: &str, keeps_effect: fn(char) -> bool) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut before = ' ';
     for letter in text.chars() {
-        // A symbol may ask to be drawn as a picture.
+        // U+FE0F after a symbol only selects its emoji form.
         let is_picture = letter == '\u{fe0f}' && !before.is_ascii() && !before.is_alphanumeric() && !is_hidden(before);
         if is_hidden(letter) && !keeps_effect(letter) && !is_picture {
             shown.extend(letter.escape_default());
@@ -128,7 +131,7 @@ fn visible(text: &str, keeps_effect: fn(char) -> bool) -> String {
     shown
 }
 
-/// JSON whose strings contain nothing hidden: `\u202e` means the same to every reader.
+/// Replaces hidden characters with JSON escapes such as `\u202e`, which does not change the parsed value.
 pub fn in_json(document: &str) -> String {
     let mut shown = String::with_capacity(document.len());
     for letter in document.chars() {

@@ -1,6 +1,6 @@
 //! Quoting of words for a POSIX shell.
 
-/// Words that a shell treats as its own at the start of a command.
+/// Shell keywords, which are special at the start of a command.
 const RESERVED: [&str; 15] =
     ["!", "case", "do", "done", "elif", "else", "esac", "fi", "for", "if", "in", "then", "until", "while", "function"];
 

@@ -1,4 +1,4 @@
-//! Values that must never be printed, and those that this process knows.
+//! A wrapper for secret values, and a process-wide registry for redacting them from output.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -57,7 +57,7 @@ pub enum SecretSource {
     /// A variable of this process's environment.
     Variable(String),
     File(PathBuf),
-    /// The operator types it. The name is that of the parameter.
+    /// Entered at a prompt. Holds the name of the parameter.
     Asked(String),
 }
 
@@ -72,7 +72,7 @@ impl fmt::Display for SecretSource {
 }
 
 impl FromStr for SecretSource {
-    /// It names no place. The text may be the secret itself, so that no message may hold it.
+    /// The error omits the input, which may be the secret itself.
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
@@ -85,25 +85,25 @@ impl FromStr for SecretSource {
     }
 }
 
-/// Whether a shell takes it as the name of a variable.
+/// Whether `text` is a valid shell variable name.
 pub fn is_name(text: &str) -> bool {
     let letter = |c: char| c.is_ascii_alphanumeric() || c == '_';
     !text.is_empty() && !text.starts_with(|c: char| c.is_ascii_digit()) && text.chars().all(letter)
 }
 
-/// Shorter ones are part of other text by chance.
+/// Shorter secrets would match unrelated text.
 const SHORTEST: usize = 6;
 
-/// The secrets of this process. Whatever it was given by one way may come back by another.
+/// All secrets known to this process. It is global because a secret can reappear in any output.
 static KNOWN: RwLock<Vec<(Option<SecretSource>, Secret<String>)>> = RwLock::new(Vec::new());
 
-/// From now on this secret is hidden in everything that is shown or recorded.
+/// Registers a secret to be redacted from all later output and records.
 pub fn keep(source: Option<SecretSource>, secret: &Secret<String>) {
     let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
     if !known.iter().any(|(from, kept)| *from == source && kept == secret) {
         known.retain(|(from, _)| from.is_none() || *from != source);
         known.push((source, secret.clone()));
-        // A secret may hold another one: the longer one is replaced first.
+        // Redact longer secrets first, because one may contain another.
         known.sort_by_key(|(_, secret)| std::cmp::Reverse(secret.expose().len()));
     }
 }
@@ -115,7 +115,7 @@ pub fn known(source: &SecretSource) -> Option<Secret<String>> {
     found.map(|(_, secret)| secret.clone())
 }
 
-/// Replaces every known secret, as it is and as JSON writes it.
+/// Redacts every registered secret, in both plain and JSON-escaped form.
 pub fn hide(text: &mut String) {
     let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
     for (_, secret) in known.iter().filter(|(_, secret)| secret.expose().len() >= SHORTEST) {
@@ -150,7 +150,7 @@ pub fn in_command(command: &str) -> Vec<Secret<String>> {
         }
         before = word;
     }
-    // A variable is none: the shell puts the secret in.
+    // Variable references and flags are not secrets.
     found.retain(|secret| !secret.is_empty() && !secret.starts_with(['$', '-']));
     found.into_iter().map(Secret::new).collect()
 }

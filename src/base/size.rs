@@ -1,6 +1,6 @@
-//! Sizes for people.
+//! Parses and formats byte sizes.
 
-/// Bytes for people: `20 KiB`, `1.5 GiB`.
+/// Formats a size such as `20 KiB` or `1.5 GiB`.
 #[expect(clippy::cast_precision_loss, reason = "shown with one digit behind the point")]
 pub fn bytes(count: u64) -> String {
     let mut value = count as f64;

@@ -1,10 +1,11 @@
-//! Plain text: as editors and shells save it, and in lines of a given width.
+//! Text decoding and line wrapping.
 
 use std::borrow::Cow;
 
 const MARK: char = '\u{feff}';
 
-/// The same text as UTF-8 without a byte-order mark. What has no mark, or is not what its mark says, stays as it is.
+/// Converts text with a byte-order mark to UTF-8 without one. Input that has no mark or fails to decode is returned
+/// unchanged.
 pub fn plain(bytes: &[u8]) -> Cow<'_, [u8]> {
     let wide = match bytes {
         [0xef, 0xbb, 0xbf, rest @ ..] => return Cow::Borrowed(rest),
@@ -26,7 +27,7 @@ pub fn width(text: &str) -> usize {
     console::measure_text_width(text)
 }
 
-/// Lines of at most `room` columns, broken at spaces only.
+/// Wraps text at spaces to `max_width` columns.
 pub fn fill(text: &str, room: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split(' ').filter(|word| !word.is_empty()) {

@@ -1,8 +1,7 @@
-//! YAML files read with positions: every mistake is reported with file, line, column and a hint.
+//! YAML parsing with diagnostics that have a file, line, column and hint.
 //!
-//! Two readers work together. The event walk ([`Positions`]) knows the position of each key and value and finds mistakes that a typed
-//! reader cannot see; the typed reader ([`parse`]) makes the values. The input may be anything: it never panics, and the event walk refuses
-//! what aliases would make too large.
+//! There are two passes. [`Positions`] records the span of each key and value, finds errors that serde misses, and
+//! limits alias expansion. [`parse`] then deserializes the values. Neither panics on any input.
 
 use serde::de::DeserializeOwned;
 
@@ -17,7 +16,8 @@ pub use diagnostic::{Diagnostic, MOST_MISTAKES, SourceFile, render};
 pub use positions::Positions;
 pub use typed::parse;
 
-/// Reads a document without reporting duplicate keys, of which the last counts; for readers that report them from [`Positions`].
+/// Deserializes without checking for duplicate keys, so the last one wins. Callers report duplicates through
+/// [`Positions`].
 pub fn parse_unchecked<T: DeserializeOwned>(source: &SourceFile) -> Option<T> {
     serde_yaml::from_str(&source.text).ok()
 }

@@ -1,11 +1,11 @@
-//! Parsed expressions by their text: one plan is built several times from the same texts.
+//! A cache of parsed expressions. Each plan is built several times from the same source text.
 
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
 
 use super::ExprError;
 
-/// More texts than all runbooks together have; beyond it everything is forgotten.
+/// The cache is cleared at this size, which is more than all runbooks need together.
 const MOST: usize = 10_000;
 
 /// Clones of `T` must be cheap.
@@ -16,7 +16,7 @@ impl<T: Clone> Memory<T> {
         Self(RwLock::new(BTreeMap::new()))
     }
 
-    /// The cached result for the text, made on first use. Mistakes are not cached.
+    /// Returns the cached value, or calls `make`. Errors are not cached.
     pub(super) fn or_make(&self, text: &str, make: impl FnOnce() -> Result<T, ExprError>) -> Result<T, ExprError> {
         if let Some(known) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(text) {
             return Ok(known.clone());

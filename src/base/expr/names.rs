@@ -1,4 +1,4 @@
-//! The names that an expression may use, and a look at which ones it does.
+//! Tokenizes expressions and validates their function, filter and test names.
 
 use std::ops::Range;
 
@@ -36,7 +36,7 @@ pub(super) fn check(text: &str) -> Result<(), ExprError> {
     Ok(())
 }
 
-/// Words after which a parenthesis calls nothing.
+/// Keywords that can precede `(` without being a function call.
 const OPERATORS: &[&str] = &["and", "or", "not", "in", "is", "if", "else"];
 
 fn known(
@@ -69,7 +69,8 @@ pub(super) fn closing(text: &str) -> Option<usize> {
     None
 }
 
-/// An expression that reads the same names, with an index in the place of each slice: `a[1:n]` becomes `a[1 or n]`. `None`: it has no slice.
+/// Rewrites each slice as an index with the same variables: `a[1:n]` becomes `a[1 or n]`. Returns `None` if there is no
+/// slice.
 pub(super) fn without_slices(text: &str) -> Option<String> {
     let tokens = tokens(text);
     let word = |place: usize| tokens.get(place).map_or("", |range| &text[range.clone()]);
@@ -90,7 +91,7 @@ pub(super) fn without_slices(text: &str) -> Option<String> {
     (done > 0).then(|| whole + &text[done..])
 }
 
-/// The position of each word, string and mark of an expression.
+/// Returns the span of each identifier, literal and punctuation character.
 fn tokens(text: &str) -> Vec<Range<usize>> {
     let mut found = Vec::new();
     let mut letters = text.char_indices().peekable();

@@ -1,4 +1,4 @@
-//! A mistake in a file with its place, printed in rustc's style.
+//! Errors with source locations, rendered in the style of rustc.
 
 use std::fmt;
 use std::ops::Range;
@@ -10,22 +10,20 @@ use crate::base::files::{LONGEST_TEXT, read_start};
 use crate::base::printable::{harmless, one_line, own_colours};
 use crate::base::text::plain;
 
-/// The most mistakes that are shown for one file.
+/// The maximum number of errors shown per file.
 pub const MOST_MISTAKES: usize = 20;
 
 /// A file's text and the name to show for it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SourceFile {
-    /// The path, or what else the user knows the text by.
+    /// The path or another display name.
     pub name: String,
-    /// The whole text.
     pub text: String,
     /// The byte at which each line after the first begins.
     line_starts: Vec<usize>,
 }
 
 impl SourceFile {
-    /// A source of known text.
     pub fn new(name: impl Into<String>, text: impl Into<String>) -> Self {
         let text = text.into();
         let line_starts = text.match_indices('\n').map(|(feed, _)| feed + 1).collect();
@@ -37,7 +35,7 @@ impl SourceFile {
         read_start(path, LONGEST_TEXT + 1)
     }
 
-    /// A source of bytes that should be text: UTF-8, or what their byte-order mark says.
+    /// Decodes a file as UTF-8, or as UTF-16 if it has that byte-order mark.
     pub fn from_bytes(name: &str, bytes: &[u8]) -> Result<Self, Box<Diagnostic>> {
         if bytes.len() as u64 > LONGEST_TEXT {
             let empty = Self::new(name, "");
@@ -87,7 +85,7 @@ impl SourceFile {
     }
 }
 
-/// One mistake in a file.
+/// An error at a position in a file.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, serde::Serialize)]
 pub struct Diagnostic {
     /// The source's name.
@@ -96,23 +94,22 @@ pub struct Diagnostic {
     pub line: usize,
     /// From 1, in characters.
     pub column: usize,
-    /// The bytes of the source that it is about.
+    /// The byte range in the source.
     #[serde(skip)]
     pub span: Range<usize>,
-    /// The mistake.
     pub message: String,
     /// The suggested correction.
     pub hint: Option<String>,
     /// The hint only lists the valid names, so a more specific hint may replace it.
     #[serde(skip)]
     pub hint_is_generic: bool,
-    /// Words for the caret.
+    /// The text shown next to the caret.
     #[serde(skip)]
     pub label: Option<String>,
 }
 
 impl Diagnostic {
-    /// A mistake in the bytes of `span`, which is cut to the source.
+    /// Creates an error at `span`, which is clamped to the source.
     pub fn at(source: &SourceFile, span: Range<usize>, message: impl Into<String>) -> Self {
         let start = source.text.floor_char_boundary(span.start);
         let end = source.text.floor_char_boundary(span.end.max(start));
@@ -129,14 +126,14 @@ impl Diagnostic {
         }
     }
 
-    /// Adds what to do instead.
+    /// Sets the suggested correction.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
         self
     }
 
-    /// Adds words for the caret.
+    /// Sets the text shown next to the caret.
     #[must_use]
     pub fn label(mut self, label: impl Into<String>) -> Self {
         self.label = Some(label.into());
@@ -154,7 +151,7 @@ impl fmt::Display for Diagnostic {
     }
 }
 
-/// All mistakes as text for a person: place, the line, a caret, a hint. Of lines longer than `columns` the part around the mistake.
+/// Renders diagnostics with source snippets. Lines wider than `columns` are trimmed around the error.
 pub fn render(found: &[Diagnostic], source: &SourceFile, colour: bool, columns: Option<usize>) -> String {
     let renderer = if colour { Renderer::styled() } else { Renderer::plain() };
     let renderer = renderer.term_width(columns.unwrap_or(DEFAULT_TERM_WIDTH));
@@ -166,8 +163,8 @@ pub fn render(found: &[Diagnostic], source: &SourceFile, colour: bool, columns: 
     own_colours(&texts.join("\n\n"))
 }
 
-/// The text with the same length in bytes, with stars in the places of passwords: after `password:`, after the colon of a user's name, and
-/// before the `@` of a URL. It may be invalid YAML.
+/// Replaces passwords with asterisks, preserving byte offsets. This covers `password:` values, `user: name:password`
+/// and credentials in URLs. The input need not be valid YAML.
 fn without_secrets(text: &str) -> String {
     let mut hidden: Vec<Range<usize>> = Vec::new();
     let mut start = 0;
@@ -200,7 +197,7 @@ fn without_secrets(text: &str) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// The places in a line at which the values of `password` and `user` begin. The keys may be in quotes.
+/// Returns the offsets of the `password` and `user` values in a line. The keys may be quoted.
 fn values(line: &str) -> Vec<(&'static str, usize)> {
     let mut found = Vec::new();
     for key in ["password", "user"] {
@@ -220,7 +217,7 @@ fn render_one(one: &Diagnostic, source: &SourceFile, renderer: &Renderer) -> Str
     let start = source.text.floor_char_boundary(one.span.start);
     let end = source.text.floor_char_boundary(one.span.end).max(start);
     let mark = AnnotationKind::Primary.span(start..end).label(one.label.as_deref());
-    // The text is made harmless by the renderer, the name of its file is not.
+    // The renderer escapes the source text, but not the file name.
     let snippet = Snippet::source(source.text.as_str()).path(one_line(&one.file)).annotation(mark);
     let mut report = Level::ERROR.primary_title(harmless(&one.message)).element(snippet);
     if let Some(hint) = &one.hint {

@@ -1,6 +1,7 @@
-//! Edits of a YAML document that leave every other byte, comments among them, as it is.
+//! YAML edits that preserve formatting and comments.
 //!
-//! Each edit is read back before it counts. `None`: it would not give exactly the wanted change, so the document is not as simple as it looks.
+//! Each edit is verified by parsing the result. The functions return `None` if they cannot make exactly the requested
+//! change.
 
 use std::ops::Range;
 
@@ -9,19 +10,19 @@ use serde_json::Value;
 use super::diagnostic::SourceFile;
 use super::positions::{Positions, escape};
 
-/// The JSON pointer of these steps.
+/// Builds a JSON pointer from path segments.
 pub fn pointer<'s>(steps: impl IntoIterator<Item = &'s str>) -> String {
     steps.into_iter().map(|step| format!("/{}", escape(step))).collect()
 }
 
-/// The line of a key, or of an item of a list, from 1 on.
+/// The 1-based line number of a key or list item.
 pub fn line_of(text: &str, pointer: &str) -> Option<usize> {
     let positions = positions(text)?;
     let place = positions.key(pointer).or_else(|| positions.value(pointer))?;
     Some(text.get(..place.start)?.matches('\n').count() + 1)
 }
 
-/// The document with this text as a value, in the quotes of the old one. A missing key is added, at the top level or one level below.
+/// Sets a string value, keeping the existing quoting style. A missing key is added if it is at most two levels deep.
 pub fn set(text: &str, pointer: &str, value: &str) -> Option<String> {
     replace(text, pointer, value.into(), |old| spellings(value, old))
 }
@@ -105,7 +106,7 @@ pub fn add_entry(text: &str, mapping: &str, key: &str, inner: Option<&str>, body
     proved(text, &(end..end), [entry.clone()], &wanted).or_else(|| proved(text, &(start..start), [entry], &wanted))
 }
 
-/// The document with one more item behind this one.
+/// Inserts a list item after the one at `pointer`.
 pub fn add_behind(text: &str, pointer: &str, value: &str) -> Option<String> {
     let mut wanted = read(text)?;
     let (list, index) = pointer.rsplit_once('/')?;
@@ -126,7 +127,7 @@ pub fn add_behind(text: &str, pointer: &str, value: &str) -> Option<String> {
     proved(text, &(line.end..line.end), spellings.map(|value| format!("{begin}{lead}{value}\n")), &wanted)
 }
 
-/// The document with the line of an entry or item made a comment.
+/// Comments out the line of an entry or list item.
 pub fn comment_out(text: &str, pointer: &str) -> Option<String> {
     let Some(wanted) = without(text, pointer)? else {
         return Some(text.to_owned());
@@ -137,7 +138,7 @@ pub fn comment_out(text: &str, pointer: &str) -> Option<String> {
     proved(text, &(begin..begin), ["# ".to_owned()], &wanted)
 }
 
-/// The document without an entry or item: without its lines, or, between brackets, without it and its comma.
+/// Removes an entry or list item, along with its lines in block style or its comma in flow style.
 pub fn remove(text: &str, pointer: &str) -> Option<String> {
     let Some(wanted) = without(text, pointer)? else {
         return Some(text.to_owned());
@@ -162,7 +163,7 @@ fn positions(text: &str) -> Option<Positions> {
     Positions::of(&SourceFile::new("", text)).ok()
 }
 
-/// The content of the document without an entry or item; `Some(None)`: it has none there.
+/// Parses the document and drops the value at `pointer`. Returns `Some(None)` if there is no such value.
 #[expect(clippy::option_option, reason = "absent and unreadable are told apart")]
 fn without(text: &str, pointer: &str) -> Option<Option<Value>> {
     let mut document = read(text)?;
@@ -182,7 +183,7 @@ fn unescape(step: &str) -> String {
     step.replace("~1", "/").replace("~0", "~")
 }
 
-/// The place of a value on one line. That of a missing one is behind the colon.
+/// The span of a single-line value. An omitted value has an empty span after the colon.
 fn scalar(text: &str, pointer: &str) -> Option<Range<usize>> {
     let positions = positions(text)?;
     let value = positions.value(pointer)?;
@@ -194,11 +195,11 @@ fn scalar(text: &str, pointer: &str) -> Option<Range<usize>> {
     (!text.get(value.clone())?.contains('\n')).then_some(value)
 }
 
-/// The place of an entry with its key, or of an item.
+/// The span of a list item, or of a mapping entry including its key.
 fn whole(positions: &Positions, text: &str, pointer: &str) -> Option<Range<usize>> {
     let value = positions.value(pointer)?;
     let key = positions.key(pointer).unwrap_or_else(|| value.clone());
-    // The parser finds a missing value behind the blanks that follow the key.
+    // The parser places an omitted value after the whitespace that follows its key.
     let length = text.get(key.start..value.end.max(key.end))?.trim_end().len();
     Some(key.start..key.start + length)
 }
@@ -208,14 +209,15 @@ fn is_in_brackets(text: &str, pointer: &str) -> Option<bool> {
     Some(text.get(place)?.starts_with(['[', '{']))
 }
 
-/// The whole lines of a place, with the end of the last one.
+/// Extends a span to full lines, including the final newline.
 fn lines(text: &str, place: &Range<usize>) -> Range<usize> {
     let start = text[..place.start].rfind('\n').map_or(0, |end| end + 1);
     let end = text[place.end..].find('\n').map_or(text.len(), |end| place.end + end + 1);
     start..end
 }
 
-/// How a text can be written, the best way first: like the old one. A lone word gets quotes, because other readers take `no` and `y` for booleans.
+/// The possible YAML forms of `value`, with the style of `old` first. A bare word is quoted, because other parsers read
+/// `no` and `y` as booleans.
 fn spellings(value: &str, old: &str) -> Vec<String> {
     let single = format!("'{}'", value.replace('\'', "''"));
     let double = Value::from(value).to_string();
@@ -226,7 +228,7 @@ fn spellings(value: &str, old: &str) -> Vec<String> {
     }
 }
 
-/// The text with the first of these parts in this place that gives the wanted content.
+/// Replaces `span` with the first of `parts` that makes the document parse to `wanted`.
 fn proved(text: &str, place: &Range<usize>, parts: impl IntoIterator<Item = String>, wanted: &Value) -> Option<String> {
     parts.into_iter().find_map(|part| {
         let mut changed = text.to_owned();

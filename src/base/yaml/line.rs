@@ -1,4 +1,4 @@
-//! Values of the inventory on one line, for commands that write or suggest lines.
+//! Formats values as single-line YAML, for commands that write or suggest inventory entries.
 
 use serde_json::Value;
 
@@ -18,7 +18,7 @@ pub(crate) fn on_one_line(value: &Value) -> String {
 /// The text, in quotes if YAML would otherwise read something else.
 pub(crate) fn scalar(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./:@".contains(letter);
-    // Older readers take these for booleans.
+    // YAML 1.1 parsers read these as booleans.
     let is_word = matches!(text.to_ascii_lowercase().as_str(), "yes" | "no" | "on" | "off" | "y" | "n");
     let is_read_back = || serde_yaml::from_str::<Value>(text).is_ok_and(|read| read == text);
     if !is_word && !text.ends_with(':') && text.chars().all(is_plain) && is_read_back() {

@@ -1,5 +1,5 @@
-//! Letters that look like spaces, quotes or nothing. Word processors, chats and web pages put them into what is copied from there, and YAML
-//! takes them for a part of the text.
+//! Detects invisible characters and typographic quotes. They come with text pasted from documents, chats and web pages,
+//! and YAML treats them as content.
 
 use std::ops::Range;
 
@@ -16,7 +16,7 @@ fn unseen(letter: char) -> Option<&'static str> {
     }
 }
 
-/// The first such character of the scalar that reads `text` at `place`. One that is written as an escape is intended.
+/// Reports the first lookalike character in a scalar. Escaped characters are intentional and are ignored.
 pub(super) fn in_scalar(source: &SourceFile, text: &str, place: Range<usize>, is_plain: bool) -> Option<Diagnostic> {
     let first = text.chars().next().filter(|first| is_plain && "“”„‘’‚«»".contains(*first));
     if let Some(quote) = first {
@@ -31,7 +31,7 @@ pub(super) fn in_scalar(source: &SourceFile, text: &str, place: Range<usize>, is
     at(source, place.start + raw.find(letter)?)
 }
 
-/// The first one in these lines, outside of comments: why they are no YAML.
+/// Reports the first invisible character outside comments, as the likely cause of a syntax error.
 pub(super) fn in_lines(source: &SourceFile, lines: Range<usize>) -> Option<Diagnostic> {
     let mut start = lines.start;
     for line in source.part(lines).split_inclusive('\n') {

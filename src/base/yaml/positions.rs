@@ -12,7 +12,7 @@ use super::lookalike;
 const DEEPEST: usize = 64;
 /// The maximum size of a document with its aliases expanded, in bytes.
 const LARGEST: usize = 32 << 20;
-/// The bytes that each key and value counts for, besides its text and its path.
+/// The estimated bytes per key or value, in addition to its text and path.
 const OVERHEAD: usize = 64;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -21,7 +21,7 @@ struct ValuePlace {
     value: Range<usize>,
 }
 
-/// The places of all keys and values, by JSON pointer (`/hosts/etcd-1/ssh`; the root is empty).
+/// The spans of all keys and values by JSON pointer, such as `/hosts/etcd-1/ssh`. The root pointer is empty.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Positions {
     places: BTreeMap<String, ValuePlace>,
@@ -30,13 +30,12 @@ pub struct Positions {
 }
 
 impl Positions {
-    /// Walks over the source. The error is the first thing that is no YAML, or that no file of
-    /// ours may be: empty, several documents, too deep.
+    /// Fails if the source is invalid YAML, empty, too deep or too large, or has several documents.
     pub fn of(source: &SourceFile) -> Result<Self, Box<Diagnostic>> {
         EventWalk::new(source).run()
     }
 
-    /// Mistakes that a typed reader misses: duplicate keys in one mapping, and letters that look like others.
+    /// Errors that serde misses: duplicate keys and lookalike characters.
     pub fn unseen(&self) -> &[Diagnostic] {
         &self.unseen
     }
@@ -50,12 +49,12 @@ impl Positions {
         self.places.get(pointer)?.key.clone()
     }
 
-    /// The value's place.
+    /// The span of the value.
     pub fn value(&self, pointer: &str) -> Option<Range<usize>> {
         Some(self.places.get(pointer)?.value.clone())
     }
 
-    /// The position of the value or, if the pointer names nothing, of the nearest key around it.
+    /// The span of the value or, if it does not exist, of its nearest ancestor's key.
     pub fn nearest(&self, pointer: &str) -> Range<usize> {
         if let Some(value) = self.value(pointer) {
             return value;
@@ -80,12 +79,12 @@ impl Positions {
     }
 }
 
-/// One step of a JSON pointer, escaped.
+/// Escapes one segment of a JSON pointer.
 pub(super) fn escape(step: &str) -> String {
     step.replace('~', "~0").replace('/', "~1")
 }
 
-/// A mapping or sequence that has begun.
+/// A mapping or sequence that is still being parsed.
 struct OpenCollection {
     pointer: String,
     key: Option<Range<usize>>,
@@ -94,7 +93,7 @@ struct OpenCollection {
     index: Option<usize>,
     /// The key that waits for its value.
     pending: Option<(String, Range<usize>)>,
-    /// It belongs to a key that appears twice: that was reported, and all keys in it are known, too.
+    /// This is the value of a duplicate key, so its own keys are not reported as duplicates again.
     again: bool,
     /// Its anchor, and the size of the document before it.
     anchor: (usize, usize),
@@ -113,7 +112,7 @@ struct EventWalk<'a> {
     bytes: Vec<usize>,
     open: Vec<OpenCollection>,
     found: Positions,
-    /// The end of the last scalar or mark: the true end of block collections.
+    /// The end of the last scalar or bracket. A block collection ends here.
     last_end: usize,
     /// The expanded size of the document so far, and of each anchored value.
     size: usize,
@@ -161,7 +160,7 @@ impl<'a> EventWalk<'a> {
                     let is_plain = style == ScalarStyle::Plain;
                     let odd = lookalike::in_scalar(self.source, &text, whole, is_plain);
                     self.found.unseen.extend(odd);
-                    // The parser counts comments behind the closing quote as well.
+                    // The parser's span includes comments after the closing quote.
                     let length = quoted_length(self.source.part(range.clone())).unwrap_or(range.len());
                     self.scalar(&text, style, range.start..range.start + length)?;
                 }
@@ -235,7 +234,7 @@ impl<'a> EventWalk<'a> {
     fn leaf(&mut self, range: Range<usize>) {
         self.last_end = range.end;
         if let Some(top) = self.open.last_mut().filter(|top| top.expects_key()) {
-            // An alias as a key: kept by its text, so that its value is not taken for a key.
+            // Record an alias in key position as a key, so that its value is not mistaken for one.
             let text = self.source.part(range.clone()).to_owned();
             top.pending = Some((text, range));
             return;
@@ -270,7 +269,7 @@ impl<'a> EventWalk<'a> {
     }
 
     fn end(&mut self, range: Range<usize>) {
-        // Flow collections end with their bracket, which the range may begin with; block ones with their last value.
+        // A flow collection ends at its closing bracket, and a block collection at its last value.
         let closed = self.source.part(range.clone()).starts_with(['}', ']']);
         let end = if closed { range.start + 1 } else { self.last_end };
         self.last_end = end;
@@ -280,7 +279,7 @@ impl<'a> EventWalk<'a> {
         }
     }
 
-    /// The parent of the next value.
+    /// Advances to the next value and returns its pointer and key span.
     fn place(&mut self) -> (String, Option<Range<usize>>) {
         let Some(top) = self.open.last_mut() else {
             return (String::new(), None);
@@ -297,7 +296,7 @@ impl<'a> EventWalk<'a> {
     }
 
     fn record(&mut self, pointer: String, key: Option<Range<usize>>, value: Range<usize>) {
-        // Of a key that appears twice the first place is kept.
+        // For duplicate keys, the first span wins.
         self.found.places.entry(pointer).or_insert(ValuePlace { key, value });
     }
 
@@ -317,7 +316,7 @@ impl<'a> EventWalk<'a> {
     }
 }
 
-/// The length of a text in quotes; `None`: it does not begin with one, or never ends.
+/// The length of the leading quoted string, or `None` if there is none or it is unterminated.
 fn quoted_length(text: &str) -> Option<usize> {
     let quote = text.chars().next().filter(|first| matches!(first, '"' | '\''))?;
     let mut letters = text.char_indices().skip(1).peekable();
@@ -334,7 +333,7 @@ fn quoted_length(text: &str) -> Option<usize> {
     None
 }
 
-/// Something that is no YAML. Tabs, the usual cause, are named.
+/// Builds the diagnostic for a syntax error, with hints for common causes such as tabs.
 pub(super) fn syntax_error(source: &SourceFile, at: usize, info: &str) -> Diagnostic {
     if let Some(tab) = tab_in_indentation(source, at) {
         return Diagnostic::at(source, tab..tab + 1, "a tab is used for indentation; YAML needs spaces")

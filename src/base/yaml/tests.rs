@@ -81,7 +81,7 @@ fn duplicate_keys_are_told_in_structures_and_in_maps() {
     assert_eq!((found[0].line, found[0].column), (4, 3));
     assert!(found[0].hint.as_ref().unwrap().contains("line 3"));
     assert_eq!(found[1].message, "the key `title` appears twice");
-    // A block that was copied is one mistake, not one for each of its keys.
+    // A duplicated block is reported once, not once per key.
     let found = problems("title: a\nnames: {x: 1, y: 2}\nnames: {x: 1, y: 2}\n");
     let told: Vec<&str> = found.iter().map(|one| one.message.as_str()).collect();
     assert_eq!(told, ["the key `names` appears twice"]);
@@ -108,7 +108,7 @@ fn a_tab_is_named() {
     assert_eq!(file.title, "a\n\tb\n");
 }
 
-/// Copied from a document or a chat, they would be a part of a name, a path or a command.
+/// Pasted lookalike characters would silently become part of a name, path or command.
 #[test]
 fn what_looks_like_a_space_or_a_quote_is_named() {
     for (text, message, part) in [

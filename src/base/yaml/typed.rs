@@ -1,4 +1,4 @@
-//! The typed reader: serde's errors made into diagnostics.
+//! Deserializes YAML and converts serde errors to diagnostics.
 
 use std::ops::Range;
 
@@ -8,14 +8,14 @@ use super::diagnostic::{Diagnostic, MOST_MISTAKES, SourceFile};
 use super::positions::{Positions, syntax_error};
 use crate::base::nearest::nearest;
 
-/// Reads the one document of a source into a type. The types deny unknown fields.
+/// Deserializes a single YAML document. `T` is expected to deny unknown fields.
 ///
 /// Reports as many separate problems at once as possible.
 pub fn parse<T: DeserializeOwned>(source: &SourceFile) -> Result<T, Vec<Diagnostic>> {
     let positions = Positions::of(source).map_err(|found| vec![*found])?;
     let mut found = positions.unseen().to_vec();
-    // Serde stops at the first mistake. An unknown field is blanked out, which keeps every other
-    // place as it is, and the rest is read again.
+    // Serde stops at the first error. To find more, overwrite an unknown field with spaces, which preserves all
+    // offsets, and parse again.
     let mut text = source.text.clone();
     while found.len() < MOST_MISTAKES {
         let error = match serde_yaml::from_str::<T>(&text) {
@@ -74,7 +74,6 @@ fn diagnose(error: &serde_yaml::Error, source: &SourceFile, positions: &Position
     found
 }
 
-/// serde's words, in ours.
 fn plain(message: &str) -> String {
     if let Some(rest) = message.strip_prefix("unknown field ") {
         let name = rest.split(',').next().unwrap_or(rest);
@@ -97,7 +96,7 @@ fn split_path(message: &str) -> (&str, &str) {
     }
 }
 
-/// The wrong name and the right ones in serde's "unknown field, expected one of".
+/// Extracts the unknown name and the valid names from serde's "unknown field, expected one of".
 fn expected_names(message: &str) -> Option<(&str, Vec<&str>)> {
     let rest = message.strip_prefix("unknown field ").or_else(|| message.strip_prefix("unknown variant "))?;
     let names: Vec<&str> = rest.split('`').skip(1).step_by(2).collect();
@@ -110,7 +109,7 @@ fn first_line(source: &SourceFile, byte: usize) -> Range<usize> {
     byte..byte + line.unwrap_or_default().trim_end().len()
 }
 
-/// Replaces an unknown key and its value by spaces. False if this is impossible, or if the mistake is of another kind.
+/// Overwrites an unknown key and its value with spaces. Returns false if that fails or the error is of another kind.
 fn blank(
     error: &serde_yaml::Error,
     one: &Diagnostic,
