@@ -24,7 +24,7 @@ impl<T> Deferred<T> {
         }
     }
 
-    /// The noun with the value or its future source, for plans: `backup b-1`, `the new backup`.
+    /// Describes the value in a plan: `backup b-1` if it is known, or `the new backup` if not.
     pub fn named(&self, noun: &str) -> String
     where
         T: std::fmt::Display,
@@ -55,7 +55,7 @@ impl<T: std::fmt::Display> std::fmt::Display for Deferred<T> {
     }
 }
 
-/// One slot of a deferred text.
+/// A placeholder for an output field of an earlier step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Slot {
     pub step: String,
@@ -65,7 +65,7 @@ pub struct Slot {
 }
 
 impl Slot {
-    /// Its form in the text.
+    /// Formats the slot as `${{ step@host#field }}`.
     pub fn text(&self) -> String {
         let host = self.host.as_ref().map(|host| format!("@{host}")).unwrap_or_default();
         format!("${{{{ {}{host}#{} }}}}", self.step, self.field)
@@ -81,7 +81,7 @@ impl Slot {
     }
 }
 
-/// The slots of a deferred text, and as `Err` the literal pieces between them.
+/// Splits text into slots (`Ok`) and literal pieces (`Err`).
 fn pieces(text: &str) -> Vec<Result<Slot, String>> {
     let mut found = Vec::new();
     let mut rest = text;

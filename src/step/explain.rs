@@ -1,4 +1,5 @@
-//! Explains why a member does not work. This file reads its unit and the log of its last start. [`Case`] adds the recent logs of its peers.
+//! Explains why a member is unhealthy, from its unit and the log of its last start. A [`Sign`] is a known log message
+//! pattern. [`Investigation`] also uses the recent logs of the member's peers.
 
 mod case;
 mod line;
@@ -32,7 +33,7 @@ pub struct Explanation {
     pub evidence: Option<String>,
 }
 
-/// Lines that systemd logs for every unit, whatever the reason for its end.
+/// Lines that systemd logs for any failed unit, regardless of the cause.
 const GENERIC_LINES: &[&str] = &[
     "Failed to start ",
     "Main process exited, ",
@@ -41,7 +42,7 @@ const GENERIC_LINES: &[&str] = &[
     "Start request repeated too quickly",
 ];
 
-/// The newest log line with a known sign that still applies, and the sign.
+/// Finds the newest log line that matches a known pattern and is still relevant.
 fn known_sign(service: &ServiceSeen) -> Option<(&'static Sign, &str)> {
     let is_starting = service.active == "activating";
     let is_alive = service.is_active() && service.main_pid.is_some() && !service.has_just_crashed();
@@ -66,12 +67,12 @@ fn known_sign(service: &ServiceSeen) -> Option<(&'static Sign, &str)> {
     })
 }
 
-/// Whether the log names a fault that does not by itself keep a recovery from using the host.
+/// Whether the log shows a known fault that still allows recovery from this host.
 pub fn logs_recoverable_fault(service: &ServiceSeen) -> bool {
     known_sign(service).is_some_and(|(sign, _)| !sign.rules_out_host)
 }
 
-/// The explanation that a sign in this line gives.
+/// Builds the explanation for a log line that matched `sign`.
 fn from_sign(sign: &Sign, line: &str, service: &ServiceSeen, is_new: bool) -> Explanation {
     let (text, hint) = match sign.reason {
         // The host has a member with a new ID, but etcd runs with the old ID from its data directory or from initial-cluster.
@@ -132,12 +133,12 @@ fn find_oom_kill(service: &ServiceSeen) -> Option<Explanation> {
     Some(because(Reason::CannotStart, text, hint))
 }
 
-/// How etcd ended: its exit status, its last message, and the meaning if known.
+/// Describes etcd's exit status, its last log message, and the cause if known.
 pub fn how_it_ended(service: &ServiceSeen, host: &str) -> String {
     ending(service).replace(HOST, &quote(host))
 }
 
-/// [`how_it_ended`], with `{host}` as a placeholder.
+/// Like [`describe_exit`], with `{host}` as a placeholder.
 fn ending(service: &ServiceSeen) -> String {
     let mut status = service.exit_status.map_or_else(String::new, |status| format!(" with status {status}"));
     if service.hit_start_limit() {
@@ -162,7 +163,7 @@ fn ending(service: &ServiceSeen) -> String {
     }
 }
 
-/// Whether etcd has finished its start, and now only the kernel accepts its connections.
+/// Whether etcd is running and its port accepts connections, but it does not respond.
 pub fn hangs(seen: &MemberSeen, service: &ServiceSeen) -> bool {
     seen.symptom() == Some(Symptom::Silent) && service.active == "active" && service.main_pid.is_some()
 }

@@ -14,11 +14,12 @@ pub struct ActionKind {
     pub on_hosts: bool,
     /// Allowed under `hold:`.
     pub holds: bool,
-    /// Changes nothing but the library on the bastion.
+    /// Changes only the backup store.
     pub in_library: bool,
     /// It starts an existing member: its data and settings are checked before, and the member list afterwards.
     pub starts_member: bool,
-    /// The change that findings can forbid. Every action that takes a member down is a `Change::Stop` without this.
+    /// The kind of change, which health findings can block. Actions that take a member down count as `Change::Stop`
+    /// automatically.
     pub change: Option<Change>,
     pub schema: fn() -> Schema,
     /// The fields of its output, for expressions.
@@ -77,7 +78,7 @@ impl ActionKind {
         Self { change: Some(change), ..self }
     }
 
-    /// What it does, and what an author must know.
+    /// The description for the runbook reference.
     pub fn doc(&self) -> String {
         description(&(self.schema)())
     }
@@ -88,7 +89,7 @@ pub(crate) fn description(schema: &Schema) -> String {
     schema.get("description").and_then(Value::as_str).unwrap_or_default().replace('\n', " ")
 }
 
-/// An action or condition with these parameters.
+/// Deserializes the parameters of an action or condition.
 pub(crate) fn build<T: DeserializeOwned + JsonSchema>(given: &Value) -> Result<T, String> {
     let with = if given.is_null() { Value::Object(serde_json::Map::new()) } else { given.clone() };
     let built = serde_json::from_value(with).or_else(|error| {
@@ -103,7 +104,8 @@ pub(crate) fn build<T: DeserializeOwned + JsonSchema>(given: &Value) -> Result<T
     })
 }
 
-/// Makes texts of numbers and truth values where only a text fits: expressions give what they compute, such as a quota in bytes.
+/// Converts numbers and booleans to strings where the schema requires a string. An expression may yield a number, such
+/// as a quota in bytes.
 fn to_texts(value: &mut Value, schema: &Value, root: &Value) {
     let target = schema.get("$ref").and_then(Value::as_str).and_then(|to| root.pointer(to.trim_start_matches('#')));
     let schema = target.unwrap_or(schema);

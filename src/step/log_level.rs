@@ -24,7 +24,7 @@ pub(crate) fn log<'s>(site: &Site<'_>, seen: &'s Observations) -> Answered<'s, L
     seen.ask(site.host_name(), query())
 }
 
-/// The query for these lines.
+/// The query for log lines about level changes.
 pub(crate) fn query() -> op::Log {
     op::Log { since: None, lines: LOG_LINES, contains: Some(PROOF.to_owned()) }
 }

@@ -43,7 +43,7 @@ pub struct Majority {
     voters: Vec<Voter>,
     comparison: Comparison,
     has_alarm: bool,
-    /// `Some` after a loss: the sides of which the backup store has no backup.
+    /// The groups of members whose data has no backup. `None` unless the cluster has lost data.
     unsaved: Option<Vec<Side>>,
 }
 
@@ -104,7 +104,8 @@ impl Majority {
         ids.filter(|id| self.exists() && self.excludes(*id)).collect()
     }
 
-    /// A member of the majority stays as long as any voter is outside it. After a loss, the other sides stay until all are saved.
+    /// Refuses to remove a majority member while any voter is outside the majority. After data loss, refuses to remove
+    /// any voter until every side has a backup.
     pub fn check_removal(&self, id: Id) -> Result<(), DataRisk> {
         let Some(voter) = self.voter(id).filter(|_| self.is_disputed()) else {
             return Ok(());

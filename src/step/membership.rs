@@ -11,8 +11,8 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::op::{Call, CallError, EtcdOp, Observations, To};
 
-/// Longer than etcd's own timeout for a proposal, which is 5 s plus two elections of 1 s. Until then, a change whose answer was lost may
-/// still take effect.
+/// How long a change may still take effect after its response was lost. This exceeds etcd's proposal timeout of 5 s
+/// plus two elections of 1 s.
 pub(crate) const PROPOSAL_TIMEOUT: Span = Span::seconds(8);
 
 /// After a permanent loss of quorum, no member will ever report the list again.
@@ -37,7 +37,7 @@ pub(crate) fn through_leader(site: &Site<'_>, seen: &Observations, op: EtcdOp) -
     Some(site.call(To::Etcd { endpoint: through.endpoint.clone(), op }))
 }
 
-/// The same call for a person to make: with all endpoints, because the first one may be down.
+/// The call as shown by `--manual`. It lists all endpoints, because the first may be down.
 pub(crate) fn by_hand(site: &Site<'_>, op: EtcdOp) -> Vec<Call> {
     let endpoint = match site.cluster.endpoints.as_slice() {
         [] => "ENDPOINTS".to_owned(),
@@ -46,7 +46,7 @@ pub(crate) fn by_hand(site: &Site<'_>, op: EtcdOp) -> Vec<Call> {
     vec![site.call(To::Etcd { endpoint, op })]
 }
 
-/// What is known of a member that was added and has never started, and what to type about it.
+/// Returns a message and a hint for a member that was added but never started.
 pub fn never_started(id: Id, host: Option<&str>) -> (String, String) {
     let out = format!("or remove it: etcdops remove-member {id}");
     match host {
@@ -207,12 +207,12 @@ pub(crate) mod tests {
         });
     }
 
-    /// Observations that give these answers to these looks, one by one.
+    /// Pairs each query with the response at the same index.
     pub(crate) fn answering(looks: Vec<Look>, answers: &[Observation]) -> Observations {
         looks.into_iter().zip(answers.iter().cloned()).collect()
     }
 
-    /// An action with a list of answers, in the order in which its probe asks.
+    /// Runs an action against canned responses, given in the order of its probe's queries.
     pub(crate) trait WithAnswers: Action {
         fn asks(&self, site: &Site<'_>) -> Vec<Look> {
             Observations::wanted(|seen| self.probe(site, None, seen))

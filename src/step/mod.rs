@@ -44,7 +44,7 @@ pub use output::{Output, OutputType, SAYS};
 pub enum Risk {
     Look,
     Change,
-    /// Data, quorum or a member is at stake: asked on its own.
+    /// May lose data, quorum or a member. Requires a separate confirmation.
     Destroy,
 }
 
@@ -63,7 +63,7 @@ pub struct Site<'a> {
     pub timeout: Span,
     /// The number of calls started for this step and host since its hold was last released.
     pub attempts: u32,
-    /// The number of the last call within the whole run, by which it is found on its host.
+    /// The run-wide sequence number of the last call, which identifies it on the host.
     pub last_attempt: u32,
 }
 
@@ -73,7 +73,7 @@ impl Site<'_> {
         self.host.map_or("", |host| host.name.as_str())
     }
 
-    /// A file of this name in the run's own folder on the host.
+    /// The path of `name` in this run's directory on the host.
     pub fn own_file(&self, name: &str) -> Option<String> {
         Some(format!("{}/{}/files/{name}", self.host?.state_root(), self.run))
     }
@@ -99,7 +99,7 @@ pub enum Undone {
     Unknown(String),
 }
 
-/// A failed look leaves the state unknown.
+/// A failed query leaves the state unknown.
 impl From<String> for Undone {
     fn from(why: String) -> Self {
         Self::Unknown(why)
@@ -131,7 +131,7 @@ pub(crate) fn unknown(why: impl Into<String>) -> Probe {
     Err(Undone::Unknown(why.into()))
 }
 
-/// The default of parameters that are usually true.
+/// A serde default.
 pub(crate) fn yes() -> bool {
     true
 }
@@ -140,13 +140,13 @@ pub(crate) fn yes() -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ReleaseWhen {
-    /// Also after a failure: a service stopped for a copy, a one-shot override.
+    /// Even after a failure. Used for temporary stops and one-shot overrides.
     Always,
     /// Only after all steps inside have succeeded: freeze, fence.
     OnSuccess,
 }
 
-/// The result of [`Action::name_deletions`].
+/// The result of [`Action::resolve_deletions`].
 pub struct NamedDeletions {
     /// The parameters that replace those from the runbook.
     pub with: Value,
@@ -156,25 +156,26 @@ pub struct NamedDeletions {
 
 /// What a step does, with all parameters.
 pub trait Action: Send + Sync {
-    /// Looks, and actions that may destroy something, say so.
+    /// Read-only and destructive actions must override this.
     fn risk(&self) -> Risk {
         Risk::Change
     }
     /// The planned change in one line, shown next to the host's name.
     fn describe(&self, site: &Site<'_>) -> String;
-    /// For `Risk::Destroy`: what will be lost, for the consent prompt.
+    /// Describes what a `Risk::Destroy` action will lose, for the confirmation prompt.
     fn loses(&self, _site: &Site<'_>) -> Option<String> {
         None
     }
-    /// Why the inventory leaves nothing to do here, whatever the state of the host. A plan omits such a hold and reports this once.
+    /// Why the inventory makes this action a no-op, regardless of host state. The plan omits such a hold and shows the
+    /// reason once.
     fn nothing_to_do(&self, _site: &Site<'_>) -> Option<&'static str> {
         None
     }
-    /// The reason why a hold has nothing to do on a host with this service: it changes nothing there, and reverts nothing afterwards.
+    /// Why this hold is unnecessary given the service's state. It is then neither applied nor reverted on that host.
     fn already_holds(&self, _service: &ServiceSeen) -> Option<&'static str> {
         None
     }
-    /// A note about later consequences in such a cluster, shown once in the plan.
+    /// A note about later consequences for this cluster, shown once in the plan.
     fn remark(&self, _model: &Model) -> Option<String> {
         None
     }
@@ -183,7 +184,7 @@ pub trait Action: Send + Sync {
     fn name_deletions(&self, _site: &Site<'_>, _upcoming: &Upcoming, _seen: &Observations) -> Option<NamedDeletions> {
         None
     }
-    /// The effect on the model; an error refuses the plan with its reason.
+    /// Simulates the action during planning. An error rejects the plan.
     fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
         Ok(())
     }
@@ -191,15 +192,15 @@ pub trait Action: Send + Sync {
     fn check_majority(&self, _site: &Site<'_>, _model: &Model, _seen: &Observations) -> Result<(), DataRisk> {
         Ok(())
     }
-    /// Whether the goal is already reached. It asks `seen` for all that it needs, and so do `before` and `call`.
-    /// `before` is the value of `before()` from the first start of this call, if there was one.
+    /// Checks whether the goal is already reached. Like `capture_before` and `next_call`, it makes all queries through
+    /// `observations`. `before` is the result of `capture_before`, once a call has been started.
     fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe;
     /// Data to record before the first call, which the probe needs later to recognize its effect (such as an InvocationID).
     fn before(&self, _site: &Site<'_>, _seen: &Observations) -> Value {
         Value::Null
     }
-    /// The next call, from the latest observations. `None`: only look again, as all actions do that change nothing. After a call the probe
-    /// runs again: another call may follow (stop, then fence), but the same one is not repeated.
+    /// Returns the next call, or `None` to only probe again. The probe runs after each call. A different call may
+    /// follow (stop, then fence), but the same call is not repeated.
     fn call(&self, _site: &Site<'_>, _seen: &Observations) -> Option<Call> {
         None
     }
@@ -208,7 +209,7 @@ pub trait Action: Send + Sync {
     fn is_under_way(&self, _site: &Site<'_>, _seen: &Observations) -> bool {
         false
     }
-    /// The calls for a person to make, without any observations: for `--manual`.
+    /// The calls that `--manual` prints. No observations are available.
     fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
         self.call(site, &Observations::default()).into_iter().collect()
     }
@@ -216,11 +217,11 @@ pub trait Action: Send + Sync {
     fn release(&self) -> Option<(ReleaseWhen, Named)> {
         None
     }
-    /// The output, if this reply alone proves success, because no look can show the effect.
+    /// Derives the output from a successful reply, for actions whose effect cannot be queried.
     fn output_from_reply(&self, _reply: &Reply) -> Option<Value> {
         None
     }
-    /// A look shows the effect here, so that no reply proves success.
+    /// Whether a query can verify the effect, in which case a reply alone does not count as success.
     fn is_checked(&self, _site: &Site<'_>) -> bool {
         false
     }
@@ -236,7 +237,7 @@ pub trait Action: Send + Sync {
     fn needs_root_role(&self, _observed: &Observed) -> bool {
         false
     }
-    /// It needs the quorum, but no particular member: it continues when one fails.
+    /// Whether the action can continue after any member fails, as long as there is quorum.
     fn needs_only_quorum(&self) -> bool {
         false
     }
@@ -245,8 +246,7 @@ pub trait Action: Send + Sync {
     fn ignores_cluster_state(&self) -> bool {
         false
     }
-    /// After a call with an unknown outcome: for how long it may still take effect (a proposal may be in raft), although the probe says "not
-    /// yet".
+    /// How long a call with an unknown outcome may still take effect, for example as a pending Raft proposal.
     fn may_take_effect_for(&self) -> Span {
         Span::seconds(0)
     }
@@ -254,15 +254,16 @@ pub trait Action: Send + Sync {
     fn is_temporary(&self, _error: &CallError) -> bool {
         false
     }
-    /// What a failed call has left behind, and the command that removes it. `seen`: what the probe has asked for after the call.
+    /// Describes what a failed call left behind and the command that removes it. The observations are from the probe
+    /// after the call.
     fn left_behind(&self, _site: &Site<'_>, _error: &CallError, _seen: &Observations) -> Option<String> {
         None
     }
-    /// The command that helps if the probe cannot see the state. `None`: the general one.
+    /// A command to suggest if the probe cannot determine the state. `None` selects the default hint.
     fn instead(&self, _seen: &Observations) -> Option<String> {
         None
     }
-    /// How long after the last start of a member this temporary error ends, if it depends on that.
+    /// For a temporary error caused by a recent member start, how long after that start it clears.
     fn passes_after_start(&self, _error: &CallError) -> Option<Span> {
         None
     }

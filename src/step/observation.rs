@@ -1,4 +1,4 @@
-//! What many actions read from their observations, and their calls on the step's host.
+//! Helpers for reading observations and building calls to the step's host.
 
 use crate::base::duration::Span;
 use crate::cluster::member::Member;
@@ -10,7 +10,7 @@ use crate::op::{self, Answered, Call, Observations, Tag, To};
 
 use super::{Site, Undone};
 
-/// The service of a host that must have the unit.
+/// Returns the service on the step's host, or a conflict if its unit is missing.
 pub(crate) fn unit<'s>(site: &Site<'_>, seen: &'s Observations) -> Result<&'s ServiceSeen, Undone> {
     let service = seen.service(site.host_name())?;
     service.lacks_unit().map_or(Ok(service), |why| Err(Undone::Conflict(why)))
@@ -33,7 +33,7 @@ pub fn last_call_succeeded(site: &Site<'_>, seen: &Observations) -> bool {
     matches!(last_call(site, seen), Some(Ok(DetachedState::Ended(ran))) if ran.code == 0)
 }
 
-/// The member with this hex ID, host or name. A word that can be a host means the member there.
+/// Finds a member by hex ID, host or name. A host match takes precedence.
 pub fn member<'a>(observed: &'a Observed, word: &str) -> Result<Option<&'a MemberSeen>, Ambiguous> {
     member_lookup::find_at(&observed.members, word)
 }
@@ -54,7 +54,7 @@ pub fn slow_on_host(site: &Site<'_>, op: impl Into<HostOp>, at_least: Span) -> C
     Call { timeout: site.timeout.max(at_least), ..on_host(site, op) }
 }
 
-/// The member's host, name or endpoint, with the reason if it does not answer.
+/// The member's host, name or endpoint, followed by the cause if it is unhealthy.
 pub fn name(seen: &MemberSeen) -> String {
     let name = seen.host.clone().or_else(|| seen.member.as_ref().map(|member| member.name.clone()));
     let name = name.filter(|name| !name.is_empty()).unwrap_or_else(|| seen.endpoint.clone());

@@ -1,14 +1,14 @@
 //! The fields of an action's output, which expressions read as `facts.NAME.FIELD` or `steps.ID.FIELD`.
 
-/// The field that is shown to people when its step has ended.
+/// The output field that is shown to the operator when a step finishes.
 pub const SAYS: &str = "says";
 
-/// One field. `runbooks check` refuses the names that are not declared.
+/// An output field. `runbooks check` rejects references to undeclared fields.
 #[derive(Clone, Copy, Debug)]
 pub struct Output {
     pub name: &'static str,
     pub of: OutputType,
-    /// For the reference.
+    /// The description for the runbook reference.
     pub doc: &'static str,
 }
 

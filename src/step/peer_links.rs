@@ -17,7 +17,7 @@ pub fn name(seen: &MemberSeen) -> &str {
     seen.host.as_deref().unwrap_or(&seen.endpoint)
 }
 
-/// The members that show a sign of life. Testing any other member would only wait for a timeout.
+/// The started members of this cluster that respond at all. Testing any other member would only time out.
 pub fn live(observed: &Observed) -> impl Iterator<Item = &MemberSeen> {
     observed.members.iter().filter(move |seen| {
         let rejects_tls = seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Tls);

@@ -51,7 +51,7 @@ pub(crate) fn tool_for(version: Option<Version>) -> &'static str {
     if version.is_some_and(|version| version.series() < (3, 5)) { "etcdctl" } else { "etcdutl" }
 }
 
-/// The file on the step's host that proves a complete restore to this path.
+/// The path of the marker file that records a complete restore to `into`.
 pub(crate) fn proof(site: &Site<'_>, into: &str) -> String {
     Restore::proof(&site.host.map(Host::state_root).unwrap_or_default(), into)
 }

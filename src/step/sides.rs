@@ -1,4 +1,4 @@
-//! The sides of a cluster whose members may hold different data after a loss, and the backups that save them.
+//! Groups members into sides by the data they hold after a data loss, and finds a backup of each side.
 
 use jiff::SignedDuration;
 
@@ -22,7 +22,8 @@ pub struct Side {
 }
 
 impl Side {
-    /// The groups of a comparison, the largest first. A host that missed the loss is a side of its own until it is verified to be in a group.
+    /// Returns all sides, largest first. A host that was away during the loss is a separate side until its data is
+    /// verified to match a group.
     pub fn all(observed: &Observed, compared: &Comparison, loss: &KnownLoss) -> Vec<Self> {
         let row = |place: &String| observed.members.iter().find(|seen| place_of(seen) == *place);
         // A member with a longer history agrees with the others up to their revision, but does not follow their leader.

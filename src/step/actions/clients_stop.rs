@@ -26,7 +26,7 @@ pub struct ClientsStart {}
 
 pub const CLIENTS_START: ActionKind = ActionKind::of::<ClientsStart>("clients.start");
 
-/// One of the two commands.
+/// Selects the stop command or the start command.
 #[derive(Clone, Copy)]
 enum ClientsGoal {
     Stopped,
@@ -99,7 +99,7 @@ macro_rules! clients {
                 site.cluster.clients.as_ref().is_some_and(|clients| clients.check.is_some())
             }
 
-            /// Without a check only the command itself can tell.
+            /// Without a `check` command, the reply is the only evidence of success.
             fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
                 matches!(reply, Reply::Ran(_)).then(|| json!({}))
             }

@@ -1,5 +1,7 @@
-//! The actions `config.freeze` and `config.thaw`. A freeze by another tool stays. A freeze never ends automatically: an agent that returns too
-//! early could start an etcd that is fenced or stopped.
+//! The actions `config.freeze` and `config.thaw`, which pause and resume configuration management.
+//!
+//! A freeze set by another tool is preserved. A freeze never expires, because an agent that resumes too early could
+//! start a stopped or fenced etcd.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -51,17 +53,17 @@ fn described(site: &Site<'_>, verb: &str, more: &str) -> String {
 
 /// The state of configuration management on the host.
 struct FreezeState {
-    /// `None`: no command reports it.
+    /// `None` if there is no `check` command or it failed.
     frozen: Option<bool>,
     /// Our last call on this host has succeeded.
     succeeded: bool,
     /// A run of the agent is active.
     busy: bool,
-    /// The error of a failed look.
+    /// The error of a failed query.
     error: Option<String>,
 }
 
-/// `waits`: whether a run of the agent matters.
+/// If `waits` is set, also checks whether the agent is running.
 fn read(site: &Site<'_>, seen: &Observations, waits: bool) -> FreezeState {
     let (host, freeze) = (site.host_name(), commands(site));
     let frozen = freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| seen.ask(host, op::FreezeCheck));
@@ -77,7 +79,6 @@ fn read(site: &Site<'_>, seen: &Observations, waits: bool) -> FreezeState {
     }
 }
 
-/// `wanted`: whether the host is to be frozen.
 fn probe(site: &Site<'_>, seen: &Observations, wanted: bool) -> Probe {
     if commands(site).is_none() {
         return Ok(json!({ "frozen": false }));

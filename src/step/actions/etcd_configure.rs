@@ -158,7 +158,7 @@ impl Action for EtcdConfigure {
         }
     }
 
-    /// The output for the time when the edits are made: then they can no longer be seen.
+    /// Records the step's output in advance, because the diff cannot be computed after the edits.
     fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
         let config = seen.ask(site.host_name(), op::ReadConfig).ok();
         let edits = config.and_then(|config| self.edits(site, config).ok()).unwrap_or_default();

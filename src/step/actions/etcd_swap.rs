@@ -36,7 +36,7 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSwap>("etcd.swap").gives
 const OUTPUT: &[Output] =
     &[Output::text("path", "The data directory."), Output::text("old", "The new path of the old data.")];
 
-/// One directory that takes the place of another.
+/// The replacement of one directory by another.
 pub(super) struct DirectorySwap<'a> {
     path: &'a str,
     new: &'a str,
@@ -51,7 +51,7 @@ impl<'a> DirectorySwap<'a> {
 
     /// Whether the new directory is in its place.
     pub(super) fn is_swapped(&self, site: &Site<'_>, seen: &Observations) -> Result<bool, Undone> {
-        // The contents of a mount point wait under this name, which the swap's script uses.
+        // The swap script stages the contents for a mount point under this name.
         let temporary = format!("{}.in", self.new);
         let [new, temporary, path] = [self.new, &temporary, self.path].map(|path| seen.stat(site.host_name(), path));
         let (new, temporary, path) = (new?, temporary?, path?);
@@ -70,17 +70,17 @@ impl<'a> DirectorySwap<'a> {
 }
 
 impl EtcdSwap {
-    /// The log comes first: the step is done when the data directory is in place.
+    /// The WAL is swapped first, so the step is done once the data directory is in place.
     fn places<'a>(&'a self, site: &Site<'_>) -> Vec<DirectorySwap<'a>> {
         let wal = self.wal_dir.as_deref().zip(self.new_wal.as_deref());
-        // A log inside the data directory is moved with it.
+        // A WAL inside the data directory moves with it.
         let wal = wal.filter(|(path, _)| inside(path, self.data_dir.trim_end_matches('/')).is_none());
         let data = (self.data_dir.as_str(), self.new.as_str());
         wal.into_iter().chain([data]).map(|(path, new)| DirectorySwap::new(site, path, new)).collect()
     }
 }
 
-/// The name of `other` if it is in the same folder as `path`, or else its whole path.
+/// Shortens `other` to its file name if it is in the same directory as `path`.
 fn relative_to<'a>(path: &str, other: &'a str) -> &'a str {
     let folder = |path: &str| path.rfind('/');
     match (folder(path), folder(other)) {
@@ -131,7 +131,8 @@ impl Action for EtcdSwap {
             return Err(unknown.clone());
         }
         let swapped: Result<Vec<bool>, Undone> = swapped.into_iter().collect();
-        // The swap starts only with the proof of a restore. The proof of version 1 no longer counts.
+        // Require the marker of a complete restore, unless this step has already finished the swap. Version 1 markers
+        // are not accepted.
         let begun = site.attempts > 0 && swapped.as_ref().is_ok_and(|all| all.iter().all(|done| *done));
         if proof.kind.is_none() && !begun {
             return conflict(format!("{} is not the result of a complete restore", self.new));

@@ -1,5 +1,7 @@
-//! The action `file.move_aside`. If the folder belongs to etcd, or its owner could not create it again, an empty folder with the same owner and
-//! mode takes its place: etcd needs one to start.
+//! The action `file.move_aside`.
+//!
+//! If the directory belongs to etcd, or its owner could not recreate it, it is replaced by an empty one with the same
+//! owner and mode. etcd needs that to start.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -29,7 +31,7 @@ impl FileMoveAside {
         }
     }
 
-    /// The temporary path of the empty folder that takes the place of the old one.
+    /// The temporary path of the empty directory that replaces the old one.
     fn empty(&self) -> Option<String> {
         Some(format!("{}.etcdops-empty", self.path.known()?.trim_end_matches('/')))
     }
@@ -66,7 +68,7 @@ impl Action for FileMoveAside {
                 (false, _) => not_yet("a mount point with contents"),
             };
         }
-        // The empty folder is created before the rename: the step is done only when it is in its place.
+        // The placeholder is created before the rename, and must be moved into place before the step is done.
         if empty.is_ok_and(|empty| empty.kind.is_some()) {
             return not_yet("the empty directory does not exist yet");
         }

@@ -38,7 +38,7 @@ impl Action for FileOwn {
         if there.kind.is_none() {
             return conflict(format!("{path} does not exist"));
         }
-        // No look shows the owners inside a folder: only the success of our own call proves them.
+        // No query reports ownership recursively, so for a directory we rely on our call having succeeded.
         let content_is_owned = there.kind.as_deref() != Some("dir") || has_succeeded;
         let mode = self.mode.as_ref().is_none_or(|mode| same_mode(mode, &there.mode));
         if content_is_owned && mode && same_owner(owner, &there.owner) {

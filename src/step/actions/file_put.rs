@@ -57,7 +57,7 @@ impl FilePut {
         op::PutFile { local, path, sha256, mode: self.mode.clone(), owner: self.owner.clone() }.into()
     }
 
-    /// The path and digest of the file on the bastion, from the parameters or the library.
+    /// The path and digest of the file on the bastion, from the parameters or the backup store.
     fn source(&self, seen: &Observations) -> Result<(String, String), String> {
         if let Some(tool) = &self.tool {
             let found = seen.tool(tool)?.ok_or_else(|| format!("this machine has no {tool} any more"))?;

@@ -1,4 +1,4 @@
-//! The action `host.run`. A tag on the host finds the command's status and output again.
+//! The action `host.run`. The host stores the command's status and output under a tag, so they can be read later.
 
 use std::collections::BTreeMap;
 
@@ -63,7 +63,7 @@ pub enum Affects {
 #[expect(dead_code, reason = "only its schema is used")]
 pub struct SecretValue(String);
 
-/// The source of each secret variable, for people.
+/// Lists the source of each secret variable, without its value.
 pub fn with_secrets(secrets: &BTreeMap<String, String>) -> String {
     if secrets.is_empty() {
         return String::new();

@@ -1,4 +1,4 @@
-//! The action `http.request`. The step is done after a good answer.
+//! The action `http.request`. The step is done once a response has an expected status.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

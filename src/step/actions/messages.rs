@@ -84,7 +84,8 @@ impl Note {
     }
 }
 
-/// Replaces the sentences of a question or note by one text: plans and records contain what was shown, and no conditions.
+/// Merges the conditional sentences of a `confirm` or `note` into one string, so that plans and records store exactly
+/// what was shown.
 pub fn fold(named: &mut Named) {
     let folded = match named.name.as_str() {
         "confirm" => serde_json::from_value(named.with.clone()).and_then(|confirm: Confirm| {
@@ -94,7 +95,7 @@ pub fn fold(named: &mut Named) {
             .and_then(|note: Note| serde_json::to_value(Note { text: note.text(), more: Vec::new() })),
         _ => return,
     };
-    // A mistake in the parameters is reported later, together with the mistakes of other actions.
+    // Invalid parameters are reported later, together with those of other actions.
     if let Ok(with) = folded {
         named.with = with;
     }

@@ -154,7 +154,7 @@ fn restore_into(service: &ServiceSeen, site: &Site<'_>) -> Option<String> {
     Some(new_place(service.data_dir.as_deref()?, service.data_dir_is_mount, site))
 }
 
-/// The path for a restored log directory; `None`: the log is in its default place.
+/// The path for a restored WAL directory, or `None` for the default location.
 fn restore_wal_into(service: &ServiceSeen, site: &Site<'_>) -> Option<String> {
     match service.log_inside() {
         Some(inside) => Some(format!("{}/{inside}", restore_into(service, site)?)),
@@ -190,7 +190,7 @@ fn outside_the_unit(service: &ServiceSeen, site: &Site<'_>) -> String {
     )
 }
 
-/// The level that etcd runs with. `log`: its lines about changes of the level, if they were asked for.
+/// The current log level. `log` holds the log lines about level changes, if they were queried.
 pub(crate) fn level(service: &ServiceSeen, log: Option<Answered<'_, LogSeen>>) -> String {
     let configured = match service.process_unread {
         Some(_) => "not known (what etcd was started with cannot be read there)".to_owned(),
@@ -215,12 +215,12 @@ pub(crate) fn debug_until_restart(service: &ServiceSeen) -> bool {
     service.main_pid.is_some() && outdated && (by_copy || service.setting("log-level") == Some("debug"))
 }
 
-/// The message about a lease that the host gave up, after trying to end it for six hours.
+/// The message for a revert that the host abandoned after retrying for six hours.
 pub fn gave_up(name: &str, due: &str, since: &str) -> String {
     format!("the host should have reverted {name} at {due}, but gave up at {since}: it must be reverted by hand")
 }
 
-/// The state in one line, for people.
+/// A one-line summary of the service.
 fn summary(service: &ServiceSeen, host: &str, level: &str) -> String {
     if !service.exists {
         let masked = service.masked.as_ref().map(|unit| format!("{unit} is masked"));

@@ -31,7 +31,7 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceOverride>("service.ov
     .held()
     .gives(&[Output::text("lease_ends", "When the host removes the override, or none without `lease`.")]);
 
-/// The length in seconds of a host's turn to restart etcd at the end of its lease. `lease.sh` uses the first two thirds.
+/// Each host gets a time slot in which its revert timer may restart etcd. `lease.sh` uses the first two thirds.
 const TURN: u64 = 15;
 
 /// Arms the host's timer that reverts `name`. Hosts take turns in the order of the inventory.
@@ -70,7 +70,7 @@ impl Action for ServiceOverride {
         if let Some(why) = service.lacks_unit() {
             return conflict(why);
         }
-        // The lease of an earlier run is replaced: it may end too early.
+        // Replace the revert timer of an earlier run, which could fire too early.
         let armed = service.lease_is_armed(&self.name);
         if self.lease.is_some() && (!armed || site.attempts == 0) {
             return not_yet("the host's timer is not armed");

@@ -1,4 +1,5 @@
-//! The action `service.restart`. A changed InvocationID of systemd proves the restart (process kind: pid and start time).
+//! The action `service.restart`. A restart is detected by a new systemd `InvocationID`, or by the PID and start time of
+//! a plain process.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -66,7 +67,7 @@ impl Action for ServiceRestart {
     }
 
     fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
-        // An upgrade that was given up may have left this override, and nothing else takes it away.
+        // An abandoned upgrade may have left this override, and nothing else removes it.
         Some(observation::on_host(site, op::RestartWithout { name: OFTEN.to_owned() }))
     }
 

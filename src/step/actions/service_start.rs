@@ -12,7 +12,7 @@ use crate::step::condition::progress::Watch;
 use crate::step::explain::{for_member, how_it_ended, specific_cause};
 use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
 
-/// After this many restarts, a start whose failure has no known cause is given up.
+/// The step fails after this many restarts, even if the cause is unknown.
 const MOST_RESTARTS: u32 = 3;
 
 /// Starts etcd without waiting for quorum. Use `expect` to wait for a healthy member. Missing directories that the unit
@@ -108,7 +108,7 @@ pub(crate) fn state_of(site: &Site<'_>, service: &ServiceSeen) -> String {
     }
 }
 
-/// Whether systemd restarts etcd in vain.
+/// Whether systemd keeps restarting an etcd that is not expected to recover.
 fn is_hopeless_loop(service: &ServiceSeen) -> bool {
     let by_systemd = matches!(service.kind, ServiceKind::Systemd | ServiceKind::Container);
     let is_permanent = || specific_cause(service, false).is_some_and(|cause| cause.is_permanent);

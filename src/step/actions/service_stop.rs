@@ -53,7 +53,7 @@ impl ServiceStop {
         self.disable && service.enabled == Some(true)
     }
 
-    /// The timer of an earlier temporary stop would start etcd again, although this stop is to last. A fence blocks such a timer.
+    /// Whether the timer of an earlier temporary stop would undo this permanent stop. A fence blocks such a timer.
     fn would_restart(&self, service: &ServiceSeen) -> bool {
         service.starts_again && self.timer().is_none() && !self.fence
     }
@@ -204,7 +204,7 @@ mod tests {
             let call = stop.called(site, &enabled).map(|call| call.to);
             let disables = |to: &To| matches!(to, To::Host { op: HostOp::Stop(op::Stop { disable: true, .. }), .. });
             assert!(call.as_ref().is_some_and(disables), "{call:?}");
-            // A unit that cannot be enabled is not asked for more.
+            // A disabled unit, or one that cannot be enabled, needs no further call.
             for enabled in [Some(false), None] {
                 assert!(stop.probed(site, None, &seen(enabled)).is_ok());
             }

@@ -44,7 +44,7 @@ impl Condition for ClocksAgree {
             let (off, error) = (clock.offset_ms.abs(), clock.round_trip_ms / 2.0);
             worst = worst.max(off);
             let text = format!("{host} is {:.1} s off (± {:.1} s)", clock.offset_ms / 1000.0, error / 1000.0);
-            // A difference within the measurement error refuses nothing.
+            // Allow for the measurement error.
             if off - error > allowed {
                 return refuse(text, "synchronize the clocks of the host and this machine, for example with chrony");
             }

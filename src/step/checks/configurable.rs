@@ -44,7 +44,7 @@ impl Configurable {
         named.map_or_else(step, |hosts| hosts.iter().map(String::as_str).collect())
     }
 
-    /// The settings to be written there.
+    /// Builds the `etcd.configure` action that would run on `host`.
     fn configure(
         &self,
         site: &Site<'_>,
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
     use crate::step::membership::tests::site_of;
 
-    /// The member on the host is gone by then, and the inventory need not say how it was dialled.
+    /// The host's old member is removed before the join, and its peer URL may not be in the inventory.
     #[test]
     fn the_joining_member_is_listed_with_its_new_url() {
         let condition = Configurable {

@@ -50,7 +50,7 @@ impl Condition for HttpAnswers {
                 }
                 refuse_without_hint(saw)
             }
-            // Without an answer the condition does not hold: it is not unknown.
+            // A failed request counts as unmet rather than unknown.
             Err(error) => refuse_without_hint(error.to_string()),
         }
     }

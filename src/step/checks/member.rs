@@ -45,7 +45,7 @@ pub struct MemberIs {
 pub const KIND: ConditionKind = ConditionKind::of::<MemberIs>("member");
 
 impl MemberIs {
-    /// The host on which etcd must run, if known before any look.
+    /// The host on which etcd must run, if it is known without a query.
     fn host<'a>(&'a self, site: &'a Site<'_>) -> Option<&'a str> {
         let said = self.on.as_deref().and_then(|on| site.cluster.host(on));
         let named = said.or_else(|| site.cluster.host(self.is.known_text())).or(site.host);

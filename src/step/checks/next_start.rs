@@ -47,7 +47,7 @@ pub fn around(observed: Option<&Observed>, host: &str) -> KnownCluster {
     let versions = members().map(|seen| seen.version);
     KnownCluster {
         others: others.map(named).collect(),
-        // Unknown if a member does not answer: it may run an older version.
+        // Unknown if any member is unreachable, because it may run an older version.
         lowest: versions.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().min()),
         downgrade_to: observed.downgrade_to,
         oldest_running: members().filter_map(|seen| seen.version).min(),
@@ -62,9 +62,10 @@ pub fn prepares(action: &Named) -> bool {
     matches!(name, "etcd.configure" | "etcd.swap" | "host.run" | "service.override") || name.starts_with("file.")
 }
 
-/// Why etcd on a host must not be started: the setting, and what to do about it. `prepared`: settings or data are written before the start.
+/// Returns the first fault that forbids starting etcd. `prepared` means that earlier steps rewrite the settings or
+/// data.
 pub fn refused(service: &ServiceSeen, around: &KnownCluster, prepared: bool) -> Option<StartTrouble> {
-    // Lost files forbid the stop, as a finding of its own.
+    // Lost data files are a separate finding, which already blocks the stop.
     let mut troubles = service.next_start(around).troubles.into_iter().filter(|one| one.code != Code::DataFilesLost);
     // Overrides of etcdops are removed before the start.
     let ours = |trouble: &StartTrouble| {
@@ -72,7 +73,7 @@ pub fn refused(service: &ServiceSeen, around: &KnownCluster, prepared: bool) -> 
         names.any(|name| is_by(name, trouble.place.as_ref()))
     };
     let is_read_only = service.ground.needs.unusable.iter().any(|path| path.fault == PathFault::ReadOnly);
-    // Without data and without a running etcd, `bootstrap` decides: it may be a new member.
+    // A stopped host without data may be a new member, so leave that case to `bootstrap`.
     let counts = |trouble: &StartTrouble| match trouble.outcome {
         StartOutcome::Forces => !prepared || !ours(trouble),
         StartOutcome::Founds | StartOutcome::Joins => !prepared && service.main_pid.is_some(),
@@ -82,7 +83,8 @@ pub fn refused(service: &ServiceSeen, around: &KnownCluster, prepared: bool) -> 
     troubles.find(counts)
 }
 
-/// Whether this place belongs to etcdops' override of that name. Flags of a process without a unit have no place.
+/// Whether a setting comes from the etcdops override `name`. `place` is `None` for the flags of a process without a
+/// unit.
 fn is_by(name: &str, place: Option<&Place>) -> bool {
     let Some(place) = place else { return true };
     let file = place.path.rsplit('/').next().unwrap_or_default();
@@ -106,7 +108,7 @@ impl Condition for NextStartContinues {
         let observed = seen.cluster().ok();
         for (host, service) in seen.ask_each(&self.on, &op::InspectService) {
             let service = service?;
-            // New data must not be written where a volume belongs.
+            // Do not write new data to a mount point whose volume is missing.
             if let Some(obstacle) = service.directories.obstacle.as_ref().filter(|_| self.prepared) {
                 return refuse_directories(host, service, obstacle);
             }

@@ -187,7 +187,8 @@ fn cannot_begin(host: &str, service: &ServiceSeen) -> Option<Verdict> {
     Some(refuse(format!("{host}: {why}"), hint))
 }
 
-/// What kubeadm does on a host that joins a control plane, without the API server. The manifest is only written: etcdops starts etcd.
+/// How to prepare a kubeadm control plane node, even without an API server. The commands only write the manifest, and
+/// etcdops starts etcd.
 const KUBEADM: &str = "while the API server works, `kubeadm join … --control-plane` adds the host, its etcd included (remove a dead member first); otherwise copy ca.crt \
     and ca.key from /etc/kubernetes/pki/etcd of a member to the same folder there, and type on HOST: kubeadm init phase certs etcd-server && \
     kubeadm init phase certs etcd-peer && kubeadm init phase certs etcd-healthcheck-client && \

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::Condition;
 use crate::step::kind::{build, description};
 
-/// A kind of condition, as authors see it.
+/// The declaration of a condition that runbooks can use.
 pub struct ConditionKind {
     pub name: &'static str,
     pub schema: fn() -> Schema,
@@ -16,7 +16,7 @@ pub struct ConditionKind {
     pub(crate) build: fn(&Value) -> Result<Box<dyn Condition>, String>,
 }
 
-/// The parameter that names the hosts that a condition asks.
+/// The parameter that selects the hosts to check.
 #[derive(Clone, Copy)]
 pub enum HostParameter {
     One(&'static str),
@@ -41,19 +41,19 @@ impl ConditionKind {
         }
     }
 
-    /// Lets `--accept` override it, unless [`Condition::may_accept`] forbids that.
+    /// Lets `--accept` override the condition, unless [`Condition::can_override`] forbids that.
     #[must_use]
     pub const fn acceptable(self) -> Self {
         Self { acceptable: true, ..self }
     }
 
-    /// It asks the host of its step if this parameter names none.
+    /// Declares a host parameter that defaults to the step's host.
     #[must_use]
     pub const fn asks_steps_host(self, parameter: HostParameter) -> Self {
         Self { host_parameter: Some(parameter), ..self }
     }
 
-    /// What must hold.
+    /// The description for the runbook reference.
     pub fn doc(&self) -> String {
         description(&(self.schema)())
     }

@@ -1,4 +1,4 @@
-//! The trait of conditions: what must hold before a run, right before a change, or at the end of a wait.
+//! Conditions, which are checked before a run, right before a change, or during a wait.
 
 pub mod kind;
 pub(crate) mod progress;
@@ -10,15 +10,15 @@ use crate::step::Site;
 pub use kind::{ConditionKind, HostParameter};
 pub use progress::WaitProgress;
 
-/// What was seen if the condition holds, and why not otherwise.
+/// The result of evaluating a condition. `Ok` describes the observed state.
 pub type Verdict = Result<String, Unmet>;
 
 /// Why a condition does not hold.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Unmet {
-    /// The observations show that it does not hold; `hint`: what to do about it.
+    /// The condition is false. `detail` describes the observed state.
     No { saw: String, hint: Option<String> },
-    /// The reason why it could not be found out.
+    /// The condition could not be evaluated, for this reason.
     Unknown(String),
 }
 
@@ -50,15 +50,16 @@ pub(crate) fn hosts<'a>(named: &'a [String], site: &'a Site<'_>) -> Vec<&'a str>
     named.iter().map(String::as_str).collect()
 }
 
-/// The words for the parameters that are set.
+/// Returns the labels whose flag is true.
 pub(crate) fn words_of<'w>(parameters: &[(bool, &'w str)]) -> Vec<&'w str> {
     parameters.iter().filter(|(is_set, _)| *is_set).map(|(_, words)| *words).collect()
 }
 
 pub trait Condition: Send + Sync {
-    /// For the plan: `etcd-2 is healthy and has caught up`.
+    /// The description in the plan, such as `etcd-2 is healthy and has caught up`.
     fn text(&self, site: &Site<'_>) -> String;
-    /// It asks `seen` for all that it needs. `earlier`: the observations of the previous poll during a wait.
+    /// Evaluates the condition, making all queries through `observations`. During a wait, `earlier` is the previous
+    /// poll.
     fn judge(&self, site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdict;
     /// Whether its failure is the reason for the plan's other refusals, which are then left out.
     fn causes_other_refusals(&self, _site: &Site<'_>, _seen: &Observations) -> bool {
@@ -68,8 +69,8 @@ pub trait Condition: Send + Sync {
     fn polls(&self) -> u32 {
         1
     }
-    /// The progress, from the last poll. What it asks of `watched` is looked at less often. `None`: it reports none, and the step's time limit
-    /// applies.
+    /// Reports the progress of a wait. Queries made through `watched` are refreshed less often than each poll. With
+    /// `None`, only the step's timeout applies.
     fn progress(&self, _site: &Site<'_>, _seen: &Observations, _watched: &Observations) -> Option<WaitProgress> {
         None
     }
@@ -77,15 +78,16 @@ pub trait Condition: Send + Sync {
     fn awaited_hosts(&self, _site: &Site<'_>, _model: &Model) -> Vec<String> {
         Vec::new()
     }
-    /// The verdict from the plan's model; `None`: observations are needed.
+    /// Evaluates the condition against the plan's model. Returns `None` if it needs observations.
     fn on_model(&self, _site: &Site<'_>, _model: &Model) -> Option<Verdict> {
         None
     }
-    /// A host whose peer URL it needs and that is not known. The plan then reports only this cause.
+    /// A host whose peer URL is required but unknown. The plan then reports only this cause.
     fn missing_peer_url(&self, _site: &Site<'_>) -> Option<String> {
         None
     }
-    /// Whether `--accept` may override what was seen, if it may override this kind of condition at all. `seen`: empty before a look.
+    /// Whether `--accept` may override this particular failure of an overridable condition. The observations are empty
+    /// before the first query.
     fn may_accept(&self, _site: &Site<'_>, _seen: &Observations) -> bool {
         true
     }
@@ -97,7 +99,7 @@ pub(crate) mod tests {
     use crate::op::{Look, Observation};
     use crate::step::membership::tests::answering;
 
-    /// A condition with a list of answers, in the order in which it asks.
+    /// Evaluates a condition against canned responses, given in query order.
     pub(crate) trait WithAnswers: Condition {
         fn asks(&self, site: &Site<'_>) -> Vec<Look> {
             Observations::wanted(|seen| self.judge(site, seen, None))

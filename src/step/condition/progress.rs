@@ -1,4 +1,4 @@
-//! The progress of a wait: values that grow, and what keeps the expected state from being reached.
+//! Tracks whether a wait is making progress, and what blocks it.
 
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
@@ -11,21 +11,22 @@ use crate::op::{Look, Observations};
 use crate::step::Site;
 use crate::step::explain::{self, Case, Explanation, HOST, how_it_ended};
 
-/// The longest time without growth.
+/// How long a wait may last without any counter increasing.
 const SILENCE: Span = Span::seconds(120);
-/// The same for an etcd that runs and does not answer: it may be reading a large database, which no value shows.
+/// The stall timeout while etcd runs but does not respond. It may be loading a large database, which no counter
+/// reflects.
 const READING: Span = Span::seconds(300);
 
-/// The observations during the wait.
+/// The progress of a wait at one poll.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct WaitProgress {
-    /// The growing values, such as entries and bytes; `None`: not seen just now.
+    /// Values that increase with progress, such as applied entries and bytes. `None` means unavailable in this poll.
     pub measures: Vec<Option<u64>>,
-    /// The longest time without growth; `None`: growth cannot be observed, and only the step's time limit applies.
+    /// How long the counters may stand still. With `None`, only the step's timeout applies.
     pub silence: Option<Span>,
-    /// What is known about why the expected state is not reached.
+    /// What blocks progress, if known.
     pub obstacle: Option<Obstacle>,
-    /// The text added to the last observation.
+    /// Extra detail to append to the reported state.
     pub says: Option<String>,
 }
 
@@ -56,19 +57,19 @@ pub enum Outlook {
 #[derive(Clone, Copy)]
 pub(crate) struct Watch<'a> {
     pub(crate) site: &'a Site<'a>,
-    /// Those of the last poll.
+    /// The observations from the latest poll.
     pub(crate) seen: &'a Observations,
-    /// Those that are made less often.
+    /// The observations that are refreshed less often.
     pub(crate) watched: &'a Observations,
 }
 
 impl WaitProgress {
-    /// For a member on a host that cannot be looked at.
+    /// The progress of a member whose host cannot be inspected.
     pub(crate) fn unwatched(numbers: [Option<u64>; 2]) -> Self {
         Self { measures: numbers.to_vec(), ..Self::default() }
     }
 
-    /// For a member that starts or catches up. `numbers`: the entries that it has applied, and the bytes of its database.
+    /// The progress of a member that is starting or catching up. `counters` holds its applied index and database size.
     pub(crate) fn of_member(
         watch: Watch<'_>,
         host: &str,

@@ -1,4 +1,4 @@
-//! Finds the cause of an unhealthy member wherever it shows. `health` and waits both use this.
+//! Diagnoses an unhealthy member from its service, its log and its peers' logs. Used by `health` and by waits.
 
 use super::line::{is_about_request, is_warning, plain, sign_in};
 use super::{Explanation, Reason, because, explain, from_sign, known_sign, peers, schemes};
@@ -41,7 +41,8 @@ impl<'a> Party<'a> {
         }
     }
 
-    /// Whether this peer works as well as the cluster allows. Failed connections to other peers say nothing about a member.
+    /// Whether this peer is healthy or, without quorum, at least running. Only failed connections to such peers count
+    /// as evidence.
     pub fn is_witness(&self, observed: &Observed) -> bool {
         if observed.quorum_proved {
             return self.member.is_some() && self.seen.is_some_and(|seen| seen.standing == Standing::Healthy);
@@ -62,7 +63,8 @@ pub struct Case<'a> {
     pub others: Vec<Party<'a>>,
 }
 
-/// The unit is active while the engine still creates the container. The connections that peers log as refused are no fault of the network.
+/// A unit is already active while its container is being created. Refused peer connections are then not a network
+/// fault.
 fn container_starts(service: &ServiceSeen) -> Option<Explanation> {
     let is_early = service.main_pid.is_none() || service.age.is_some_and(|age| age < FRESH);
     (service.config.container.is_some() && is_early && service.ports_open.is_empty()).then(|| {
@@ -73,7 +75,7 @@ fn container_starts(service: &ServiceSeen) -> Option<Explanation> {
 }
 
 impl<'a> Case<'a> {
-    /// The case of the member on `host`, with the logs that it needs from `seen`.
+    /// Queries the logs needed to diagnose the member on `host`.
     pub fn ask(
         cluster: &'a ClusterConfig,
         observed: &'a Observed,

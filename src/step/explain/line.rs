@@ -6,7 +6,7 @@ use crate::host::service::signs::{SIGNS, Side, Sign, When, has_words};
 /// The longest quote from a log, in characters.
 const LONGEST: usize = 400;
 
-/// Words in lines about the requests of clients. Clients choose the keys in them, which could look like any sign.
+/// Identifies log lines about client requests. They contain arbitrary keys, which could match any error pattern.
 const ABOUT_REQUESTS: [&str; 7] = [
     "auth: permission denied",
     "etcdserver: permission denied",
@@ -21,7 +21,8 @@ pub(super) fn is_about_request(line: &str) -> bool {
     ABOUT_REQUESTS.iter().any(|words| line.contains(words))
 }
 
-/// The sign in a line about the member itself. `is_starting`: only members connect to an etcd that is starting, not clients.
+/// Matches a line against the known faults of the member itself. While `is_starting`, incoming connections are from
+/// peers and not clients.
 pub(super) fn sign_in(line: &str, is_starting: bool) -> Option<&'static Sign> {
     if is_about_request(line) {
         return None;
@@ -31,7 +32,7 @@ pub(super) fn sign_in(line: &str, is_starting: bool) -> Option<&'static Sign> {
         None => true,
         // The other end has rejected the certificate of this member.
         Some(Side::Server) => is_starting && line.contains("remote error: tls: "),
-        // A failed connection never ends etcd.
+        // A failed connection never makes etcd exit.
         Some(Side::Client) => sign.when != When::Exited,
     };
     is_own.then_some(sign)

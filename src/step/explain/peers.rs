@@ -12,7 +12,7 @@ const REJECTIONS: usize = 3;
 
 /// A known message about a connection between the subject and a peer.
 struct Failure<'a> {
-    /// The position of its sign in the table.
+    /// An index into `LINK_SIGNS`.
     sign: usize,
     line: &'a RecentLine,
     /// Whether the peer has logged it.

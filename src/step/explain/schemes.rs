@@ -1,4 +1,4 @@
-//! A running member whose listener has another scheme than the URL at which it is contacted.
+//! Detects an HTTP/HTTPS mismatch between a member's listeners and the URLs used to reach it.
 
 use url::Url;
 
@@ -7,7 +7,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Standing;
 use crate::host::service::signs::then_restart;
 
-/// The endpoint comes first: with the wrong one, nothing is known about the member's health.
+/// A client endpoint mismatch takes precedence, because it hides the member's health.
 pub(super) fn mismatch(case: &Case<'_>) -> Option<Explanation> {
     let service =
         case.subject.service.filter(|service| service.main_pid.is_some() && service.process_unread.is_none())?;
@@ -38,8 +38,8 @@ pub(super) fn mismatch(case: &Case<'_>) -> Option<Explanation> {
     Some(Explanation { is_permanent: true, ..found })
 }
 
-/// The scheme of the first URL and that of the listener on its port, unless a listener serves the scheme of one of the URLs. A port without a
-/// listener may belong to a proxy, which can use any scheme.
+/// Returns the schemes of the first URL and of the listener on its port. Returns `None` if any URL matches its
+/// listener, or has no listener and so may be a proxy.
 fn other_scheme(urls: &[&str], listeners: &str) -> Option<(String, String)> {
     let listeners: Vec<Url> = listeners.split(',').filter_map(|url| Url::parse(url.trim()).ok()).collect();
     let mut first = None;

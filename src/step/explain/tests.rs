@@ -7,7 +7,7 @@ use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
 
 mod cases;
 
-/// With the names filled in.
+/// Calls `explain` and fills in the host and member names.
 fn explained(service: &ServiceSeen, host: &str, member: &str, is_new: bool) -> Option<Explanation> {
     explain(service, is_new).map(|found| Explanation {
         text: found.text.replace(HOST, host),
@@ -191,7 +191,6 @@ fn a_port_that_etcd_itself_needs_twice_is_not_blamed_on_another_process() {
     assert_eq!(how_it_ended(&service, "etcd-2"), format!(" with status 2: {text}. Log: {line}"));
 }
 
-/// The stack trace after a panic is only its location.
 #[test]
 fn a_panic_counts_and_not_the_last_line_of_its_stack() {
     let stack = ["goroutine 1 [running]:", "go.etcd.io/etcd/server/v3@v3.5.35/etcdserver/backend.go:75 +0x18e"];
@@ -230,7 +229,7 @@ fn what_a_good_member_logs_of_others_does_not_explain_why_it_is_stopped() {
     let waiting = ServiceSeen { active: "activating".to_owned(), ..stopped };
     let found = explained(&waiting, "etcd-1", "e1", false).unwrap();
     assert!(found.text.contains("cluster ID mismatch") && !found.reason.is_lost(), "{found:?}");
-    // Whom the others refuse has the bad certificate.
+    // If the peers reject this member, its own certificate is at fault.
     let refused_by_others = ServiceSeen {
         last_log: vec![r#"{"msg":"rejected connection","error":"remote error: tls: bad certificate"}"#.to_owned()],
         ..waiting
@@ -257,7 +256,7 @@ fn what_ended_it_is_told_with_its_meaning_and_without_a_stack_trace() {
     assert_eq!(said, " with status 2. The cause is unknown. Last log line: panic: what");
 }
 
-/// `Restart=always`: to systemd it is active between two tries.
+/// With `Restart=always`, the unit counts as active between restarts.
 #[test]
 fn an_etcd_that_ends_over_and_over_is_told_with_its_words() {
     let looping = ServiceSeen {

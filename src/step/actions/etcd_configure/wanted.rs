@@ -45,7 +45,7 @@ pub(super) fn of(action: &EtcdConfigure, site: &Site<'_>, seen: &ConfigSeen) -> 
     Ok(wanted)
 }
 
-/// Adds the member's own URLs from the initial cluster and the inventory, where those that the host sets are missing or cannot serve.
+/// Fills in missing or unusable listen and advertise URLs from the initial cluster and the inventory.
 fn add_urls(
     action: &EtcdConfigure,
     set: &mut BTreeMap<String, String>,
@@ -65,7 +65,7 @@ fn add_urls(
     let mut default_to = |key: &str, value: String| {
         set.entry(key.to_owned()).or_insert(value);
     };
-    // The ports inside a container may be other ones than those at which it is called.
+    // A container's internal ports may differ from its published ports.
     let exact = action.urls_of_inventory && seen.container.is_none();
     if !seen.value("initial-advertise-peer-urls").is_some_and(|urls| same(urls, &own)) {
         default_to("initial-advertise-peer-urls", own.join(","));
@@ -161,7 +161,7 @@ fn with_tls(listens: &str) -> String {
     listens.replace("http://", "https://")
 }
 
-/// The host advertises a URL without TLS, but etcd will answer other machines with TLS only.
+/// Whether the host advertises an HTTP URL although etcd will serve remote clients only over TLS.
 fn lost_clear_text(advertised: &str, listens: &str, client: &str) -> bool {
     let mut advertised = advertised.split(',').filter_map(parse_url);
     let mut listeners = listens.split(',').filter_map(parse_url);
@@ -169,7 +169,6 @@ fn lost_clear_text(advertised: &str, listens: &str, client: &str) -> bool {
     client.starts_with("https:") && advertised.any(|place| !place.is_https) && !listeners.any(is_open)
 }
 
-/// Whether all of these URLs lead each machine to itself.
 pub(in crate::step) fn only_loopback(urls: &str) -> bool {
     urls.split(',').filter_map(parse_url).all(|place| place.is_loopback())
 }
@@ -311,7 +310,7 @@ mod tests {
         for other in [plain, sample, copied] {
             assert_eq!(changed("https://etcd-4:2379", other), secure);
         }
-        // More narrow addresses stay.
+        // Specific listen addresses are kept.
         let own = ["http://10.0.0.4:2379,http://127.0.0.1:2379", plain[1], "http://10.0.0.4:2380", plain[3]];
         assert_eq!(changed("http://etcd-4:2379", own), [""; 4]);
         let with_tls = ["https://10.0.0.4:2379,https://127.0.0.1:2379", secure[1], "https://10.0.0.4:2380", secure[3]];

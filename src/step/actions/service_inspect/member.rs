@@ -11,7 +11,7 @@ pub(crate) fn name(service: &ServiceSeen, site: &Site<'_>) -> String {
     service.known("name").value().unwrap_or_else(|| site.host_name()).to_owned()
 }
 
-/// The peer URLs in the unit, unless they lead each machine to itself, and the inventory has others.
+/// The unit's peer URLs, or `None` if they are all loopback and the inventory's URL is not.
 fn advertised<'s>(service: &'s ServiceSeen, site: &Site<'_>) -> Option<&'s str> {
     let urls = service.known("initial-advertise-peer-urls").value()?;
     let in_inventory = site.host.and_then(|host| host.peer_url.as_deref());
@@ -24,9 +24,10 @@ pub(crate) fn is_configured(service: &ServiceSeen, site: &Site<'_>) -> bool {
     advertised(service, site).is_some() || is_unknown && site.host.is_some_and(|host| host.peer_url.is_some())
 }
 
-/// `name=peer-url,…` for an initial cluster, with the URLs that the unit advertises, or those of the inventory if others cannot reach the
-/// former. etcd uses the unit's value only at its first start, so that it may be outdated after a `member update`: URLs that match the listen
-/// address come first. Empty if both are unknown.
+/// The member's `name=peer-url,…` entry, or an empty string if no URL is known.
+///
+/// URLs that match the listen address are preferred, because the unit's value can be stale after a `member update`.
+/// Otherwise the unit takes precedence over the inventory, unless it has only loopback URLs.
 pub(crate) fn as_member(service: &ServiceSeen, site: &Site<'_>) -> String {
     let listen = service.known(FOR_PEERS).value();
     let listened_on = |urls: &[String]| -> Vec<String> {

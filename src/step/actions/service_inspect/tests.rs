@@ -148,7 +148,7 @@ fn the_level_is_the_one_that_was_set_last_by_whichever_way() {
         (old, &[], vec![set("DEBUG"), set("INFO")], "info"),
         (old, &[("debug", "true")], vec![], "debug"),
         (old, &[("debug", "true")], vec![set("INFO")], "info"),
-        // It answered, logged the change, and did nothing.
+        // With zap, etcd accepts and logs the change but does not apply it.
         (old, &[("logger", "zap")], vec![set("DEBUG")], "info"),
         (new, &[("log-level", "debug")], vec![], "debug"),
         (new, &[], vec![set("DEBUG")], "info"),
@@ -160,7 +160,7 @@ fn the_level_is_the_one_that_was_set_last_by_whichever_way() {
     }
 }
 
-/// Such a URL is from the first start: a later `member update` does not change the settings.
+/// A loopback URL can be left over from the first start, because `member update` does not change the settings.
 #[test]
 fn a_loopback_address_is_the_members_only_if_the_inventory_has_no_better_one() {
     let unit = ServiceSeen {
