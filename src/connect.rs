@@ -1,4 +1,4 @@
-//! The transport outside tests: etcd, HTTP, hosts, the library, and this machine.
+//! The transport outside tests: etcd, HTTP, hosts, the backup store, and this machine.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -97,12 +97,12 @@ impl RealTransport {
         Self { records: Some(directory), ..self }
     }
 
-    /// The backup library of the cluster.
+    /// The backup store of the cluster.
     pub fn library(&self) -> Option<&Library> {
         self.library.as_ref()
     }
 
-    /// The operation with what the library adds to it: the archive of a restore without etcd's tools, or the decrypted file of an upload,
+    /// The operation with what the backup store adds to it: the archive of a restore without etcd's tools, or the decrypted file of an upload,
     /// which exists as long as the second value.
     fn sendable(&self, op: &HostOp) -> Result<Option<(HostOp, Option<Plain>)>, CallError> {
         let Some(library) = &self.library else { return Ok(None) };

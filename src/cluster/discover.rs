@@ -31,7 +31,7 @@ pub struct Discovered {
     pub note: Option<String>,
 }
 
-/// Asks DNS for the endpoints of a domain, through `resolver` or else the system's resolvers, within `bound`.
+/// Asks DNS for the endpoints of a domain, through `resolver` or else the system's resolvers, within `timeout`.
 ///
 /// # Errors
 /// Why no endpoint was found.

@@ -18,7 +18,7 @@ pub use engine::Engine;
 pub use install::Install;
 pub use off_site::OffSite;
 
-/// The way to the host's shell.
+/// How to reach the host's shell.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Shell {
@@ -28,7 +28,7 @@ pub enum Shell {
     Local,
 }
 
-/// The way in which commands become root on the host.
+/// How commands get root privileges on the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Become {
@@ -84,11 +84,11 @@ pub struct Service {
     /// The inventory does not name the kind, so it is detected on the host.
     #[serde(default, skip_serializing_if = "is_false")]
     pub assumed: bool,
-    /// Unit name without `.service`; for processes the name under the playground's folder; for a standalone container its name.
+    /// Unit name without `.service`; for processes the name under the playground's directory; for a standalone container its name.
     pub unit: String,
     /// The environment file that the unit reads, if the inventory names one; otherwise found in the unit.
     pub env_file: Option<String>,
-    /// Process kind only: the folder with `argv`, `pid` and `log`.
+    /// Process kind only: the directory with `argv`, `pid` and `log`.
     pub process_dir: Option<PathBuf>,
     /// Standalone containers only. `None`: the first installed engine that has the container.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -153,7 +153,7 @@ const UNITS_RUN: &str = r#"for u in UNITS; do
 done
 exit 1"#;
 
-/// The lock is in another folder in Puppet's own packages than in Debian's.
+/// The lock is in another directory in Puppet's own packages than in Debian's.
 const PUPPET_RUNS: &str = r#"for d in /opt/puppetlabs/puppet/cache /var/cache/puppet /var/lib/puppet; do
   read -r pid 2>/dev/null <"$d/state/agent_catalog_run.lock" && kill -0 "$pid" 2>/dev/null && exit 0
 done
@@ -203,7 +203,7 @@ pub struct Host {
 }
 
 impl Host {
-    /// The folder of etcdops on the host.
+    /// The directory of etcdops on the host.
     pub fn state_root(&self) -> String {
         match (&self.service.kind, &self.service.process_dir) {
             (ServiceKind::Process, Some(folder)) => format!("{}/state", folder.display()),

@@ -131,7 +131,7 @@ impl Inventory {
         if problems.is_empty() { Ok(found) } else { Err(problems) }
     }
 
-    /// Reads a file, with the home folder of the environment.
+    /// Reads a file, with the home directory of the environment.
     pub fn load(source: &SourceFile) -> Result<Self, Vec<Diagnostic>> {
         Self::load_with_home(source, std::env::var_os("HOME").map(PathBuf::from))
     }

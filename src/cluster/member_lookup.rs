@@ -137,7 +137,7 @@ fn find_only<'a, M: MemberNames>(
     }
 }
 
-/// The host of a member, as its answers show it, or else its URLs.
+/// The host of a member, as its responses show it, or else its URLs.
 pub(crate) fn host_of<'a>(config: &'a ClusterConfig, member: &Member, observed: &'a Observed) -> Option<&'a str> {
     let seen = observed.by_id(member.id).and_then(|seen| seen.host.as_deref());
     seen.or_else(|| config.host_of_member(member).map(|host| host.name.as_str()))

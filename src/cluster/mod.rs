@@ -1,4 +1,4 @@
-//! A cluster: hosts as configured, members as etcd reports them, the model for planning.
+//! Cluster types: configured hosts, observed members, and the model used for planning.
 
 pub mod certificate;
 pub mod discover;
@@ -19,7 +19,7 @@ pub mod upgrade;
 pub mod url_policy;
 pub mod version;
 
-/// Types that serde writes as the text that they print, and reads as the text that they parse.
+/// Implements the `String` conversions that let serde use a type's `Display` and `FromStr`.
 macro_rules! kept_as_text {
     ($($type:ty: $error:ty,)*) => {
         $(

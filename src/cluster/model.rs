@@ -1,4 +1,4 @@
-//! The cluster as a plan expects it at some point. Quorum arithmetic lives only here.
+//! The expected cluster state at a point in a plan. All quorum arithmetic is in this module.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,9 @@ use super::member::Id;
 use super::member_lookup::{self, Ambiguous};
 use super::version::Version;
 
-/// One member in the model.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ModelMember {
-    /// Unknown until an add has been carried out.
+    /// `None` until the member has been added.
     pub id: Option<Id>,
     pub name: String,
     /// The inventory's host, if known.
@@ -24,18 +23,19 @@ pub struct ModelMember {
     pub version: Option<Version>,
 }
 
-/// The cluster as expected.
+/// The expected cluster state at a point in a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Model {
     pub cluster_id: Option<Id>,
     pub members: Vec<ModelMember>,
-    /// Hosts whose etcd the plan has stopped by then, members or not.
+    /// Hosts on which earlier steps stop etcd, including hosts without a member.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub stopped: BTreeSet<String>,
-    /// Voters that run and only lack others for a quorum. They are not up: only forecasts count them.
+    /// Running voters that are waiting for a quorum. They count as up only in forecasts.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub waiting: BTreeSet<Id>,
-    /// A linearizable read proved a quorum although too few voters answered: this machine cannot reach the others.
+    /// A linearizable read succeeded although too few voters responded, so the others are up but unreachable from this
+    /// machine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub proved: bool,
 }
@@ -62,12 +62,12 @@ impl Model {
         self.voter_count() > 0 && self.healthy_voters() >= self.needed()
     }
 
-    /// There is a quorum, but its members are unknown.
+    /// Whether the cluster has a quorum that depends on voters this machine cannot reach.
     pub fn is_out_of_sight(&self) -> bool {
         self.proved && !self.has_quorum()
     }
 
-    /// Whether only members that the model does not have are serving, as after one side of a split was fenced.
+    /// Whether all serving members are outside the model, for example after one side of a split was fenced.
     pub fn is_served_elsewhere(&self) -> bool {
         self.proved && self.members.is_empty()
     }
@@ -80,8 +80,8 @@ impl Model {
         self.healthy_voters().checked_sub(self.needed())
     }
 
-    /// The cluster once the waiting voters take part: they do as soon as they are a quorum together with those that are up. This is a forecast
-    /// for people, and no guard may measure the quorum by it.
+    /// Counts the waiting voters as up if that results in a quorum. For display only: guards must not use a forecast to
+    /// check quorum.
     #[must_use]
     pub fn forecast(&self) -> Self {
         let then = self.with_waiting_up();
@@ -113,20 +113,20 @@ impl Model {
     /// Finds a member by hex ID, name or host.
     ///
     /// # Errors
-    /// The word fits several members.
+    /// Fails if `selector` matches several members.
     pub fn find(&self, word: &str) -> Result<Option<&ModelMember>, Ambiguous> {
         member_lookup::find(&self.members, word)
     }
 
-    /// Like `find`, but a host comes before a name.
+    /// Like `find`, but host names take precedence over member names.
     ///
     /// # Errors
-    /// The word fits several members.
+    /// Fails if `selector` matches several members.
     pub fn find_at(&self, word: &str) -> Result<Option<&ModelMember>, Ambiguous> {
         member_lookup::find_at(&self.members, word)
     }
 
-    /// The lowest version among members that are up: what the cluster behaves like.
+    /// The lowest version among members that are up, which determines the cluster's behaviour.
     pub fn lowest_version(&self) -> Option<Version> {
         self.members.iter().filter(|member| member.up).filter_map(|member| member.version).min()
     }
@@ -137,7 +137,7 @@ impl Model {
         versions.find(|version| predicate(*version))
     }
 
-    /// The quorum strip: `voters 3, up 2, needed 2, tolerates 0`.
+    /// A one-line summary such as `2 of 3 voters up, can lose 0`.
     pub fn strip(&self) -> String {
         let learners = self.members.len() - self.voter_count();
         let tolerance = match self.tolerates() {

@@ -1,4 +1,4 @@
-//! The cluster as its members just reported it. An unreachable member has a row with the cause; it is never left out.
+//! The cluster state as reported by its members. Unreachable members are included, with the cause.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -107,7 +107,7 @@ pub enum Standing {
     Unreachable,
 }
 
-/// One member, or an endpoint of which no member is known.
+/// The observed state of a member, or of an endpoint whose member is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MemberSeen {
     /// `None` for an endpoint that has not reported its member.
@@ -144,7 +144,7 @@ pub struct MemberSeen {
     /// The first CA on that chain to expire.
     #[serde(skip)]
     pub trusted_ca: Option<Arc<Certificate>>,
-    /// The members in its own view.
+    /// Whether its member list matches that of the other members.
     #[serde(default)]
     pub own_list: OwnList,
     pub cause: Option<Cause>,
@@ -158,7 +158,7 @@ pub enum OwnList {
     #[default]
     Unknown,
     Same,
-    /// The difference.
+    /// The lists differ. Contains a description of the difference.
     Other(String),
 }
 
@@ -178,7 +178,7 @@ impl MemberSeen {
         (size.saturating_sub(in_use) * 100).checked_div(size)
     }
 
-    /// An endpoint of which nothing is known yet.
+    /// The state of an endpoint that has not responded.
     pub fn without_answer(endpoint: &str) -> Self {
         Self { endpoint: endpoint.to_owned(), ..Self::default() }
     }
@@ -188,7 +188,7 @@ impl MemberSeen {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remembered {
     pub cluster_id: Option<Id>,
-    /// The highest revision that was seen; 0: none is known.
+    /// The highest observed revision, or 0 if unknown.
     pub revision: u64,
     pub members: Vec<Member>,
     #[serde(default, skip_serializing_if = "Earlier::is_empty")]
@@ -224,7 +224,8 @@ impl Earlier {
 }
 
 impl Remembered {
-    /// The state for a recovery from the data on a host that the operator names, even if a run has retired that host.
+    /// Prepares a recovery from a host that the operator chose. If that host was retired, clears the list of retired
+    /// hosts.
     #[must_use]
     pub fn choosing(mut self, host: Option<&str>) -> Self {
         if host.is_some_and(|host| self.placement.retired.contains_key(host)) {
@@ -233,7 +234,7 @@ impl Remembered {
         self
     }
 
-    /// The highest revision that was seen of this cluster; 0 if another one was seen.
+    /// The highest observed revision of `cluster`, or 0 if this state belongs to another cluster.
     pub fn revision_of(&self, cluster: Option<Id>) -> u64 {
         if self.cluster_id.is_none() || self.cluster_id == cluster { self.revision } else { 0 }
     }
@@ -244,7 +245,7 @@ impl Remembered {
 pub struct Observed {
     pub cluster_id: Option<Id>,
     pub leader: Option<Id>,
-    /// A linearizable read was answered: quorum is proved.
+    /// Whether a linearizable read succeeded.
     pub quorum_proved: bool,
     /// The revision that this read returned. No member has a newer committed one.
     #[serde(default)]
@@ -255,7 +256,7 @@ pub struct Observed {
     /// Whether the member list came from a member (serializable) or is only what the inventory lists.
     pub member_list_known: bool,
     pub members: Vec<MemberSeen>,
-    /// Endpoints at which a grpc-proxy responds. They have no row.
+    /// Endpoints served by a grpc-proxy. They are not in `members`.
     #[serde(skip)]
     pub proxies: Vec<Proxy>,
     /// From the cluster's record on this machine.
@@ -264,7 +265,7 @@ pub struct Observed {
     /// The revision in that record before the first query. Another process may record a later one meanwhile.
     #[serde(skip)]
     pub recorded_revision: Option<u64>,
-    /// Every group of members that serves, also of other clusters.
+    /// Every group of members that serves requests, including groups with another cluster ID.
     #[serde(skip)]
     pub sides: Vec<ServingSide>,
     /// `None`: the keys or the leases were not counted.
@@ -299,12 +300,12 @@ impl Observed {
         if own.len() > 1 { own } else { Vec::new() }
     }
 
-    /// Whether several leaders serve under one cluster ID. The rows then describe only one side.
+    /// Whether several leaders serve under one cluster ID. `members` then describes only one side.
     pub fn is_forked(&self) -> bool {
         !self.forks().is_empty()
     }
 
-    /// The members that etcd lists, each with its row.
+    /// The entries of etcd's member list, each with its observed state.
     fn listed(&self) -> impl Iterator<Item = (&MemberSeen, &Member)> {
         self.members.iter().filter_map(|seen| Some((seen, seen.member.as_ref()?)))
     }
@@ -336,7 +337,7 @@ impl Observed {
         self.member_list_known && self.listed().all(|(seen, member)| seen.host.is_some() || !member.started())
     }
 
-    /// The members as they are listed now; if no list is available, the earlier ones.
+    /// The current member list, falling back to the last known one.
     pub fn members_or<'a>(&'a self, before: &'a Remembered) -> Vec<&'a Member> {
         let listed: Vec<&Member> = self.listed().map(|(_, member)| member).collect();
         if listed.is_empty() {
@@ -345,13 +346,14 @@ impl Observed {
         listed
     }
 
-    /// The highest revision that a member reports. At an endpoint that belongs to no member, another cluster may answer.
+    /// The highest revision that a member reports. Ignores endpoints outside the member list, which may belong to
+    /// another cluster.
     pub fn highest_revision(&self) -> Option<u64> {
         let members = self.members.iter().filter(|seen| seen.member.is_some() || !self.member_list_known);
         members.filter_map(|seen| seen.revision).max()
     }
 
-    /// What is known about the cluster now: from this query, or else from before.
+    /// Merges this observation into the last known state.
     pub fn or_remembered(&self, before: &Remembered) -> Remembered {
         let mut earlier = before.earlier.clone();
         if before.cluster_id.zip(self.cluster_id).is_some_and(|(then, now)| then != now) {
@@ -383,12 +385,12 @@ impl Observed {
         let model = Model { cluster_id: self.cluster_id, members: members.collect(), ..Model::default() };
         let proved = self.quorum_proved && model.voter_count() > 0 && !model.has_quorum();
         let waiting = if self.quorum_proved { BTreeSet::new() } else { self.waiting_voters() };
-        // If they were enough, something else would keep them from a quorum, and others would not help.
+        // If enough voters are running, the lack of quorum has another cause, and starting more would not help.
         let too_few = model.healthy_voters() + waiting.len() < model.needed();
         Model { proved, waiting: if too_few { waiting } else { BTreeSet::new() }, ..model }
     }
 
-    /// Voters that answer and know no leader.
+    /// Voters that respond but have no leader.
     fn waiting_voters(&self) -> BTreeSet<Id> {
         let waits = |seen: &MemberSeen| {
             // The others refuse a member with an expired certificate.

@@ -16,7 +16,7 @@ use crate::base::files::{LONGEST_TEXT, read_limited};
 use crate::base::quote::quote;
 use crate::base::text::plain;
 
-/// The mistake in a file, which it names.
+/// An error that names the invalid file.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct PemError(String);
@@ -33,7 +33,7 @@ fn damaged(file: &str, path: &Path, why: &str) -> PemError {
 /// The content of the files.
 #[derive(Debug)]
 pub struct TlsMaterial {
-    /// The authorities that are trusted; none: those of this machine.
+    /// The CAs that are trusted; none: those of this machine.
     pub authorities: Vec<CertificateDer<'static>>,
     /// Our own certificate with its chain, and the key.
     pub identity: Option<Identity>,

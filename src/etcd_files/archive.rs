@@ -134,7 +134,7 @@ fn list<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
     Ok(found)
 }
 
-/// The header of a file, or of a folder if there is no size. `None`: the name is too long.
+/// The header of a file, or of a directory if there is no size. `None`: the name is too long.
 pub fn head(path: &str, size: Option<u64>, modified: u64) -> Option<[u8; 512]> {
     let mut head = Header::new_gnu();
     // `set_path` would drop the `./`, which hosts need when they unpack.

@@ -30,14 +30,14 @@ pub struct ClientData {
     /// The keys that kube-apiserver needs to decrypt the current values.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub encryption_keys: Vec<Encryption>,
-    /// A key had a lease at some revision, or may be Patroni's. `LibraryOp::LeasedKeys` reads the names, which
+    /// A key had a lease at some revision, or may be Patroni's. `BackupStoreOp::LeasedKeys` reads the names, which
     /// may be confidential.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub leased: bool,
 }
 
 impl Manifest {
-    /// The summary of the backup. Use a manifest from `LibraryOp::Check`, because those of older versions lack it otherwise.
+    /// The summary of the backup. Use a manifest from `BackupStoreOp::Check`, because those of older versions lack it otherwise.
     pub fn client_data(&self) -> ClientData {
         self.content.clients.clone().unwrap_or_else(|| {
             let kubernetes = self.encrypted.as_ref().is_some_and(|encrypted| encrypted.kubernetes);

@@ -74,7 +74,7 @@ struct FolderReading<'a, S: ?Sized> {
 }
 
 impl<'a, S: ReadAt + ?Sized> FolderReading<'a, S> {
-    /// The files of a folder, by name.
+    /// The files of a directory, by name.
     fn folder(&self, name: &str) -> impl Iterator<Item = (&'a str, &'a ArchiveFile)> {
         let start = format!("{}{name}/", self.prefix);
         let entries: &'a [ArchiveFile] = self.entries;
@@ -148,5 +148,5 @@ impl<'a, S: ReadAt + ?Sized> FolderReading<'a, S> {
     }
 }
 
-/// The folder with the output of `etcdctl backup` in an archive.
+/// The directory with the output of `etcdctl backup` in an archive.
 pub const V2_FOLDER: &str = "v2/";

@@ -52,7 +52,7 @@ pub struct Judged {
 }
 
 impl Task {
-    /// The words of a command line.
+    /// Encodes the request as command-line arguments.
     pub fn words(&self) -> Vec<String> {
         let mut words = vec![
             self.seconds.to_string(),
@@ -65,7 +65,7 @@ impl Task {
         words
     }
 
-    /// Parses the result of `words`.
+    /// Parses the result of `to_argv`.
     pub fn from_words(mut words: impl Iterator<Item = String>) -> Option<Self> {
         Some(Self {
             seconds: words.next()?.parse().ok()?,

@@ -1,4 +1,4 @@
-//! The description of a backup, kept next to it in the library.
+//! The description of a backup, kept next to it in the backup store.
 
 mod verified;
 
@@ -27,7 +27,7 @@ pub const HISTORY_SCHEMA: &str = "etcdops/backup/v4";
 /// The newest format that this version reads.
 pub const FORMAT: u32 = 4;
 
-/// The largest normal difference between the clocks of machines that share a library.
+/// The largest normal difference between the clocks of machines that share a backup store.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
 
 /// The origin of a backup.
@@ -116,7 +116,7 @@ pub struct BackupContent {
     pub users: u64,
     /// Auth is enabled.
     pub auth: bool,
-    /// `None` in the manifests of older versions. `LibraryOp::Check` then reads it from the file.
+    /// `None` in the manifests of older versions. `BackupStoreOp::Check` then reads it from the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<ClientData>,
 }
@@ -195,7 +195,7 @@ pub struct Manifest {
     /// The version of etcdops that wrote it. Only set in formats that not every version reads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub made_by: Option<String>,
-    /// Its name in the library.
+    /// Its name in the backup store.
     pub name: String,
     /// The cluster's name in the inventory.
     pub cluster: String,
@@ -322,7 +322,7 @@ impl Manifest {
         self.taken.duration_since(now) > CLOCK_SKEW
     }
 
-    /// Its age in words, to go before "ago". For files of other tools only the file's time is known, which copying may have changed. Of the
+    /// Its age as text, to go before "ago". For files of other tools only the file's time is known, which copying may have changed. Of the
     /// moment at which a plan was begun, only the minute is known.
     pub fn age(&self, now: Timestamp) -> String {
         if self.is_ahead(now) {

@@ -1,4 +1,4 @@
-//! Copies of backups away from this machine: what is known about them, and which have to be sent or removed.
+//! Tracks off-site copies of backups, and selects those to upload or delete.
 
 use std::collections::BTreeMap;
 
@@ -81,7 +81,7 @@ impl Due {
     }
 }
 
-/// Sorts backups as a library lists them.
+/// Sorts backups as a backup store lists them.
 pub fn newest_first(backups: &mut [StoredBackup]) {
     backups.sort_by(|one, other| {
         (other.manifest.taken, &other.manifest.name).cmp(&(one.manifest.taken, &one.manifest.name))

@@ -1,4 +1,4 @@
-//! The backups of one cluster in the library, and the choice of the one to restore by default.
+//! The backups of one cluster in the backup store, and the choice of the one to restore by default.
 
 use std::collections::BTreeMap;
 
@@ -44,12 +44,12 @@ impl StoredBackup {
     }
 }
 
-/// Everything that the library has of one cluster.
+/// Everything that the backup store has of one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shelf {
     /// The newest first.
     pub backups: Vec<StoredBackup>,
-    /// Folders whose manifest cannot be read, with the reason.
+    /// Directories whose manifest cannot be read, with the reason.
     pub broken: Vec<(String, String)>,
 }
 
@@ -75,7 +75,7 @@ impl Shelf {
         self.backups.iter().filter(|kept| kept.manifest.is_regular())
     }
 
-    /// The newest verified backup of this cluster that can be restored; of any cluster if the ID is unknown because no member answers. A backup
+    /// The newest verified backup of this cluster that can be restored; of any cluster if the ID is unknown because no member responds. A backup
     /// without a cluster ID is only chosen if no other matches, and one that is dated after `now` only if there is no other.
     pub fn newest_verified(&self, whose: impl Whose, now: Timestamp) -> Option<&StoredBackup> {
         self.newest(whose, now, Manifest::is_restorable)

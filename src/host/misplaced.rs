@@ -113,7 +113,7 @@ impl<'a> Homes<'a> {
         Self { cluster, observed, members }
     }
 
-    /// Whether ssh to this host, or its unit, clearly leads to another etcd. `units`: the units of hosts, as far as they answer.
+    /// Whether ssh to this host, or its unit, clearly leads to another etcd. `units`: the units of hosts, as far as they respond.
     pub fn misplaced<'s>(&self, host: &Host, units: &dyn Fn(&str) -> Option<&'s ServiceSeen>) -> Option<Misplaced> {
         self.on_another_host(host, units).or_else(|| {
             let seen = units(&host.name)?;
@@ -307,7 +307,7 @@ mod tests {
         let right = ["etcd-2: {ssh: etcd-2}", "etcd-3: {ssh: etcd-3}"];
         assert_eq!(lines(&swapped, &three(), 3), right);
         assert_eq!(lines(&swapped, &three(), 0), right, "without a member list");
-        // Only one of them answers.
+        // Only one of them responds.
         assert_eq!(lines(&swapped, &three()[..2], 2), [right[1]]);
         let twice = [host("etcd-2", "etcd-3"), host("etcd-3", "etcd-3")];
         assert_eq!(lines(&twice, &three(), 3), right[..1]);

@@ -1,4 +1,4 @@
-//! How a host runs etcd: its settings, its service manager, and systemd's file formats. Pure.
+//! How a host runs etcd: its settings, its service manager, and systemd's file formats. Does no I/O.
 
 pub mod misplaced;
 pub mod service;

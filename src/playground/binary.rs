@@ -14,10 +14,10 @@ use crate::transport::process;
 /// The oldest etcd that etcdops works with.
 pub const OLDEST: Version = Version::new(3, 3, 0);
 
-/// The time limit of a program that is asked for its version.
+/// The time limit of a binary that is asked for its version.
 const BOUND: Duration = Duration::from_secs(20);
 
-/// An etcd to run, and its version: `given` (a file, or a folder that holds `etcd`), else the first `etcd` on `$PATH`.
+/// An etcd to run, and its version: `given` (a file, or a directory that holds `etcd`), else the first `etcd` on `$PATH`.
 pub async fn find(given: Option<&Path>) -> Result<(PathBuf, Version), PlaygroundError> {
     let program = locate(given)?;
     let printed = match process::run(&[&program.display().to_string(), "--version"], &[ALLOW_ARM64], BOUND).await {

@@ -1,4 +1,4 @@
-//! Certificates for a playground, valid only there: only users who can read its folder can connect to its members.
+//! Certificates for a playground, valid only there: only users who can read its directory can connect to its members.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,7 @@ const VALID_FOR: Span = Span::seconds(7 * 24 * 3600);
 /// The user whom etcd sees in the certificate: data with a login opens for it without a password.
 const USER: &str = "root";
 
-/// The authority, the certificate and its key, for members and clients alike.
+/// The CA, the certificate and its key, for members and clients alike.
 pub(super) fn files(root: &Path) -> [PathBuf; 3] {
     ["ca.crt", "own.crt", "own.key"].map(|name| root.join("pki").join(name))
 }
@@ -34,7 +34,7 @@ pub(super) fn settings(root: &Path) -> [(&'static str, String); 8] {
     ]
 }
 
-/// The authority's own key is never written.
+/// The CA's own key is never written.
 pub(super) fn write(root: &Path) -> Result<(), PlaygroundError> {
     let issued = issue().map_err(|why| PlaygroundError::Certificates { why })?;
     create_private_dir(&root.join("pki"))?;

@@ -29,14 +29,14 @@ pub struct Down {
     pub removed: PathBuf,
 }
 
-/// Stops what runs, by process number and start time, and removes the playground's folder. `None`: there is none.
+/// Stops what runs, by process number and start time, and removes the playground's directory. `None`: there is none.
 pub async fn down(root: &Path) -> Result<Option<Down>, PlaygroundError> {
     if !root.exists() {
         return Ok(None);
     }
     let _lock = lock(root)?;
     let Some(state) = PlaygroundState::load(root)? else {
-        // `up` was interrupted before it wrote a state file, or the folder belongs to something else.
+        // `up` was interrupted before it wrote a state file, or the directory belongs to something else.
         refuse_foreign_files(root)?;
         // Without a state file nothing is provably ours. Temporary files stay, and do not prevent the next `up`.
         let _ = ownership::delete_empty_directory(root);
@@ -109,7 +109,7 @@ async fn left_after<T>(timeout: Duration, look: impl Fn() -> Vec<T>) -> Vec<T> {
     }
 }
 
-/// Refuses a folder without a state that holds more than `up` leaves when it is ended early.
+/// Refuses a directory without a state that holds more than `up` leaves when it is ended early.
 pub(super) fn refuse_foreign_files(root: &Path) -> Result<(), PlaygroundError> {
     for entry in fs::read_dir(root).map_err(failed("read the folder", root))? {
         let name = entry.map_err(failed("read the folder", root))?.file_name().to_string_lossy().into_owned();

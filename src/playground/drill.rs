@@ -1,5 +1,5 @@
 //! A playground for a rehearsal. It contains the secrets of a backup, so it must not outlive the process that made it. All its processes have
-//! an environment variable with its folder: so they are found even if their parents were killed.
+//! an environment variable with its directory: so they are found even if their parents were killed.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use super::PlaygroundError;
 use super::process::{RecordedProcess, with_variable};
 use crate::base::draft;
 
-/// Its value is the playground's folder.
+/// Its value is the playground's directory.
 pub const VARIABLE: &str = "ETCDOPS_REHEARSAL";
 
 /// A killed process that waits for a disk may take a while to disappear.

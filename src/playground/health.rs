@@ -11,17 +11,17 @@ use crate::connect::RealTransport;
 use crate::observe::{Depth, observe};
 use crate::transport::Transport;
 
-/// The time limit of one look. Loopback answers in milliseconds; a member without quorum never does.
+/// The timeout of one query. Loopback responds in milliseconds, and a member without quorum never does.
 const TIMEOUT: Span = Span::seconds(2);
 
-/// The answer of one host's member.
+/// The response of one host's member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberAnswer {
     Healthy {
         role: Role,
         version: String,
     },
-    /// Why not, in words.
+    /// Contains the reason.
     Ill(String),
     /// Its process does not run.
     NoProcess,
@@ -40,7 +40,7 @@ pub async fn look(root: &Path, state: &PlaygroundState, transport: &dyn Transpor
     observe(&cluster_config(root, state), transport, TIMEOUT, Depth::Brief).await
 }
 
-/// The answers of all hosts' members.
+/// The responses of all hosts' members.
 pub fn answers(root: &Path, state: &PlaygroundState, observed: &Observed) -> Vec<(String, MemberAnswer)> {
     let answer = |host: &PlayHost| {
         let runs = read_pid_file(&host_dir(root, &host.name)).is_some_and(RecordedProcess::alive);
@@ -54,7 +54,7 @@ pub fn answers(root: &Path, state: &PlaygroundState, observed: &Observed) -> Vec
     state.hosts.iter().map(|host| (host.name.clone(), answer(host))).collect()
 }
 
-/// Whether the cluster has a member on this host. The host's folder decides if there is no member list, or if another process answers at the
+/// Whether the cluster has a member on this host. The host's directory decides if there is no member list, or if another process responds at the
 /// host's port while its own does not run.
 pub(super) fn has_member(root: &Path, host: &PlayHost, observed: &Observed, runs: bool) -> bool {
     let seen = observed.on_host(&host.name);

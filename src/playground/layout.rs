@@ -1,6 +1,6 @@
-//! The files of the playground: one folder per host, and the inventory that names them.
+//! The files of the playground: one directory per host, and the inventory that names them.
 //!
-//! A host's folder has the files of the service kind `process`: `argv` (one word per line), `env` (one `NAME=value` per line, no quoting),
+//! A host's directory has the files of the service kind `process`: `argv` (one word per line), `env` (one `NAME=value` per line, no quoting),
 //! `pid` (process and its start time), `log`, `data` and `state/` (the replacement for `/var/lib/etcdops`). All settings are in `env`,
 //! because every version accepts them there: an unknown variable is only a warning, but an unknown flag ends etcd.
 

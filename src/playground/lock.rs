@@ -1,4 +1,4 @@
-//! Allows one `playground up` or `down` at a time. The playground's folder itself is locked, so that no lock file stays behind.
+//! Allows one `playground up` or `down` at a time. The playground's directory itself is locked, so that no lock file stays behind.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -13,7 +13,7 @@ pub(super) struct Lock {
     _folder: File,
 }
 
-/// Makes the folder, private, and locks it.
+/// Makes the directory, private, and locks it.
 pub(super) fn make_and_lock(root: &Path) -> Result<Lock, PlaygroundError> {
     create_private_dir(root)?;
     let lock = lock(root)?;
@@ -21,7 +21,7 @@ pub(super) fn make_and_lock(root: &Path) -> Result<Lock, PlaygroundError> {
     Ok(lock)
 }
 
-/// Locks the folder, which must be there.
+/// Locks the directory, which must be there.
 pub(super) fn lock(root: &Path) -> Result<Lock, PlaygroundError> {
     let folder = File::open(root).map_err(failed("open", root))?;
     let busy = || PlaygroundError::Busy { path: root.to_owned() };
@@ -30,7 +30,7 @@ pub(super) fn lock(root: &Path) -> Result<Lock, PlaygroundError> {
         Err(fs::TryLockError::WouldBlock) => return Err(busy()),
         Err(fs::TryLockError::Error(error)) => return Err(failed("lock", root)(error)),
     }
-    // A `down` may have removed the folder between the opening and the lock.
+    // A `down` may have removed the directory between the opening and the lock.
     let locked = folder.metadata().map_err(failed("check", root))?;
     let same = fs::metadata(root).is_ok_and(|found| (found.dev(), found.ino()) == (locked.dev(), locked.ino()));
     if !same {

@@ -1,7 +1,7 @@
 //! Throw-away local clusters: real etcd processes on loopback, without root.
 //!
-//! One playground per user, below the user's data folder. It is a cluster like any other to the rest of the program:
-//! an inventory entry, hosts reached through the local shell, services of the kind `process`.
+//! Each user has one playground, in the user's data directory. The rest of etcdops treats it as an ordinary cluster,
+//! with an inventory entry, hosts reached through the local shell, and services of the kind `process`.
 
 pub mod binary;
 mod certificates;
@@ -30,7 +30,6 @@ use crate::base::files::FileError;
 use crate::cluster::version::Version;
 use crate::op::CallError;
 
-/// The playground's errors, with the command to type.
 #[derive(Debug, thiserror::Error)]
 pub enum PlaygroundError {
     #[error("cannot start the playground: etcd not found on PATH")]
@@ -74,7 +73,7 @@ pub enum PlaygroundError {
 }
 
 impl PlaygroundError {
-    /// The next command.
+    /// Suggests what to run next.
     pub fn hint(&self) -> Option<String> {
         let text = match self {
             Self::NoEtcd => {
@@ -121,7 +120,7 @@ impl PlaygroundError {
     }
 }
 
-/// What the system has refused to do with a file or folder.
+/// Returns a `map_err` closure that adds the action and path to an I/O error.
 fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> PlaygroundError {
     let path = path.to_owned();
     move |source| PlaygroundError::File(FileError::Io { action, path, source })
@@ -134,12 +133,13 @@ fn last_words(log: &[String]) -> String {
     format!("; its log ends with:\n  {}", log.join("\n  "))
 }
 
-/// The playground's folder below the user's data folder.
+/// The playground's directory below the user's data directory.
 pub fn root_in(data_dir: &Path) -> PathBuf {
     data_dir.join("etcdops").join("playground")
 }
 
-/// The playground of this user: below `$XDG_DATA_HOME`, or `~/.local/share`. `None`: the environment names neither.
+/// The current user's playground directory, under `$XDG_DATA_HOME` or `~/.local/share`. Returns `None` if neither is
+/// known.
 pub fn default_root() -> Option<PathBuf> {
     use etcetera::base_strategy::{BaseStrategy, Xdg};
     Some(root_in(&Xdg::new().ok()?.data_dir()))

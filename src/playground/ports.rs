@@ -10,7 +10,7 @@ const RANGE: RangeInclusive<u16> = 20_000..=31_999;
 /// The distance between the search starts of two playgrounds, so that they seldom collide.
 const STRIDE: u16 = 40;
 
-/// Finds `count` free ports. `place` (the playground's folder) determines the start of the search, so that two playgrounds that start at
+/// Finds `count` free ports. `place` (the playground's directory) determines the start of the search, so that two playgrounds that start at
 /// the same moment search in different ranges. `None`: there are not enough free ports.
 ///
 /// Two kinds of ports are used only if there are no others. A block with any listener may belong to another playground, whose stopped members

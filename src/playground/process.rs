@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
-/// A process as the `pid` file of a host's folder names it.
+/// A process as the `pid` file of a host's directory names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RecordedProcess {
     pub(super) pid: u32,
@@ -21,7 +21,7 @@ pub(super) fn read_pid_file(folder: &Path) -> Option<RecordedProcess> {
     parse(&fs::read_to_string(folder.join("pid")).ok()?)
 }
 
-/// The processes of a host's leases, which wait to revert a change. Each is the leader of its own group.
+/// The processes of a host's revert timers, which wait to revert a change. Each is the leader of its own group.
 pub(super) fn lease_processes(folder: &Path) -> Vec<RecordedProcess> {
     let Ok(entries) = fs::read_dir(folder.join("state")) else {
         return Vec::new();
@@ -110,7 +110,7 @@ fn is_alive(stat: &str, started: u64) -> bool {
     !ended && number(19) == Some(started)
 }
 
-/// Processes that have a file below `folder` open, as far as this user may see that.
+/// Processes that have a file below `dir` open, as far as this user may see that.
 pub(super) fn holders(folder: &Path) -> Vec<u32> {
     other_processes().filter(|pid| holds(*pid, folder)).collect()
 }

@@ -14,7 +14,7 @@ use crate::cluster::version::Version;
 const SCHEMA: &str = "etcdops/playground/v1";
 const FILE: &str = "playground.json";
 
-/// One host: a folder with a process in it.
+/// One host: a directory with a process in it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlayHost {
     pub name: String,
@@ -46,7 +46,7 @@ impl PlayHost {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlaygroundState {
     pub schema: String,
-    /// The program, by its absolute path.
+    /// The binary, by its absolute path.
     pub etcd: PathBuf,
     pub version: Version,
     pub created: Timestamp,
@@ -91,7 +91,7 @@ impl PlaygroundState {
         self.hosts.iter().filter(|host| !host.spare)
     }
 
-    /// `None`: this folder has no playground.
+    /// `None`: this directory has no playground.
     pub fn load(root: &Path) -> Result<Option<Self>, PlaygroundError> {
         let path = root.join(FILE);
         let text = match fs::read_to_string(&path) {

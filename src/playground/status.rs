@@ -1,4 +1,4 @@
-//! The state of the playground: each host's process, and its member's answer.
+//! The state of the playground: each host's process, and its member's response.
 
 use std::fmt;
 use std::path::Path;
@@ -36,7 +36,7 @@ pub struct HostStatus {
     pub spare: bool,
 }
 
-/// The playground's files and processes; `look` asks its members.
+/// The playground's files and processes. Use `query_members` for the state of its members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     pub state: PlaygroundState,

@@ -30,7 +30,7 @@ pub struct Options {
     pub members: Option<usize>,
     /// Hosts without a member, for `add-member`.
     pub spare: Option<usize>,
-    /// The program, or its folder.
+    /// The binary, or its directory.
     pub etcd: Option<PathBuf>,
     /// Accessible only with its own certificates.
     pub tls: bool,
@@ -66,7 +66,7 @@ pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) ->
         (state, false)
     } else {
         let made = make(root, members, options).await;
-        // Leaves no empty folder behind. Best effort: another error is reported.
+        // Leaves no empty directory behind. Best effort: another error is reported.
         (made.inspect_err(|_| drop(delete_empty_directory(root)))?, true)
     };
     for host in &state.hosts {

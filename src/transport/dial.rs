@@ -61,7 +61,7 @@ impl Dialer {
         Self { tls, route, hosts, host_settings: HashMap::new(), silent }
     }
 
-    /// How long this URL's port has not answered. Zero if ssh could be used instead: then a firewall may be the reason.
+    /// How long this URL's port has not responded. Zero if ssh could be used instead: then a firewall may be the reason.
     pub fn silent_for(&self, url: &str) -> Duration {
         let target = target_of(url).ok();
         let target = target.filter(|target| self.route_to(target) == Route::Direct);
@@ -95,7 +95,7 @@ impl Dialer {
         }
         let secure = Address { is_https: true, ..target.clone() };
         let notes = SharedNotes::default();
-        // The answer is in the notes; it does not matter here whether the certificate is trusted.
+        // The response is in the notes; it does not matter here whether the certificate is trusted.
         let _ = tokio::time::timeout(LISTEN_BOUND, async {
             let mut stream = self.dial(&secure, Protocol::Grpc, &notes).await?;
             let _ = stream.read(&mut [0]).await;

@@ -40,7 +40,7 @@ impl Etcd {
         Self { dialer, credentials, links: Mutex::default(), stall: Duration::from_secs(30) }
     }
 
-    /// Performs one RPC on one endpoint within `bound`, including a login if one is needed.
+    /// Performs one RPC on one endpoint within `timeout`, including a login if one is needed.
     pub async fn perform(
         &self,
         endpoint: &str,
@@ -145,7 +145,7 @@ impl Etcd {
     }
 }
 
-/// Drops the connection and the login of a call that was cancelled or got no answer: after a restore etcd does not refuse a token of
+/// Drops the connection and the login of a call that was cancelled or got no response: after a restore etcd does not refuse a token of
 /// the old cluster, but waits for the log to reach the token's index (measured with 3.5.35).
 struct Unanswered<'a> {
     links: &'a Links,

@@ -17,14 +17,14 @@ use super::tls::Protocol;
 use crate::cluster::inventory::address::Address;
 use crate::op::{CallError, Fault, HttpAnswer, HttpRequest};
 
-/// Longer answers are cut off, in bytes.
+/// Longer responses are cut off, in bytes.
 const LONGEST_BODY: usize = 64 * 1024;
 /// The same for `/metrics`, which has about 200 kB and ends with the figures of the process.
 const LONGEST_METRICS: usize = 4 << 20;
 /// The time that a server has to explain why it closed a connection.
 const LISTEN_BOUND: Duration = Duration::from_secs(1);
 
-/// HTTP for one cluster: with its certificates, or with the machine's authorities only.
+/// HTTP for one cluster: with its certificates, or with the machine's CAs only.
 pub struct Http {
     cluster: Arc<Dialer>,
     world: Arc<Dialer>,
@@ -45,7 +45,7 @@ impl Http {
         Self { cluster, world }
     }
 
-    /// Sends the request. An answer with any status is a success.
+    /// Sends the request. A response with any status is a success.
     pub async fn perform(&self, request: &HttpRequest, bound: Duration) -> Result<HttpAnswer, CallError> {
         let what = format!("{} request", request.method);
         let error = |found: DialError| found.in_call(&what, &request.url);
@@ -66,7 +66,7 @@ impl Http {
 impl SentRequest<'_> {
     async fn answer(&self) -> Result<HttpAnswer, DialError> {
         if !self.dialer.silent_for(&self.request.url).is_zero() {
-            // The port did not answer before. The dialer knows how long to wait for such a port.
+            // The port did not respond before. The dialer knows how long to wait for such a port.
             self.dialer.dial(&self.target, Protocol::Http1, &self.notes).await?;
         }
         if self.dialer.tries_both_ways(&self.target)
@@ -104,7 +104,7 @@ impl SentRequest<'_> {
         Ok(HttpAnswer { status: response.status().as_u16(), body: String::from_utf8_lossy(&body).into_owned() })
     }
 
-    /// Why there is no answer. The dialer finds the cause with a connection of its own, and has a description for each.
+    /// Why there is no response. The dialer finds the cause with a connection of its own, and has a description for each.
     async fn cause(&self, broken: &reqwest::Error) -> DialError {
         let listen = async {
             let mut stream = self.dialer.dial(&self.target, Protocol::Http1, &self.notes).await?;
@@ -185,7 +185,7 @@ mod tests {
         };
         let dialer = Arc::new(Dialer::new(Tls::load(&TlsFiles::default()).unwrap(), Route::Direct, None));
         let http = Http::new(dialer.clone(), dialer);
-        // An answer may take long on a busy machine.
+        // A response may take long on a busy machine.
         let bound = Duration::from_secs(if says.is_some() { 30 } else { 2 });
         let ended = http.perform(&request, bound).await;
         server.abort();

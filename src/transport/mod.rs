@@ -26,18 +26,18 @@ use crate::op::{Call, CallError, Query, Reply, To, Unwatched, Watch, answer_in};
 /// A boxed future, so that `Transport` can be used as a trait object.
 pub type FutureReply<'a> = Pin<Box<dyn Future<Output = Result<Reply, CallError>> + Send + 'a>>;
 
-/// Ends with an ssh login, and tells whether it went through a proxy.
+/// Resolves when an ssh login finishes, to whether it went through a proxy.
 pub type FutureLogin<'a> = Pin<Box<dyn Future<Output = bool> + Send + 'a>>;
 
-/// After this time without an answer a port may be silent: TCP is about to try a second time.
+/// A port that has not responded for this long may be unreachable. TCP is about to retransmit at this point.
 pub const SUSPICIOUS: Duration = Duration::from_millis(900);
 
-/// Real hosts, a simulated world, or a script of expected calls.
+/// Executes calls against real hosts, a simulation, or a mock.
 pub trait Transport: Send + Sync {
-    /// Carries out one call. Never retries; ends within the call's bound.
+    /// Performs one call within its timeout, without retrying.
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a>;
 
-    /// These hosts will be called soon: connections that take long may be made in the meantime. Nothing is sent to them yet.
+    /// Hints that these hosts will be called soon, so that slow connections can be opened early. Sends no requests.
     fn expect(&self, _hosts: &[&str]) {}
 
     /// Waits for the login that a call to `to` needs if ssh connects through a proxy, so that the login does not use up the time limit of
@@ -51,12 +51,12 @@ pub trait Transport: Send + Sync {
         true
     }
 
-    /// For how long the port of this URL has not answered connection attempts; zero if it has, or was not tried.
+    /// For how long the port of this URL has not responded to connection attempts; zero if it has, or was not tried.
     fn silent_for(&self, _url: &str) -> Duration {
         Duration::ZERO
     }
 
-    /// The directory with the last known state of each cluster. `None`: nothing is remembered.
+    /// The directory with the last known state of each cluster, or `None` if no state is stored.
     fn records(&self) -> Option<&Path> {
         None
     }
@@ -64,21 +64,21 @@ pub trait Transport: Send + Sync {
     /// The bastion's clock.
     fn now(&self) -> jiff::Timestamp;
 
-    /// Waits. In a simulated world the time passes at once.
+    /// Sleeps. A simulation advances its clock instead.
     fn pause<'a>(&'a self, how_long: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 }
 
-/// The error and its causes, one after the other.
+/// Iterates over the error and its sources.
 pub(crate) fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
     std::iter::successors(Some(error), |&error| error.source())
 }
 
-/// Data that a thread held while it panicked can still be used.
+/// Locks a mutex, ignoring poisoning.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Sends one query to a host, and returns the answer as the query's own type.
+/// Sends one query to a host and returns its typed response.
 pub async fn ask_host<Q: Query>(
     host: &str,
     query: Q,

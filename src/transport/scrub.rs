@@ -1,4 +1,4 @@
-//! Removes secrets from the answers of hosts, etcd and commands, before anything is shown, recorded or copied. No other module does.
+//! Removes secrets from the responses of hosts, etcd and commands, before anything is shown, recorded or copied. No other module does.
 
 use crate::base::secret::hide;
 use crate::op::host::{DetachedState, HostAnswer};

@@ -1,4 +1,4 @@
-//! Time limits for hosts that do not answer: they delay their callers once, and after that only briefly.
+//! Time limits for hosts that do not respond: they delay their callers once, and after that only briefly.
 
 use std::time::{Duration, Instant};
 
@@ -7,16 +7,16 @@ const JUST_NOW: Duration = Duration::from_secs(15);
 /// After this time a host is treated as if it had not been tried.
 const MEMORY: Duration = Duration::from_secs(60);
 
-/// The time limits for a host that has not answered before.
+/// The time limits for a host that has not responded before.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SilenceLimits {
-    /// After this time without an answer a host counts as silent. Also the limit for the next attempt.
+    /// After this time without a response a host counts as silent. Also the limit for the next attempt.
     pub(super) short: Duration,
     /// The limit right after another failed attempt.
     pub(super) shortest: Duration,
 }
 
-/// Since when a host has not answered, and when the last attempt failed. Attempts that are still running count, too.
+/// Since when a host has not responded, and when the last attempt failed. Attempts that are still running count, too.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Silence(Option<(Instant, Instant)>);
 
@@ -32,13 +32,13 @@ impl Silence {
         }
     }
 
-    /// For how long the host has not answered; zero if that began too long ago.
+    /// For how long the host has not responded; zero if that began too long ago.
     pub(super) fn silent_for(&self, now: Instant) -> Duration {
         let since = self.0.map(|(since, _)| now.saturating_duration_since(since));
         since.filter(|lasted| *lasted < MEMORY).unwrap_or_default()
     }
 
-    /// An attempt begins: an answer is expected from now on, unless one was expected before.
+    /// An attempt begins: a response is expected from now on, unless one was expected before.
     pub(super) fn attempt_started(&mut self, now: Instant) {
         if self.0.is_none_or(|(since, _)| now.saturating_duration_since(since) >= MEMORY) {
             self.0 = Some((now, now));

@@ -31,7 +31,7 @@ pub enum TlsError {
     NoRoots,
 }
 
-/// A cluster's TLS identity, read once. Without a CA file the machine's own authorities are used.
+/// A cluster's TLS identity, read once. Without a CA file the machine's own CAs are used.
 #[derive(Debug)]
 pub struct Tls {
     /// Without a CA file it is set on first use. `None`: the machine has no CAs.
@@ -78,7 +78,7 @@ pub fn install_provider() {
     let _ = algorithms::provider().install_default();
 }
 
-/// A configuration for clients that connect without TLS: without one, reqwest would read the machine's authorities.
+/// A configuration for clients that connect without TLS: without one, reqwest would read the machine's CAs.
 pub(crate) fn no_tls() -> ClientConfig {
     ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth()
 }
@@ -114,7 +114,7 @@ impl Tls {
         self.own.clone()
     }
 
-    /// The configuration for one protocol. It is built on first use, because reading the machine's authorities takes time.
+    /// The configuration for one protocol. It is built on first use, because reading the machine's CAs takes time.
     pub fn config(&self, protocol: Protocol) -> Result<Arc<ClientConfig>, TlsError> {
         let place = match protocol {
             Protocol::Grpc => &self.grpc,

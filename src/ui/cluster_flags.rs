@@ -10,7 +10,7 @@ use crate::base::hint::{Command, Hint};
 pub struct ClusterFlags {
     /// For commands about its cluster.
     pub all: Vec<String>,
-    /// For commands that know their cluster, and find its connections and the library by the inventory and the credentials.
+    /// For commands that know their cluster, and find its connections and the backup store by the inventory and the credentials.
     pub access: Vec<String>,
     /// The subcommands of etcdops, as the argument parser defines them.
     pub subcommands: Vec<String>,
@@ -55,7 +55,7 @@ mod tests {
         ClusterFlags { all: owned(access), access: owned(access), subcommands }
     }
 
-    /// Without the inventory a resumed run would write its backup into another library.
+    /// Without the inventory a resumed run would write its backup into another backup store.
     #[test]
     fn each_command_gets_the_flags_that_it_needs() {
         let flags = flags(&["--config", "o p.yaml"]).of_cluster("b");

@@ -1,4 +1,4 @@
-//! An error for people: the attempt and its place, the answer, its meaning, the next command.
+//! An error for people: the attempt and its place, the response, its meaning, the next command.
 
 use super::{Ui, text};
 

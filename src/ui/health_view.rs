@@ -64,7 +64,7 @@ fn member_name(seen: &MemberSeen) -> Cell {
 struct MemberColumn {
     column: Column,
     cell: fn(&MemberSeen) -> Cell,
-    /// Shown only if there is room.
+    /// Shown only if there is space.
     wide: bool,
     /// Shown only with `-v`.
     detail: bool,

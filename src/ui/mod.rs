@@ -1,6 +1,8 @@
-//! All output: results (`data`) on stdout, messages (`talk`) on stderr. It is readable without colour, and a closed stream never causes a panic.
+//! Terminal output: results on stdout, messages on stderr. Output is readable without colour, and a closed stream never
+//! causes a panic.
 //!
-//! Every text passes `printable` (JSON: `in_json`) here, so that no text of a server, host or file can control the terminal or hide in it.
+//! All text passes through `printable` (`in_json` for JSON), so that text from a server, host or file cannot inject
+//! control sequences or hidden characters.
 
 pub mod backups_view;
 mod bars;
@@ -75,49 +77,48 @@ pub struct OutputOptions {
     pub color: ColorWhen,
     /// Only errors and data.
     pub quiet: bool,
-    /// 0: the usual; 1: what is asked of whom; 2: what came back.
+    /// 0 is the default, 1 adds requests, and 2 adds responses.
     pub verbose: u8,
 }
 
 /// The destination of all output, shared by renderers, prompts and commands.
 pub struct Ui {
     pub manner: OutputOptions,
-    /// The terminal, or its replacement.
+    /// The size and capabilities of the terminal.
     pub screen: Screen,
-    /// The flags that selected this command's cluster: suggested commands have them as well.
+    /// The flags that selected the cluster. They are added to suggested commands.
     flags: ClusterFlags,
     talk: Talk,
     bars: Bars,
     results: Mutex<Results>,
 }
 
-/// Stdout.
 struct Results {
     data: Box<dyn Write + Send>,
     /// Stdout was closed, or could not be written to: nothing more is written there.
     data_closed: bool,
     /// Results were lost for another reason than a closed stdout, such as a full disk.
     data_lost: bool,
-    /// The terminal shows a page of `refresh`.
+    /// Whether `refresh` has drawn a page.
     paged: bool,
     /// The number of rows that `preview` has drawn.
     preview_rows: usize,
 }
 
 impl Ui {
-    /// On this process's own streams.
+    /// Creates a `Ui` that writes to stdout and stderr.
     pub fn new(manner: OutputOptions) -> Arc<Self> {
         Self::about(manner, ClusterFlags::default())
     }
 
-    /// The same, for a command whose cluster was selected by these flags.
+    /// Like `new`, but adds `flags` to suggested commands.
     pub fn about(manner: OutputOptions, flags: ClusterFlags) -> Arc<Self> {
         let screen = Screen::detect(manner.color);
         let (data, talk) = (Box::new(std::io::stdout()), Box::new(std::io::stderr()));
         Arc::new(Self { flags, ..Self::with(manner, screen, data, talk) })
     }
 
-    /// The text with this command's cluster flags in the commands that it suggests.
+    /// Adds the cluster flags to the commands suggested in `text`.
     pub fn with_cluster_flags(&self, text: &str) -> String {
         self.flags.add_to_text(text)
     }
@@ -144,32 +145,34 @@ impl Ui {
         self.write_data(&printable(text), true);
     }
 
-    /// Writes a result unchanged, without a line feed at its end: for programs, or if the operator asks for it.
+    /// Writes bytes to stdout without escaping or a final newline. Use it only for machine-readable output, or at the
+    /// operator's request.
     pub fn raw(&self, bytes: &[u8]) {
         self.write_results(true, |out| out.write_all(bytes).and_then(|()| out.flush()));
     }
 
-    /// A result as one document of JSON. A value that cannot be JSON is a bug, not an operator's problem.
+    /// Prints a JSON document. Panics if it cannot be serialized, which is a bug.
     pub fn json(&self, document: &impl Serialize) {
         self.json_data(&serde_json::to_string_pretty(document).expect("documents have text keys"));
     }
 
-    /// The same on one line.
+    /// Like `json`, on one line.
     pub fn json_line(&self, document: &impl Serialize) {
         self.json_data(&serde_json::to_string(document).expect("documents have text keys"));
     }
 
-    /// A result that is JSON already, or some lines of a document that is too long to be held as a whole.
+    /// Prints serialized JSON: a document, or some lines of one that is too large to buffer.
     pub fn json_data(&self, document: &str) {
         self.write_data(&in_json(document), true);
     }
 
-    /// Prints a line about a run on stdout. If it is lost, that is reported, but not a failure: the run's record has it too.
+    /// Prints a run event on stdout. A write error is reported but does not fail the command, because the event is also
+    /// in the run's record.
     pub fn event(&self, text: &str) {
         self.write_data(&printable(text), false);
     }
 
-    /// The same as JSON.
+    /// Like `event`, for serialized JSON.
     fn json_event(&self, document: &str) {
         self.write_data(&in_json(document), false);
     }
@@ -218,38 +221,37 @@ impl Ui {
         lock(&self.results).data_closed
     }
 
-    /// Whether a person reads the results on a terminal.
     pub fn shows_data(&self) -> bool {
         std::io::stdout().is_terminal()
     }
 
-    /// For people: stderr; silent with `--quiet`.
+    /// Prints a message on stderr, unless `--quiet` is set.
     pub fn say(&self, text: &str) {
         if !self.manner.quiet {
             self.talk(text);
         }
     }
 
-    /// Something that the operator should know, also with `--quiet`.
+    /// Prints a warning on stderr, even with `--quiet`.
     pub fn warn(&self, text: &str) {
         let head = self.paint_talk().yellow("warning:");
         self.talk(&self.wrap_talk(&format!("{head} "), text));
     }
 
-    /// The next command or action.
+    /// Suggests the next command or action.
     pub fn hint(&self, hint: &(impl std::fmt::Display + ?Sized)) {
         let head = self.paint_talk().cyan("hint:");
         self.say(&self.wrap_talk(&format!("{head} "), &hint.to_string()));
     }
 
-    /// Only with `-v`.
+    /// Prints a message on stderr if `-v` is set.
     pub fn detail(&self, text: &str) {
         if self.manner.verbose > 0 {
             self.talk(text);
         }
     }
 
-    /// Errors: stderr, also with `--quiet`.
+    /// Prints a message on stderr, even with `--quiet`.
     pub fn talk(&self, text: &str) {
         self.bars.above(|| {
             // An error cannot be reported: stderr is gone.
@@ -257,7 +259,7 @@ impl Ui {
         });
     }
 
-    /// Shows at the bottom of the terminal what is in progress; `None` clears it. Does nothing without a terminal.
+    /// Sets the status line at the bottom of the terminal, or clears it with `None`. Does nothing without a terminal.
     pub fn status(&self, line: Option<&str>) {
         match line {
             Some(line) if self.screen.live && !self.manner.quiet => self.bars.wait("", line),
@@ -284,7 +286,7 @@ impl Ui {
     }
 }
 
-/// Locks a mutex, also after a panic of another thread: output must not panic because of it.
+/// Locks a mutex, ignoring poisoning, so that output still works after another thread has panicked.
 fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -298,7 +300,7 @@ fn write_line(out: &mut dyn Write, text: &str) -> std::io::Result<()> {
     out.flush()
 }
 
-/// Whether a person can be asked: questions are drawn on stderr and read from the terminal.
+/// Whether prompts can be shown. They are drawn on stderr and read from the terminal.
 pub fn can_ask() -> bool {
     std::io::stderr().is_terminal()
 }
@@ -308,7 +310,7 @@ mod tests {
     use super::captured::Buffer;
     use super::*;
 
-    /// Fails with these errors, the last one first, and then because it is closed.
+    /// Returns these errors in reverse order, and then `BrokenPipe`.
     struct Failing(Vec<std::io::ErrorKind>);
 
     impl Write for Failing {

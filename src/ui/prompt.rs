@@ -1,4 +1,4 @@
-//! Every question. dialoguer reads typed lines; what counts as consent is decided here.
+//! Every question. dialoguer reads typed lines; what counts as confirmation is decided here.
 
 mod menu;
 mod terminal;

@@ -1,4 +1,4 @@
-//! The ways to recover a cluster, and the copies of its data: for people, and as JSON.
+//! Renders the recovery options and data directories of a cluster, as text and JSON.
 
 mod hosts;
 mod menu;

@@ -42,7 +42,7 @@ impl RunStanding {
         )
     }
 
-    /// The state in words, and their tone.
+    /// The label and tone of the state.
     pub(super) fn words(self) -> (&'static str, Tone) {
         match self {
             Self::Done => ("done", Tone::Good),
@@ -118,7 +118,7 @@ pub fn summarized(summary: &RunSummary) -> RunRow {
 /// All runs of this machine, newest first.
 ///
 /// # Errors
-/// The folder of runs cannot be read.
+/// The directory of runs cannot be read.
 pub fn rows(store: &Store) -> Result<Vec<RunRow>, StoreError> {
     let rows = store.summaries()?.into_iter().map(|(run, summary)| match summary {
         Ok(summary) => summarized(&summary),

@@ -71,7 +71,7 @@ pub(super) fn only_waits(call: &PlannedCall) -> bool {
     call.action.name == "wait"
 }
 
-/// The condition in words, or its name if it has none yet.
+/// The description of the condition, or its name if it has none yet.
 pub(super) fn wording(plan: &Plan, step: &PlannedStep, call: &PlannedCall, condition: &Named) -> String {
     let site = plan.site(step, call);
     let words = registry::condition(condition).map(|condition| condition.text(&site));

@@ -9,7 +9,7 @@ use super::paint::{Paint, Tone};
 use super::text;
 use crate::base::printable::own_colours;
 
-/// The room between two columns.
+/// The space between two columns.
 const GAP: u16 = 2;
 /// Prose is not made narrower than this.
 const NARROWEST_PROSE: usize = 16;

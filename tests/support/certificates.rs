@@ -1,20 +1,20 @@
-//! Certificates for tests: an authority, servers with and without names, clients, keys in two formats, any dates.
+//! Certificates for tests: a CA, servers with and without names, clients, keys in two formats, any dates.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair, SanType};
 
-/// Signs certificates into a folder.
+/// Signs certificates into a directory.
 pub struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
     folder: PathBuf,
-    /// The authority's own certificate.
+    /// The CA's own certificate.
     pub certificate: PathBuf,
 }
 
 impl Authority {
-    /// The authority's certificate is `ca.pem`; a client certificate for `root` is next to it.
+    /// The CA's certificate is `ca.pem`; a client certificate for `root` is next to it.
     pub fn new(folder: &Path, name: &str) -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -40,7 +40,7 @@ impl Cli {
         Self { root, environment: Vec::new(), reserved: OnceLock::new(), cleanup: OnceLock::new() }
     }
 
-    /// A folder of this world: `work` is the folder in which commands run.
+    /// A directory of this world: `work` is the directory in which commands run.
     pub fn folder(&self, name: &str) -> PathBuf {
         self.root.path().join(name)
     }
@@ -154,7 +154,7 @@ impl Ran {
         self
     }
 
-    /// Exactly this on stdout. The private folder is written as `$ROOT`.
+    /// Exactly this on stdout. The private directory is written as `$ROOT`.
     #[track_caller]
     pub fn stdout(self, expected: &str) -> Self {
         assert_eq!(self.stdout, expected, "\nstderr:\n{}", self.stderr);

@@ -8,7 +8,7 @@ use tokio::net::UdpSocket;
 /// Priority, weight, port and target of each record of a name.
 pub type Records = BTreeMap<String, Vec<(u16, u16, u16, String)>>;
 
-/// Answers on the returned address; unknown names get the answer that they do not exist.
+/// Answers on the returned address; unknown names get the response that they do not exist.
 pub async fn serve(records: Records) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();

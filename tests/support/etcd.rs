@@ -14,7 +14,7 @@ use super::certificates::Authority;
 /// The version that most tests use.
 pub const USUAL: &str = "3.5.35";
 
-/// The folder with etcd's programs of one version, as `tests/setup` puts them.
+/// The directory with etcd's binaries of one version, as `tests/setup` puts them.
 pub fn programs(version: &str) -> PathBuf {
     let cache = super::cache();
     let folder = cache.join("etcd").join(version);
@@ -22,7 +22,7 @@ pub fn programs(version: &str) -> PathBuf {
     folder
 }
 
-/// The output of this folder's etcdctl through one endpoint.
+/// The output of this directory's etcdctl through one endpoint.
 #[track_caller]
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
 pub fn etcdctl(folder: &Path, endpoint: &str, words: &[&str]) -> String {
@@ -201,7 +201,7 @@ impl Etcds {
         kill_process(Pid::from_child(child), signal).unwrap();
     }
 
-    /// SIGSTOP: ports accept, nothing answers.
+    /// SIGSTOP: ports accept, nothing responds.
     pub fn freeze(&self, index: usize) {
         self.signal(index, Signal::STOP);
     }
@@ -244,7 +244,7 @@ impl Etcds {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    /// A file of this cluster's folder.
+    /// A file of this cluster's directory.
     pub fn path(&self, name: &str) -> PathBuf {
         self.root.path().join(name)
     }

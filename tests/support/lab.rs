@@ -99,7 +99,7 @@ impl Lab {
         &self.bastion
     }
 
-    /// One more bastion: the same network and inventory, a home folder (and so a record of runs) of its own.
+    /// One more bastion: the same network and inventory, a home directory (and so a record of runs) of its own.
     pub fn other_bastion(&self, name: &str) -> Bastion {
         Bastion::new(&self.folder, self.homes.path().join(name))
     }
@@ -109,7 +109,7 @@ impl Lab {
         self.bastion.etcdops(arguments)
     }
 
-    /// The name of the last backup in the library.
+    /// The name of the last backup in the backup store.
     #[track_caller]
     pub fn newest_backup(&self) -> String {
         let listed = self.etcdops(&["backups", "list", "-o", "json"]).good();
@@ -225,7 +225,7 @@ impl Lab {
         self.lab("unfill", &[host]).good();
     }
 
-    /// Changes the host's etcd programs to another version; the service is not restarted.
+    /// Changes the host's etcd binaries to another version; the service is not restarted.
     #[track_caller]
     pub fn use_version(&self, host: &str, version: &str) {
         self.lab("use", &[host, version]).good();

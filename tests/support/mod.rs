@@ -38,8 +38,8 @@ pub fn cache() -> PathBuf {
 /// Longer than anything here takes, on a machine that has other work to do, too.
 const LIMIT: Duration = Duration::from_mins(5);
 
-/// Asks until the answer is yes; panics with what did not come true. What takes long to ask is asked less often: the hosts of other tests run
-/// on this machine too.
+/// Polls until the condition holds, and panics on timeout. Slow checks are polled less often, to leave CPU time for
+/// other tests.
 pub fn wait_until(what: &str, mut answer: impl FnMut() -> bool) {
     let begun = Instant::now();
     loop {

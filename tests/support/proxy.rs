@@ -1,4 +1,4 @@
-//! Stands before a member as if it were the member, and lets another one answer for its snapshots.
+//! A proxy in front of a member that sends snapshot requests to another member.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

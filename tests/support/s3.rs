@@ -1,4 +1,4 @@
-//! A real server of S3-compatible storage on loopback, with its buckets in a folder. Gone when dropped.
+//! A real server of S3-compatible storage on loopback, with its buckets in a directory. Gone when dropped.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
@@ -93,7 +93,7 @@ impl Storage {
         format!("{{to: s3://{BUCKET}/etcd, endpoint: http://{}{more}}}", self.address())
     }
 
-    /// The folder with the copies of this cluster.
+    /// The directory with the copies of this cluster.
     pub fn copies(&self, cluster: &str) -> PathBuf {
         self.folder.path().join(BUCKET).join("etcd").join(cluster)
     }
@@ -153,7 +153,7 @@ pub fn credentials(cli: &Cli, secret: &str) {
     etcdops::base::files::write_private(&folder.join("credentials"), text.as_bytes()).unwrap();
 }
 
-/// Names of the entries, sorted; nothing if there is no such folder.
+/// Names of the entries, sorted; nothing if there is no such directory.
 pub fn entries(folder: &Path) -> Vec<String> {
     let found = std::fs::read_dir(folder).into_iter().flatten();
     let mut names: Vec<String> = found.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// The first mistake of each document, as Python's `jsonschema` sees it: a reader of schemas that is not ours.
+/// The first error in each document according to Python's `jsonschema`, an independent validator.
 pub fn mistakes(schema: &Value, documents: &[&str]) -> Vec<Option<String>> {
     const CHECK: &str = "import json, jsonschema, sys
 asked = json.load(sys.stdin)

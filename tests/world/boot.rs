@@ -11,7 +11,7 @@ use etcdops::cluster::member::{Id, Member};
 use etcdops::cluster::version::Version;
 use etcdops::host::settings::Setting;
 
-/// Why etcd does not start: exit status and last words.
+/// The exit status and last log message of a failed start.
 pub(super) type Refusal = (i32, String);
 
 /// As etcd makes IDs: from the sorted URLs, and the token or the moment.
@@ -266,7 +266,7 @@ impl State {
         Ok(founder(listed, mine, token, self.hosts[host].version))
     }
 
-    /// The answer of a reachable peer in the list: cluster ID and members. The peer port also answers without a quorum.
+    /// The response of a reachable peer in the list: cluster ID and members. The peer port also responds without a quorum.
     fn ask_peers(
         &self,
         host: usize,
@@ -283,7 +283,7 @@ impl State {
         })
     }
 
-    /// The process on `host` ends with this status and these last words.
+    /// Makes the process on `host` exit with this status and log message.
     pub(super) fn exit(&mut self, host: usize, status: i32, words: &str) {
         self.say(host, words);
         let target = &mut self.hosts[host];

@@ -1,4 +1,4 @@
-//! Certificates of a simulated cluster with TLS. A running etcd reads its own certificates for each connection, and the authorities that it
+//! Certificates of a simulated cluster with TLS. A running etcd reads its own certificates for each connection, and the CAs that it
 //! trusts only when it starts.
 
 use std::sync::LazyLock;
@@ -14,7 +14,7 @@ use etcdops::op::{self, Fault};
 /// etcd's own certificate, for clients and for peers.
 const OWN: &str = "/etc/etcd/server.crt";
 const TRUSTED: &str = "/etc/etcd/ca.crt";
-/// The key of the first authority, as a runbook would name it.
+/// The key of the first CA, as a runbook would name it.
 const FIRST_KEY: &str = "first.key";
 
 struct Known {
@@ -24,7 +24,7 @@ struct Known {
     pem: String,
 }
 
-/// Two authorities: one that everybody trusts, and one that may follow it.
+/// Two CAs: one that everybody trusts, and one that may follow it.
 static AUTHORITIES: LazyLock<[Known; 2]> = LazyLock::new(|| ["first", "second"].map(known));
 
 fn known(name: &'static str) -> Known {
@@ -51,7 +51,7 @@ impl SimHost {
         self.certificates.iter().find(|file| file.setting == setting)
     }
 
-    /// The authorities that etcd trusts when it starts now; `None`: it speaks no TLS.
+    /// The CAs that etcd trusts when it starts now; `None`: it speaks no TLS.
     pub(super) fn trusts_at_start(&self) -> Option<Vec<String>> {
         let file = self.file("peer-trusted-ca-file")?;
         Some(Certificate::all(&file.pem).into_iter().map(|one| one.subject).collect())
@@ -83,7 +83,7 @@ impl SimHost {
     }
 }
 
-/// The authority whose key is at this place.
+/// The CA whose key is at this place.
 pub(super) fn find_authority(wanted: &AuthorityKey) -> Result<AuthoritySeen, (Fault, String)> {
     let key = wanted.key.as_deref().unwrap_or(FIRST_KEY);
     let known = AUTHORITIES.iter().find(|known| key == format!("{}.key", known.name));
@@ -103,7 +103,7 @@ impl State {
         let wrong = |why: String| (Fault::Refused, why);
         let found = match &renewal.by {
             Issuer::Authority(key) => find_authority(key)?.pem,
-            // Whatever the command is, it uses the first authority.
+            // Whatever the command is, it uses the first CA.
             Issuer::Command(_) => AUTHORITIES[0].pem.clone(),
         };
         let known = AUTHORITIES.iter().find(|known| known.pem == found);
@@ -126,7 +126,7 @@ impl State {
         Ok(())
     }
 
-    /// A certificate of the authority, where etcd's settings name it.
+    /// A certificate of the CA, where etcd's settings name it.
     pub(super) fn make_certificates(
         &mut self,
         host: usize,
@@ -177,7 +177,7 @@ impl State {
 }
 
 impl World {
-    /// All hosts speak TLS, with certificates of one authority that end after so many days.
+    /// All hosts speak TLS, with certificates of one CA that end after so many days.
     pub fn secure(&self, days: i64) {
         let mut state = self.state();
         let authority = AUTHORITIES[0].authority().expect("an authority for simulated worlds");
@@ -229,7 +229,7 @@ impl World {
         }
     }
 
-    /// All hosts trust the second authority too, and etcd has been restarted since.
+    /// All hosts trust the second CA too, and etcd has been restarted since.
     pub fn trust_next_authority(&self) {
         let mut state = self.state();
         for host in &mut state.hosts {
@@ -241,17 +241,17 @@ impl World {
         }
     }
 
-    /// The certificate of the authority that everybody trusts, as PEM. Its key is `first.key`.
+    /// The certificate of the CA that everybody trusts, as PEM. Its key is `first.key`.
     pub fn first_authority() -> String {
         AUTHORITIES[0].pem.clone()
     }
 
-    /// The certificate of the authority that may follow the first one, as PEM.
+    /// The certificate of the CA that may follow the first one, as PEM.
     pub fn next_authority() -> String {
         AUTHORITIES[1].pem.clone()
     }
 
-    /// For each host: who issued its certificate, until when it is valid, and which authorities are trusted there.
+    /// For each host: who issued its certificate, until when it is valid, and which CAs are trusted there.
     pub fn certificates(&self) -> Vec<(String, jiff::Timestamp, Vec<String>)> {
         let state = self.state();
         let of = |host: &SimHost| {

@@ -96,7 +96,7 @@ impl State {
             let why = format!("the copy of the journal ends at record {}, before {from_seq}", lines.len());
             return Err((Fault::Refused, why));
         }
-        // Existing lines stay unchanged: lives that share their past share its lines.
+        // Existing lines stay unchanged: attempts that share their past share its lines.
         let (mut kept, mut new) = (before, text.as_str());
         let after = |text, line: &str| str::strip_prefix(text, line)?.strip_prefix('\n');
         while let Some(rest) = lines.get(kept).and_then(|line| after(new, line)) {

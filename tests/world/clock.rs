@@ -5,7 +5,7 @@ use super::state::{Later, State};
 /// The interval of a configuration management agent.
 pub(super) const AGENT_PERIOD: u64 = 30_000;
 
-/// The interval after which a failed lease is tried again.
+/// The interval after which a failed revert timer is tried again.
 const LEASE_AGAIN: u64 = 10_000;
 
 /// No sleep exceeds the requested time by more than this, or by more than an eighth of the time without events: waits have limits, which

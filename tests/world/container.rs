@@ -7,7 +7,7 @@ use etcdops::cluster::host::ServiceKind;
 
 const UNIT_FILE: &str = "/etc/systemd/system/etcd.service";
 
-/// The same host with a container instead of a program; a host without a member knows no cluster yet.
+/// The same host with a container instead of a binary; a host without a member knows no cluster yet.
 pub(super) fn host(mut host: SimHost, voters: &[String]) -> SimHost {
     let (name, version) = (&host.name, host.version);
     let (peer, client) = (peer_url(name), client_url(name));

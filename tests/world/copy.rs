@@ -1,4 +1,4 @@
-//! The content in the answer of a look at a data directory.
+//! Simulates queries about data directories.
 
 use super::World;
 use super::data::{Change, Entry};

@@ -10,7 +10,7 @@ use etcdops::op::host::{BOOT_ID, FileState, HostAnswer, Restore, StatSeen};
 /// Bytes that a data directory weighs.
 const DATA_BYTES: u64 = 20 << 20;
 
-/// The folder of etcdops' own files on a simulated host.
+/// The directory of etcdops' own files on a simulated host.
 pub(super) const STATE_ROOT: &str = "/var/lib/etcdops";
 
 /// The failure, before its place is known.
@@ -62,12 +62,12 @@ impl SimHost {
         }
     }
 
-    /// The copy whose database has this path.
+    /// The data directory whose database has this path.
     pub(super) fn database(&self, path: &str) -> Option<usize> {
         self.files.get(path.strip_suffix("/member/snap/db")?)?.copy
     }
 
-    /// Folders that are not modelled are there when something is in them, or when every system has them.
+    /// Directories that are not modelled are there when something is in them, or when every system has them.
     fn has_folder(&self, path: &str) -> bool {
         let inside = format!("{path}/");
         ["/var/lib", "/etc", "/run", "/srv", "/tmp"].contains(&path)
@@ -75,13 +75,13 @@ impl SimHost {
             || self.files.keys().any(|name| name.starts_with(&inside))
     }
 
-    /// The folder around a path belongs to another account, and only that can create files there.
+    /// The directory around a path belongs to another account, and only that can create files there.
     pub(super) fn closed_around(&self, path: &str, owner: &str) -> bool {
         let around = path.rsplit_once('/').and_then(|(around, _)| self.files.get(around));
         around.is_some_and(|around| around.dir && around.owner != owner)
     }
 
-    /// A folder with a disk of its own, or the one that everything else shares.
+    /// A directory with a disk of its own, or the one that everything else shares.
     pub(super) fn space(&self, path: &str) -> HostAnswer {
         HostAnswer::Disk(self.disk(path))
     }
@@ -113,7 +113,7 @@ impl SimHost {
         Ok(())
     }
 
-    /// A file that was changed since the look is not overwritten.
+    /// A file that was changed since the query is not overwritten.
     pub(super) fn as_it_was(&self, path: &str, was: Option<&FileState>) -> Result<(), Trouble> {
         let text = self.files.get(path).map(|entry| entry.content.as_str());
         match was {
@@ -185,7 +185,7 @@ impl SimHost {
         Ok(())
     }
 
-    /// A mount point stays; what is in it goes into a folder inside.
+    /// A mount point stays; what is in it goes into a directory inside.
     pub(super) fn move_aside(&mut self, path: &str, to: &str) -> Result<(), Trouble> {
         if !self.mounts.contains(path) {
             let folder = self.files.get(path).filter(|entry| entry.dir);

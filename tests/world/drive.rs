@@ -29,7 +29,7 @@ impl World {
         panic!("the future waits for something that never happens in this world")
     }
 
-    /// SIGKILL to the program: from now on it gets no answers.
+    /// SIGKILL to the program: from now on it gets no responses.
     pub fn kill(&self) {
         self.state().killed = true;
     }

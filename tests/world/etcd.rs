@@ -148,12 +148,12 @@ impl State {
                 let begun = self.downgrade.take();
                 begun.map(|_| EtcdAnswer::Done).ok_or_else(|| "etcdserver: no inflight downgrade job".to_owned())
             }
-            // Looks are answered before.
+            // Queries were handled earlier.
             _ => Ok(EtcdAnswer::Done),
         }
     }
 
-    /// The host behind a client URL, if its etcd answers there.
+    /// The host behind a client URL, if its etcd responds there.
     pub(super) fn serving_host(&self, endpoint: &str, what: &str) -> Result<usize, CallError> {
         let Some(host) = self.host_of(endpoint) else {
             return Err(refused(

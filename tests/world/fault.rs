@@ -25,7 +25,7 @@ pub enum Mishap {
     Refused,
     /// The call reports success and has changed nothing.
     Ignored,
-    /// No answer; whether the change has happened is `When`'s word.
+    /// No response. `When` determines whether the change was applied.
     Silence,
     /// The host loses power, and returns after this time, if ever.
     HostDies(Option<Duration>),
@@ -202,7 +202,7 @@ impl State {
         }
     }
 
-    /// Lets the misfortune happen. The error that the caller sees in place of an answer, if any.
+    /// Injects the fault. Returns the error that the caller gets instead of a response, if any.
     fn strike(&mut self, call: &Call, mishap: Mishap, when: When) -> Option<CallError> {
         let what = describe(call);
         let place = place(call);

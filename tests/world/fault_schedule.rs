@@ -1,4 +1,4 @@
-//! A misfortune at one change after the other, over many lives of the program.
+//! Injects a fault at each change in turn, across many attempts of a run.
 
 use std::collections::BTreeSet;
 

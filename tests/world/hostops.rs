@@ -12,7 +12,8 @@ use etcdops::op::host::{
 use etcdops::op::{self, CallError, Fault, Tag};
 
 impl State {
-    /// One look or change on a host. A change with a tag leaves its end behind, and is not begun a second time under it.
+    /// Runs one query or change on a host. A tagged change records its result, and does not run again under the same
+    /// tag.
     pub(super) fn on_host(&mut self, name: &str, op: &HostOp, tag: Option<&Tag>) -> Result<HostAnswer, CallError> {
         let what = op.what();
         let Some(host) = self.find(name) else {

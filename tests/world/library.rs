@@ -1,4 +1,4 @@
-//! The backup library of the bastion, held as values.
+//! The backup store of the bastion, held as values.
 
 use super::data::Snapshot;
 use super::disk::Trouble;
@@ -15,7 +15,7 @@ use etcdops::etcd_files::{
 use etcdops::op::library::{Fetch, Salvage, TakeSnapshot};
 use etcdops::op::{CallError, EtcdOp, Fault, LibraryAnswer, LibraryOp};
 
-/// The path of this library.
+/// The path of this backup store.
 const FOLDER: &str = "/library";
 
 /// The place with copies, if the inventory names one.
@@ -218,7 +218,7 @@ impl State {
         Ok(())
     }
 
-    /// The content of the copy on the first host.
+    /// The content of the data directory on the first host.
     fn salvaged(&mut self, salvage: &Salvage) -> Result<Manifest, CallError> {
         let what = "salvage damaged data";
         let mut found = None;

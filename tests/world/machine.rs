@@ -1,4 +1,4 @@
-//! Power, network, and how a host's shell answers when it cannot.
+//! Simulates power, network and shell failures.
 
 use super::state::State;
 use etcdops::cluster::observed::Symptom;

@@ -1,6 +1,6 @@
 //! A world of hosts, units, disks and etcd's own rules, in memory: it shows the safety of every runbook.
 //!
-//! It is deterministic and answers at once. Time passes only in [`Transport::pause`] and [`World::pass`]. If it differs from real hosts,
+//! It is deterministic and responds at once. Time passes only in [`Transport::pause`] and [`World::pass`]. If it differs from real hosts,
 //! the world is wrong and is corrected.
 
 mod accidents;
@@ -117,7 +117,7 @@ impl World {
         self.state().pass(milliseconds(how_long));
     }
 
-    /// From now on, waits continue until the next event in this world, for some seconds at most. In between every look would see the same,
+    /// From now on, waits continue until the next event in this world, for some seconds at most. In between every query would see the same,
     /// apart from the progress of active work and the clients' writes.
     pub fn leap(&self) {
         self.state().leaps = true;

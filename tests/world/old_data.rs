@@ -101,7 +101,7 @@ impl State {
         Ok(())
     }
 
-    /// Data without a data directory is complete in an archive on a host, or in the library.
+    /// Data without a data directory is complete in an archive on a host, or in the backup store.
     pub(super) fn lies_archived(&self, copy: usize) -> bool {
         if self.archives.iter().any(|(_, fetched)| *fetched == copy) {
             return true;
@@ -124,7 +124,7 @@ impl SimHost {
 pub(super) const LINK: &str = "link to elsewhere";
 
 impl super::World {
-    /// An empty folder of root's.
+    /// An empty directory of root's.
     pub fn make_folder(&self, host: &str, path: &str) {
         self.touch(host, |state, place| {
             state.place(place, path, FileEntry::dir("root:root"));

@@ -1,4 +1,4 @@
-//! etcd as a static pod: kubelet runs it as long as its manifest is in the folder.
+//! etcd as a static pod: kubelet runs it as long as its manifest is in the directory.
 
 use super::build::{DATA_DIR, client_url, founders, peer_url};
 use super::state::{FileEntry, SimHost, State};
@@ -60,7 +60,7 @@ spec:
     )
 }
 
-/// The same host with a pod instead of a unit; on a host without a member yet, the manifest waits outside the folder.
+/// The same host with a pod instead of a unit; on a host without a member yet, the manifest waits outside the directory.
 pub(super) fn host(mut host: SimHost, voters: &[String]) -> SimHost {
     let is_member = voters.contains(&host.name);
     let cluster = if is_member { founders(voters) } else { founders(std::slice::from_ref(&host.name)) };

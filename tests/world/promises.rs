@@ -113,7 +113,7 @@ impl World {
         broken
     }
 
-    /// Promises about what a run leaves behind. `kept` names overrides that are meant to stay (with a lease).
+    /// Promises about what a run leaves behind. `kept` names overrides that are meant to stay (with a revert timer).
     pub fn check_end(&self, ending: Ending, kept: &[&str]) -> Vec<String> {
         let mut broken = self.check_promises();
         let state = self.state();

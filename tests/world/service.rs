@@ -147,7 +147,7 @@ impl State {
             drop_ins.map(|(path, _)| path.clone()).collect::<Vec<String>>()
         };
         let mut drop_ins: Vec<String> = folders.iter().flat_map(in_folder).collect();
-        // By their own names, whichever folder they are in.
+        // By their own names, whichever directory they are in.
         drop_ins.sort_by(|one, other| one.rsplit('/').next().cmp(&other.rsplit('/').next()));
         std::iter::once(target.unit.file.clone()).chain(drop_ins).collect()
     }

@@ -74,7 +74,7 @@ pub(super) struct State {
     pub(super) slow_changes: Option<u64>,
     pub(super) next_pid: u32,
     pub(super) alarms: BTreeSet<(u64, String)>,
-    /// The library, the oldest first.
+    /// The backup store, the oldest first.
     pub(super) backups: Shared<Vec<StoredBackup>>,
     /// Bytes that are free for them.
     pub(super) library_room: u64,
@@ -84,7 +84,7 @@ pub(super) struct State {
     pub(super) compacted: u64,
     /// Bytes of old revisions in every store.
     pub(super) history: u64,
-    /// Bytes of free pages in the database of each copy.
+    /// Bytes of free pages in the database of each data directory.
     pub(super) free_pages: BTreeMap<usize, u64>,
     /// Every data directory holds keys of the v2 API.
     pub(super) v2_data: bool,
@@ -94,7 +94,7 @@ pub(super) struct State {
     pub(super) leased: etcdops::etcd_files::leased::Leased,
     /// The content of each snapshot file, by its digest.
     pub(super) snapshots: Shared<BTreeMap<String, Snapshot>>,
-    /// The content of each archive of a data directory in the library, by its digest.
+    /// The content of each archive of a data directory in the backup store, by its digest.
     pub(super) archives: Shared<BTreeMap<String, usize>>,
     /// Data directories out of such an archive: who starts one as a cluster of its own gives up what was written after it.
     pub(super) unpacked: BTreeSet<usize>,
@@ -157,13 +157,13 @@ pub(super) struct SimHost {
     pub(super) skew: i64,
     /// Those that its etcd is set to use; none: it speaks no TLS.
     pub(super) certificates: Vec<CertificateSeen>,
-    /// The authorities that its etcd has trusted since its start; `None`: it speaks no TLS.
+    /// The CAs that its etcd has trusted since its start; `None`: it speaks no TLS.
     pub(super) trusted: Option<Vec<String>>,
     pub(super) files: Files,
     pub(super) mounts: BTreeSet<String>,
     pub(super) disk_total: u64,
     pub(super) disk_free: u64,
-    /// Folders with disks of their own, and the bytes that are free there.
+    /// Directories with disks of their own, and the bytes that are free there.
     pub(super) disks: BTreeMap<String, u64>,
     /// What failed defragmentations have left, with its size.
     pub(super) defrag_left: BTreeMap<String, u64>,
@@ -222,7 +222,7 @@ pub(super) struct Process {
     pub(super) copy: usize,
     pub(super) member: u64,
     pub(super) cluster: u64,
-    /// It has had a leader since its start: its client port answers.
+    /// It has had a leader since its start: its client port responds.
     pub(super) joined: bool,
     pub(super) leader: Option<u64>,
     pub(super) leads: bool,

@@ -153,7 +153,7 @@ impl World {
         });
     }
 
-    /// From now on, a folder of the host belongs to another account.
+    /// From now on, a directory of the host belongs to another account.
     pub fn give_folder(&self, host: &str, path: &str, owner: &str) {
         self.touch(host, |state, place| {
             if let Some(entry) = state.hosts[place].files.get_mut(path) {
@@ -226,7 +226,7 @@ impl World {
         self.touch(host, |state, place| state.hosts[place].bare = true);
     }
 
-    /// The folder is on a separate disk, with this number of free bytes.
+    /// The directory is on a separate disk, with this number of free bytes.
     pub fn give_disk(&self, host: &str, folder: &str, free: u64) {
         self.touch(host, |state, place| {
             state.hosts[place].disks.insert(folder.to_owned(), free);
@@ -284,7 +284,7 @@ impl World {
         Some(longest.iter().flat_map(|line| [&**line, "\n"]).collect())
     }
 
-    /// A backup of this name is in the library, taken from the first member that serves.
+    /// A backup of this name is in the backup store, taken from the first member that serves.
     pub fn take_backup(&self, name: &str) {
         let mut state = self.state();
         let endpoints: Vec<String> = state.hosts.iter().map(|host| format!("http://{}:2379", host.name)).collect();
@@ -302,7 +302,7 @@ impl World {
         assert!(taken, "no member gives a snapshot");
     }
 
-    /// The library as another program has left it; the oldest comes first.
+    /// The backup store as another program has left it; the oldest comes first.
     pub fn change_backups(&self, change: impl FnOnce(&mut Vec<etcdops::etcd_files::StoredBackup>)) {
         change(&mut self.state().backups);
     }
@@ -331,7 +331,7 @@ impl World {
         self.state().v2_data = true;
     }
 
-    /// A cold copy of the host's member is in the library, with what the etcdctl of its version makes of v2 data.
+    /// A cold copy of the host's member is in the backup store, with what the etcdctl of its version makes of v2 data.
     pub fn copy_offline(&self, name: &str, host: &str) {
         let path = format!("/var/lib/etcdops/earlier/{name}.tar");
         self.stop_etcd(host);

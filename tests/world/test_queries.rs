@@ -37,7 +37,7 @@ impl World {
             .unwrap_or_default()
     }
 
-    /// The true state, in the words of a plan's model.
+    /// The actual state as a `Model`.
     pub fn model(&self) -> Model {
         let members = self.members();
         let state = self.state();
@@ -103,13 +103,13 @@ impl World {
         told
     }
 
-    /// Names of the backups in the library, the oldest first.
+    /// Names of the backups in the backup store, the oldest first.
     pub fn backups(&self) -> Vec<String> {
         let state = self.state();
         state.backups.iter().map(|kept| kept.manifest.name.clone()).collect()
     }
 
-    /// Those that also have a copy away from the bastion.
+    /// The backups that also have an off-site copy.
     pub fn copies(&self) -> Vec<String> {
         let state = self.state();
         let there = state.sent.places.values();

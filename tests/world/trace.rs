@@ -1,4 +1,4 @@
-//! Calls in words: for errors, for explanations, and one line each for readers.
+//! Describes calls for errors, explanations and traces.
 
 use super::state::State;
 use etcdops::op::host::HostAnswer;

@@ -14,10 +14,10 @@ use etcdops::op::host::check_flags::EtcdBinary;
 use etcdops::op::host::upgrade::OFTEN;
 use etcdops::op::{CheckFlags, Fault, Upgrade};
 
-/// The folder of the bastion with a folder of programs for each version.
+/// The directory of the bastion with a directory of binaries for each version.
 pub const PROGRAMS: &str = "/srv/etcd";
 
-/// In bytes, of each program there and on hosts.
+/// In bytes, of each binary there and on hosts.
 pub(super) const PROGRAM_SIZE: u64 = 25 << 20;
 
 /// Those that are there.
@@ -40,7 +40,7 @@ pub(super) fn ran(code: i32, stdout: String) -> RunOutput {
     RunOutput { code, stdout, stderr: String::new() }
 }
 
-/// The answer of the bastion's shell about the programs there; `None`: another command.
+/// The response of the bastion's shell about the binaries there; `None`: another command.
 pub(super) fn programs(command: &str) -> Option<RunOutput> {
     if command.starts_with("find -L") {
         let listed = AT_HAND.iter().map(|version| format!("{PROGRAM_SIZE} {PROGRAMS}/{version}/etcd\n"));
@@ -131,7 +131,7 @@ impl State {
         self.start_unit(host);
     }
 
-    /// Why this version cannot start from the copy: another cluster version, or entries that it cannot read.
+    /// Why this version cannot start from the data directory: another cluster version, or entries that it cannot read.
     pub(super) fn unfit(&self, copy: usize, version: Version) -> Option<String> {
         let data = &self.copies[copy];
         if series(data.version) > series(version) {
@@ -212,7 +212,7 @@ impl State {
         }
     }
 
-    /// The answer to the wish for an older version.
+    /// Handles a downgrade request.
     pub(super) fn begin_downgrade(&mut self, host: usize, to: &str) -> Result<(), String> {
         let now = self.hosts[host].process.as_ref().map(|process| self.copies[process.copy].version);
         let (Some(now), Ok(to)) = (now, to.parse::<Version>()) else {

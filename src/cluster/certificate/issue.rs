@@ -1,4 +1,4 @@
-//! New authorities, and certificates for new keys.
+//! New CAs, and certificates for new keys.
 
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
@@ -7,7 +7,7 @@ use rcgen::{
 
 use super::{Authority, Terms, pem};
 
-/// The number of years for which a new authority is valid.
+/// The number of years for which a new CA is valid.
 const VALID_YEARS: i32 = 10;
 
 /// A certificate with its private key, both as PEM.

@@ -1,4 +1,4 @@
-//! Certificates: reading, issuing and renewing them. Pure.
+//! Parses, issues and renews X.509 certificates. Does no I/O.
 
 pub mod algorithms;
 mod der;
@@ -22,7 +22,7 @@ use crate::base::hash::sha256_hex;
 pub use issue::{Issued, new_authority};
 pub use renew::{Authority, Terms};
 
-/// The facts of a certificate that decide who accepts it.
+/// The fields of a certificate that determine whether a peer accepts it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificate {
     /// The common name, or the whole name if it has none.
@@ -33,14 +33,14 @@ pub struct Certificate {
     pub names: Vec<String>,
     pub not_before: Timestamp,
     pub not_after: Timestamp,
-    /// It may issue other certificates.
+    /// Whether this is a CA certificate.
     pub authority: bool,
     /// SHA-256 of the certificate, 64 hex digits.
     pub fingerprint: String,
 }
 
 impl Certificate {
-    /// `None`: it is damaged.
+    /// Returns `None` if the certificate is malformed.
     pub fn read(der: &[u8]) -> Option<Self> {
         let (_, parsed) = x509_parser::parse_x509_certificate(der).ok()?;
         let moment = |seconds| Timestamp::from_second(seconds).ok();
@@ -55,7 +55,7 @@ impl Certificate {
         })
     }
 
-    /// The reason why it is not valid now.
+    /// Returns a message if `now` is outside the validity period.
     pub fn why_not_valid(&self, now: Timestamp) -> Option<String> {
         if now < self.not_before {
             return Some(format!("is valid only from {} on: is a clock wrong?", rfc3339(self.not_before)));
@@ -68,13 +68,13 @@ impl Certificate {
         all(pem).iter().filter_map(|one| Self::read(one)).collect()
     }
 
-    /// The first one of a PEM text: a server's own, which its issuers may follow.
+    /// Parses the first certificate, which is the leaf of a server's chain.
     pub fn first(pem: &str) -> Option<Self> {
         Self::read(all(pem).first()?)
     }
 }
 
-/// The certificates of a PEM text.
+/// Decodes the certificates in `pem`, skipping malformed sections.
 pub fn all(pem: &str) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(Result::ok).collect()
 }
@@ -90,7 +90,7 @@ pub fn pem(certificates: &[CertificateDer<'_>]) -> String {
     certificates.iter().map(one).collect()
 }
 
-/// Whether the key of this authority has signed the first certificate of a PEM text.
+/// Whether this CA signed the first certificate in `pem`.
 pub fn is_issued_by(pem: &str, authority: &CertificateDer<'_>) -> bool {
     let first = all(pem).into_iter().next();
     first.is_some_and(|certificate| is_signed_by(&certificate, authority))
@@ -106,7 +106,7 @@ pub fn chains_to(pem: &str, authority: &CertificateDer<'_>, known: &[Certificate
     chain(&first, &candidates).iter().any(|certificate| is_signed_by(certificate, authority))
 }
 
-/// The certificate, followed by each CA among `candidates` that it leads to, the nearest first.
+/// Returns `first`, followed by its direct and indirect issuers among `candidates`, nearest first.
 pub fn chain(first: &CertificateDer<'static>, candidates: &[CertificateDer<'static>]) -> Vec<CertificateDer<'static>> {
     let is_ca = |der: &&CertificateDer<'static>| Certificate::read(der).is_some_and(|read| read.authority);
     let authorities: Vec<_> = candidates.iter().filter(is_ca).collect();
@@ -123,9 +123,10 @@ pub fn chain(first: &CertificateDer<'static>, candidates: &[CertificateDer<'stat
     found
 }
 
-/// The CA whose expiry ends the trust in a certificate: the first to expire on the path that lasts longest.
+/// Finds the CA that limits how long a certificate is trusted: the first to expire on the longest-lived path.
 ///
-/// `presented` is the certificate with its intermediate CAs. If it leads to none of `trusted`, the path ends with the last of these.
+/// `presented` is the leaf followed by its intermediates. If it does not chain to a CA in `trusted`, the path ends at
+/// the last intermediate.
 pub fn find_limiting_ca(
     presented: &[CertificateDer<'static>],
     trusted: &[CertificateDer<'static>],
@@ -148,7 +149,6 @@ pub fn find_limiting_ca(
     Certificate::read(&cas[needed.unwrap_or(cas.len()) - 1])
 }
 
-/// Whether this is a root: its own key has signed it.
 pub fn is_self_signed(certificate: &CertificateDer<'_>) -> bool {
     is_signed_by(certificate, certificate)
 }

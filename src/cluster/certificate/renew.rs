@@ -38,7 +38,7 @@ pub struct Terms<'a> {
 }
 
 impl Authority {
-    /// The authority among these certificates to which the key belongs. Errors never contain anything of the key.
+    /// The CA among these certificates to which the key belongs. Errors never contain anything of the key.
     pub fn of(key: &[u8], among: &[CertificateDer<'static>]) -> Result<Self, String> {
         let key = key_pair(key)?;
         let public = key.subject_public_key_info();
@@ -46,7 +46,7 @@ impl Authority {
             let parsed = x509_parser::parse_x509_certificate(certificate);
             parsed.is_ok_and(|(_, parsed)| parsed.is_ca() && same_key(parsed.public_key().raw, &public))
         };
-        // A renewed authority may be next to its predecessor, with the same key.
+        // A renewed CA may be next to its predecessor, with the same key.
         let until = |certificate: &&CertificateDer<'static>| Certificate::read(certificate).map(|read| read.not_after);
         let certificate = among.iter().filter(belongs).max_by_key(until);
         let certificate = certificate.cloned().ok_or_else(|| match among {
@@ -121,7 +121,7 @@ fn fields(certificate: &[u8]) -> Option<Vec<Element<'_>>> {
     Some(fields)
 }
 
-/// The old extensions with the additional names, and with the identifier of the authority's key.
+/// The old extensions with the additional names, and with the identifier of the CA's key.
 fn renewed_extensions(old: &[Element<'_>], missing: &[&String], authority: &X509Certificate<'_>) -> Option<Vec<u8>> {
     let mut made = Vec::new();
     let mut has_names = false;
@@ -162,7 +162,7 @@ fn subject_names(old: &[u8], missing: &[&String], critical: &[u8]) -> Vec<u8> {
     element(SEQUENCE, &[&element(0x06, &[SUBJECT_NAMES]), critical, &value])
 }
 
-/// Limited to the validity of the authority: nothing accepts the certificate outside of it.
+/// Limited to the validity of the CA: nothing accepts the certificate outside of it.
 fn validity(authority: &X509Certificate<'_>, terms: Terms<'_>) -> Result<Vec<u8>, String> {
     let moment = |seconds| Timestamp::from_second(seconds).map_err(|error| error.to_string());
     let length = SignedDuration::try_from(terms.valid_for.0).map_err(|error| error.to_string())?;

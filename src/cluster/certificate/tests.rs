@@ -1,4 +1,4 @@
-//! Certificates renewed by an authority, as `openssl` and kubeadm make them.
+//! Certificates renewed by a CA, as `openssl` and kubeadm make them.
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,

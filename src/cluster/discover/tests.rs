@@ -2,7 +2,7 @@ use super::*;
 use std::collections::BTreeMap;
 use tokio::net::UdpSocket;
 
-/// The answer of the DNS server on loopback to a question for SRV records.
+/// The response of the DNS server on loopback to a question for SRV records.
 #[derive(Clone)]
 enum Say {
     /// Priority, weight, port, target.

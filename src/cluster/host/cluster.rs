@@ -1,4 +1,4 @@
-//! A cluster as configured: the way to it, its backups and its hosts.
+//! The configuration of a cluster: connection, backups and hosts.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::model::needed;
 
-/// The way to etcd's own ports.
+/// How to reach etcd's ports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Route {
@@ -94,7 +94,7 @@ pub struct Backups {
     pub keep: Keep,
     #[serde(default)]
     pub encrypt: Encrypt,
-    /// The places away from this machine that get a copy of each backup.
+    /// The off-site targets that get a copy of each backup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<OffSite>,
 }
@@ -142,13 +142,13 @@ pub struct ClusterConfig {
     /// The DNS source of the endpoints, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<Discovery>,
-    /// The folder of etcd's programs on this machine; default: they are on `$PATH`.
+    /// The directory of etcd's binaries on this machine; default: they are on `$PATH`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tools: Option<PathBuf>,
     /// How another version of etcd gets onto the hosts.
     #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "without_command")]
     pub install: Option<Install>,
-    /// The bound of each etcd call.
+    /// The timeout of each etcd call.
     pub call_timeout: Span,
 }
 
@@ -203,7 +203,7 @@ impl ClusterConfig {
         self.hosts.iter().find(|host| host.name == name)
     }
 
-    /// The folder of this cluster's backups on the bastion; `None` if no place for backups is configured.
+    /// The directory of this cluster's backups on the bastion; `None` if no place for backups is configured.
     pub fn library(&self) -> Option<PathBuf> {
         let store = self.backups.store.as_ref()?;
         Some(store.join(crate::base::files::safe_name(&self.name)))

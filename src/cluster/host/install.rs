@@ -1,11 +1,11 @@
-//! The way in which another version of etcd gets onto a host.
+//! How another version of etcd is installed on a host.
 
 use serde::{Deserialize, Serialize, Serializer};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Install {
-    /// A folder on this machine with etcd's programs, or with a folder of them for each version. They are sent to the hosts.
+    /// A directory on this machine with etcd's binaries, or with a directory of them for each version. They are sent to the hosts.
     Binaries(String),
     /// A package of apt, such as `etcd-server`.
     Package(String),

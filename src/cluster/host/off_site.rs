@@ -1,4 +1,4 @@
-//! Places away from this machine that have copies of the backups.
+//! Off-site storage for backups.
 
 use std::path::PathBuf;
 
@@ -16,9 +16,9 @@ pub struct OffSite {
     pub region: Option<String>,
     /// The profile in the files of the AWS tools.
     pub profile: Option<String>,
-    /// The authorities that the server's certificate is checked against; `None`: those of this machine.
+    /// The CAs that the server's certificate is checked against; `None`: those of this machine.
     pub ca: Option<PathBuf>,
-    /// `None`: the rules of the library.
+    /// `None`: the rules of the backup store.
     pub keep: Option<Keep>,
     /// The credentials are those of this machine's own role in the cloud, which its metadata service gives.
     #[serde(default)]
@@ -35,7 +35,7 @@ impl OffSite {
         self.parts().1
     }
 
-    /// The retention rules for the copies. `own` are those of the library.
+    /// The retention rules for the copies. `own` are those of the backup store.
     pub fn rules<'a>(&'a self, own: &'a Keep) -> &'a Keep {
         self.keep.as_ref().unwrap_or(own)
     }

@@ -1,4 +1,4 @@
-//! `backups` of a cluster: the library, its rules, encryption and copies.
+//! `backups` of a cluster: the backup store, its rules, encryption and copies.
 
 use super::copies::copies;
 use super::keep::keep;

@@ -1,4 +1,4 @@
-//! `backups.copies`: the places away from this machine that get a copy of each backup.
+//! Parses `backups.copies`, the off-site targets that get a copy of each backup.
 
 use super::address::{AddressError, plain_word};
 use super::keep::keep;

@@ -173,7 +173,7 @@ fn words<T>(choices: &[(&'static str, T)]) -> Vec<&'static str> {
     choices.iter().map(|(word, _)| *word).collect()
 }
 
-/// The JSON Schema of an inventory. It knows keys and types; `config check` finds all other mistakes.
+/// The JSON Schema of an inventory. It knows keys and types; `config check` finds all other errors.
 pub fn json_schema() -> Value {
     let mut schema = Mapping(&[FILE]).schema();
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");

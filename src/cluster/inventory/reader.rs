@@ -21,7 +21,7 @@ pub(super) struct InventoryReader<'a> {
     problems: RefCell<Vec<Diagnostic>>,
     /// Of the values of the present cluster.
     origins: RefCell<Origins>,
-    /// The user's home folder, for paths with `~/`.
+    /// The user's home directory, for paths with `~/`.
     home: Option<PathBuf>,
 }
 
@@ -261,7 +261,7 @@ impl<'a> InventoryReader<'a> {
         }
     }
 
-    /// A file of this machine: `~/` is the home folder, and a relative path starts at the inventory's folder.
+    /// A file of this machine: `~/` is the home directory, and a relative path starts at the inventory's directory.
     pub(super) fn local_path(&self, node: &Node<'a>) -> Option<PathBuf> {
         let text = self.text(node)?;
         if text.contains(char::is_control) {
@@ -274,7 +274,7 @@ impl<'a> InventoryReader<'a> {
             }
             return self.home.as_ref().map(|home| home.join(rest));
         }
-        // Otherwise a folder of this name would be created next to the inventory, with the backups in it.
+        // Otherwise a directory of this name would be created next to the inventory, with the backups in it.
         if text.starts_with(['~', '$']) {
             let hint = "use `~/` for your home directory, or an absolute path";
             self.refuse(node, "variables and `~user` are not expanded in paths", Some(hint.into()));

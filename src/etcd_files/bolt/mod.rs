@@ -1,7 +1,7 @@
-//! etcd's database file (bbolt), read only: meta pages, pages, trees, in key order.
+//! Reads etcd's bbolt database file: meta pages, pages, and trees in key order.
 //!
-//! Everything in the file is checked before it is used. Work and memory are bounded: each page is visited once, each byte of a page is read
-//! once, and each level of a tree holds at most [`LARGEST_RUN`] bytes at a time.
+//! All input is validated before use. Work and memory are bounded: each page is visited once, each byte of a page is
+//! read once, and each level of a tree holds at most [`MAX_NODE_BYTES`] bytes at a time.
 
 #[cfg(not(etcdops_reader))]
 mod damaged;
@@ -29,13 +29,13 @@ pub use walk::Visited;
 #[cfg(not(etcdops_reader))]
 pub use writer::{Edit, Entries, Writer};
 
-/// The longest run of pages that one node may take, in bytes. etcd's largest request is a small part of it.
+/// The size limit of a node including its overflow pages. It is far above etcd's largest request.
 pub const LARGEST_RUN: u64 = 128 << 20;
 
-/// No tree is deeper: even with two keys on each page it would have more keys than fit on a disk.
+/// A deeper tree would not fit on any disk, even with only two keys per page.
 const DEEPEST: usize = 40;
 
-/// A database, opened on its valid meta page with the highest transaction.
+/// A database, opened at the valid meta page with the highest transaction ID.
 pub struct Database<'a, S: ?Sized> {
     source: &'a S,
     pub meta: Meta,
@@ -48,7 +48,7 @@ pub struct Bucket {
     /// 0: the bucket is inline.
     root: u64,
     inline: Vec<u8>,
-    /// The page with its entry, and the entry's position on it.
+    /// The page that contains the bucket's entry, at `index`.
     page: u64,
     at: usize,
 }
@@ -59,7 +59,7 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
         meta::read(source).is_ok()
     }
 
-    /// The size in bytes that a meta page gives, even if only the beginning of the file is here.
+    /// The file size in bytes according to the meta page. Also works on a truncated file.
     pub fn declared_size(source: &'a S) -> Option<u64> {
         meta::read(source).ok().map(|meta| meta.size())
     }
@@ -124,7 +124,8 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
         Err(Damage::page(id, "the tree is deeper than any"))
     }
 
-    /// The last key of a leaf that continues on further pages, read without the values before it. `None`: the whole page is needed.
+    /// Reads the last key of a leaf with overflow pages, skipping the values before it. Returns `None` if the caller
+    /// must read the whole page.
     fn last_key_of_run(&self, id: u64) -> Result<Option<Vec<u8>>, Damage> {
         let size = u64::from(self.meta.page_size);
         let mut head = vec![0; usize::try_from(size).unwrap_or_default()];

@@ -208,7 +208,7 @@ impl PageDraft {
         HEAD + self.elements.len() * ELEMENT + self.bytes.len()
     }
 
-    /// An empty node has room for an element of any size.
+    /// An empty node has space for an element of any size.
     fn has_room(&self, bytes: usize, page_size: usize) -> bool {
         let fits = self.length() + ELEMENT + bytes <= page_size && self.elements.len() < MAX_ELEMENTS;
         self.elements.is_empty() || fits

@@ -40,12 +40,12 @@ pub struct KeyHistory {
     pub key: Vec<u8>,
     /// Its last entry; `None`: the key was deleted.
     pub latest: Option<Mark>,
-    /// Earlier revisions and deletions.
+    /// The number of superseded revisions and tombstones.
     pub old: u64,
     pub old_bytes: u64,
 }
 
-/// The keys of a database, one after the other.
+/// An iterator over the keys of a database, in key order.
 pub struct Keys(Sorted);
 
 impl Keys {
@@ -114,12 +114,12 @@ impl Iterator for Keys {
     }
 }
 
-/// The temporary file of a sorter failed.
+/// Converts an I/O error on the sorter's temporary file.
 pub fn unsorted(error: &io::Error) -> Damage {
     Damage::file(format!("its keys cannot be sorted in a temporary file: {error}"))
 }
 
-/// The value of one key.
+/// Reads the latest value of `key`.
 pub fn value_of<S: ReadAt + ?Sized>(source: &S, key: &[u8]) -> Result<Option<Vec<u8>>, Damage> {
     let mut found = None;
     entries(source, |_, deleted, stored, _| {
@@ -131,7 +131,7 @@ pub fn value_of<S: ReadAt + ?Sized>(source: &S, key: &[u8]) -> Result<Option<Vec
     Ok(found)
 }
 
-/// The bucket of clients' keys.
+/// Finds the bucket `key`, which holds the v3 keyspace.
 pub(super) fn bucket<S: ReadAt + ?Sized>(database: &Database<'_, S>) -> Result<(Bucket, super::bolt::Visited), Damage> {
     let mut visited = database.nothing_visited();
     let mut buckets = database.buckets(&mut visited)?.into_iter();
@@ -140,7 +140,8 @@ pub(super) fn bucket<S: ReadAt + ?Sized>(database: &Database<'_, S>) -> Result<(
     Ok((found.ok_or_else(missing)?, visited))
 }
 
-/// Passes on all entries of the bucket `key` in the order of their revisions, each with whether it is a deletion, and its size in bytes.
+/// Calls `visit` for each entry of the bucket `key`, in revision order. The arguments are the revision, whether the
+/// entry is a tombstone, the entry, and its size in bytes.
 pub fn entries<S: ReadAt + ?Sized>(
     source: &S,
     mut take: impl FnMut(Revision, bool, &KeyValue<'_>, u64) -> Result<(), Damage>,

@@ -59,7 +59,7 @@ impl DatabasePart {
         Self::within(path, "")?.ok_or_else(missing)
     }
 
-    /// Like `open`, for the data directory in a folder of an archive. `None`: it has no database.
+    /// Like `open`, for the data directory in a directory of an archive. `None`: it has no database.
     pub fn within(path: &Path, folder: &str) -> Result<Option<Self>, Damage> {
         let file = FileSource::new(directory::open(path)?)?;
         if !is_archive(&file) {

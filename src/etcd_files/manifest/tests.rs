@@ -2,7 +2,7 @@ use super::*;
 use crate::cluster::host::Keep;
 use crate::etcd_files::StoredBackup;
 
-/// A proved live backup.
+/// A verified live backup.
 pub(crate) fn sample(name: &str, taken: Timestamp) -> StoredBackup {
     let manifest = Manifest {
         schema: SCHEMA.to_owned(),

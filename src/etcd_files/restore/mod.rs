@@ -22,8 +22,10 @@ pub struct Restoration<'a> {
     pub bump: u64,
 }
 
-/// A tar archive of the directory `member`. In place of `snap/db` it has a patch, which is the same for all members: `db.pages`, `db.meta`, and
-/// `db.at` with the page size and the page numbers of these two.
+/// Builds a tar archive of the `member` directory.
+///
+/// Instead of `snap/db` it contains a patch, which is the same for all members: `db.pages`, `db.meta` and `db.at`.
+/// `db.at` holds the page size and the page numbers at which to write the other two files.
 pub fn build<S: ReadAt + ?Sized>(backup: &S, wanted: &Restoration<'_>) -> Result<Vec<u8>, String> {
     let members = members::members(wanted.members, wanted.token)?;
     let own = members.iter().find(|member| member.name == wanted.name);

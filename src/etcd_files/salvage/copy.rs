@@ -1,4 +1,4 @@
-//! Reads all readable parts of one copy's database.
+//! Reads all readable parts of one replica's database.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -54,13 +54,13 @@ pub(super) struct Latest {
     pub(super) place: EntryPosition,
     pub(super) digest: u64,
     pub(super) lease: u64,
-    /// The number of copies with this value.
+    /// The number of replicas with this value.
     votes: usize,
-    /// Other values under the same revision: place, digest and number of copies.
+    /// Other values under the same revision: place, digest and number of replicas.
     rivals: Vec<(EntryPosition, u64, usize)>,
 }
 
-/// The entries of all copies.
+/// The entries of all replicas.
 #[derive(Default)]
 pub(super) struct AllEntries {
     /// By key.
@@ -76,7 +76,7 @@ pub(super) fn digest(value: &[u8], lease: u64) -> u64 {
 }
 
 impl AllEntries {
-    /// Keeps the entry if it has the latest revision of its key. If copies have different values for a revision, the most frequent one is kept.
+    /// Keeps the entry if it has the latest revision of its key. If replicas have different values for a revision, the most frequent one is kept.
     pub(super) fn add(&mut self, entry: &KeyEntry<'_>, place: EntryPosition) {
         if self.top.0 < entry.revision {
             self.top.0 = entry.revision;
@@ -154,7 +154,7 @@ pub(super) struct AppliedIndex {
 }
 
 impl AppliedIndex {
-    /// By the most advanced copy whose end was read and that the log continues. If there is none, by the most advanced of all. `begins`: the first
+    /// By the most advanced replica whose end was read and that the log continues. If there is none, by the most advanced of all. `begins`: the first
     /// entry of the log.
     pub(super) fn of(copies: &[Copy<'_>], begins: u64) -> Self {
         let known = copies.iter().filter(|copy| copy.applied > 0);
@@ -173,7 +173,7 @@ impl AppliedIndex {
     }
 }
 
-/// One copy of the database.
+/// One replica of the database.
 pub(super) struct Copy<'a> {
     pub(super) database: DamagedDatabase<'a, FileSource>,
     /// The pages that its tree refers to.

@@ -62,7 +62,7 @@ struct CertainStates<'a> {
     copies: &'a [Copy<'a>],
     found: &'a AllEntries,
     lost: Vec<RevisionRange>,
-    /// The revision at which the states are wanted. A more advanced copy may have later ones.
+    /// The revision at which the states are wanted. A more advanced replica may have later ones.
     revision: Option<u64>,
 }
 

@@ -1,8 +1,8 @@
 //! Builds a new database from all readable parts of damaged ones. This is the last resort.
 //!
-//! The copies of a cluster have the same entries under the same revisions, so one may have entries that another has lost. The write-ahead log fills
-//! gaps, and adds what no database has applied yet. Keys whose last value is not certain are reported. The new database has only the last value of
-//! each key: its history would have holes.
+//! All replicas store the same entries under the same revisions, so one may have entries that another has lost. The WAL
+//! fills gaps and adds entries that no database has applied yet. Keys whose latest value is uncertain are reported. The
+//! new database keeps only the latest value of each key, because the history would be incomplete.
 
 mod compare;
 mod copy;
@@ -38,14 +38,14 @@ pub use history::{applied_index, continues};
 pub use report::Salvaged;
 pub(super) use write::{BUCKETS, with_digest};
 
-/// The files of one copy.
+/// The database and WAL of one member.
 #[derive(Debug)]
 pub struct DamagedCopy {
     /// The host that it is from, or its path.
     pub name: String,
     /// The file `member/snap/db`, or a snapshot.
     pub database: Option<FileSource>,
-    /// The segments of its log, in order.
+    /// The WAL segments, in order.
     pub log: Vec<FileSource>,
 }
 
@@ -75,7 +75,7 @@ impl DamagedCopy {
 pub struct SalvagedBackup {
     pub file: File,
     pub salvaged: Salvaged,
-    /// The IDs of member and cluster from the log.
+    /// The member ID and cluster ID from the WAL.
     pub identity: Option<(u64, u64)>,
 }
 
@@ -133,11 +133,11 @@ pub fn salvage(wrecks: &[DamagedCopy], to: File) -> io::Result<SalvagedBackup> {
     Ok(SalvagedBackup { file, salvaged, identity })
 }
 
-/// The revisions that all copies lack. The most advanced copies determine the end.
+/// Finds the revisions that no replica has. The most advanced replicas determine where the history ends.
 fn lost(copies: &[Copy<'_>]) -> Vec<RevisionRange> {
     let end = copies.iter().filter_map(|copy| copy.revisions.last()).max();
     let applied = copies.iter().map(|copy| copy.applied).max();
-    // One with the last readable revision may lack what a more advanced one has lost.
+    // A replica with the last readable revision may still be behind one whose newest entries are damaged.
     let is_last =
         |copy: &Copy<'_>| copy.revisions.last() == end && (copy.applied == 0 || Some(copy.applied) == applied);
     let unknown = copies.iter().map(|copy| if is_last(copy) { &copy.gaps } else { &copy.unknown });
@@ -145,7 +145,7 @@ fn lost(copies: &[Copy<'_>]) -> Vec<RevisionRange> {
     merge(shared.unwrap_or_else(|| vec![RevisionRange::ALL]))
 }
 
-/// Removes entries that another copy has dropped in a compaction, because they are outdated. Returns their keys if the latest change may be lost.
+/// Removes superseded entries that another replica has compacted. Returns the keys whose latest change may be lost.
 fn drop_deleted(copies: &[Copy<'_>], lost: &[RevisionRange], found: &mut AllEntries) -> Vec<Vec<u8>> {
     let mut open = Vec::new();
     if copies.len() > 1 {
@@ -165,7 +165,7 @@ fn drop_deleted(copies: &[Copy<'_>], lost: &[RevisionRange], found: &mut AllEntr
     open
 }
 
-/// The number of keys in the lost revisions up to the highest known one, `top`; `true`: this is an estimate.
+/// Counts the keys in the lost revisions up to `max_revision`. Also returns whether the count is an estimate.
 fn count(copies: &[Copy<'_>], lost: &[RevisionRange], top: u64) -> (u64, bool) {
     let Some(copy) = copies.iter().max_by_key(|copy| copy.revisions.len()) else {
         return (0, false);

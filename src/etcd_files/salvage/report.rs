@@ -15,15 +15,15 @@ pub(super) const USER_CHANGES: &str = "the last changes of users and roles";
 /// The origin of a backup from damaged databases, and the unreadable parts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Salvaged {
-    /// The hosts whose copies were read, or a path on this machine.
+    /// The hosts whose replicas were read, or a path on this machine.
     pub from: Vec<String>,
-    /// Damaged or missing pages of all copies.
+    /// Damaged or missing pages of all replicas.
     pub pages: u64,
     /// The number of keys that are missing or outdated.
     pub missing: u64,
     /// `missing` is an estimate from the ranges around the gaps.
     pub estimated: bool,
-    /// Ranges of revisions that no copy had, first and last; `None`: the end is unknown.
+    /// Ranges of revisions that no replica had, first and last; `None`: the end is unknown.
     pub revisions: Vec<(u64, Option<u64>)>,
     /// Names of keys that are known to be missing or outdated.
     pub keys: Vec<String>,

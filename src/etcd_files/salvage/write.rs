@@ -35,7 +35,7 @@ const AUTH: [&[u8]; 3] = [b"auth", b"authRoles", b"authUsers"];
 
 /// An entry to be written.
 enum EntryToWrite<'a> {
-    /// An entry of a copy.
+    /// An entry of a replica.
     At(EntryPosition),
     New(&'a Added),
     /// The key was deleted.
@@ -145,7 +145,7 @@ fn write_keys(
     Ok(())
 }
 
-/// The small buckets, each from the most advanced copy that has it completely.
+/// The small buckets, each from the most advanced replica that has it completely.
 fn small_buckets(copies: &[Copy<'_>], parts: &mut Vec<String>) -> BTreeMap<Vec<u8>, SmallBucket> {
     let mut copies: Vec<&Copy<'_>> = copies.iter().collect();
     copies.sort_by_key(|copy| std::cmp::Reverse(copy.applied));

@@ -46,13 +46,13 @@ pub fn runs_another(service: &ServiceSeen, member: &BTreeSet<u16>) -> bool {
 }
 
 impl Homes<'_> {
-    /// The unit runs another etcd than the host's member, or does not run although that member answers. This needs no access to the
+    /// The unit runs another etcd than the host's member, or does not run although that member responds. This needs no access to the
     /// member's process, and so cannot name the right unit.
     pub(super) fn in_another_unit(&self, host: &Host, service: &ServiceSeen) -> Option<Misplaced> {
         let ports = self.ports(host);
         let answers = || self.observed.on_host(&host.name).is_some_and(|seen| seen.standing != Standing::Unreachable);
         let is_stopped = service.main_pid.is_none() && matches!(service.active.as_str(), "inactive" | "failed");
-        // A member that was stopped a moment ago may have answered before.
+        // A member that was stopped a moment ago may have responded before.
         let is_elsewhere = || !service.ports_open.is_empty() || has_other_ports(service, &ports);
         let does = if runs_another(service, &ports) {
             format!("has port {}", listed(&ports_of(service)))

@@ -50,7 +50,7 @@ fn boot_to_start(records: &Frame) -> Option<u64> {
     Some(ticks / TICKS)
 }
 
-/// For each lease by its name: when it ends, and since when the host has given it up.
+/// Returns the expiry times of revert timers, and the times at which the host abandoned them, both by name.
 pub fn leases(frame: &Frame) -> (BTreeMap<String, String>, BTreeMap<String, String>) {
     let (mut due, mut given_up) = (BTreeMap::new(), BTreeMap::new());
     for (first, second) in titled(frame, "lease") {

@@ -12,9 +12,9 @@ pub struct LeftoversSeen {
     /// It is fenced and disabled, like a host that was removed from the cluster: nothing is left to do.
     pub departed: bool,
     pub frozen: Option<bool>,
-    /// Lease name → expiry, RFC 3339.
+    /// Revert timer name → expiry, RFC 3339.
     pub leases: BTreeMap<String, String>,
-    /// Leases that the host gave up: name → time, RFC 3339.
+    /// Revert timers that the host gave up: name → time, RFC 3339.
     pub leases_given_up: BTreeMap<String, String>,
     pub overrides: Vec<String>,
     /// The drop-in is in place that lets systemd wait for etcd's start without limit.

@@ -1,5 +1,7 @@
-//! The kinds of services that run etcd on a host: a systemd unit, a container with or without a unit, a static pod, k3s or rke2, or a plain process.
-//! Each kind is one file with its shell functions next to it; `of_kind` chooses between them.
+//! The service managers that run etcd: a systemd unit, a container with or without a unit, a static pod, k3s or rke2,
+//! or a plain process.
+//!
+//! Each has a Rust module and a shell script next to it. `manager_for_kind` selects one.
 
 pub mod boot;
 pub mod cold_copy;
@@ -42,7 +44,7 @@ pub use peer_link::{LinkFault, PeerLinkSeen, PeerReply};
 pub use seen::{DiskSeen, NO_UNIT, ServiceSeen, inside, override_conflict};
 pub use traces::{Absence, ClientCertificate, Traces};
 
-/// What a person may want of the service. Each kind has its own commands for it.
+/// A service operation that an operator can perform by hand. The commands depend on the service manager.
 #[derive(Clone, Copy, Debug)]
 pub enum Intent<'a> {
     Inspect,
@@ -57,43 +59,45 @@ pub enum Intent<'a> {
     DropOverride { name: &'a str },
 }
 
-/// One way to run etcd on a host.
+/// Controls one kind of etcd service on a host.
 ///
 /// Its script defines for the host's shell: `facts`, `find_program` and `sources` (state and settings), `op_start`, `op_stop`,
 /// `op_restart`, `op_reload`, `op_fence`, `fenced`, `op_log`, `op_leftovers`, `op_override`, `op_drop_override`, `op_arm_lease`, `op_disarm_lease`,
 /// `end_patience`, `again_armed`, `renew_again` (the start after a temporary stop), `settings_files`, `override_counts`, `run_state`,
 /// `is_down` and `last_end`.
 pub trait ServiceManager: Sync {
-    /// Its functions for the host's shell.
+    /// The shell functions that implement this manager on the host.
     fn script(&self) -> &'static str;
 
-    /// Whether systemd runs the host. Whatever must outlive a connection then becomes a systemd unit.
+    /// Whether the host runs systemd. If so, jobs that must outlive the connection run as systemd units.
     fn has_systemd(&self) -> bool {
         true
     }
 
-    /// Reads the records of `facts` and `sources`: the state into `seen`, and what etcd reads at its next start.
+    /// Parses the output of `facts` and `sources`. Stores the current state in `service`, and returns the configuration
+    /// for the next start.
     fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen;
 
-    /// The commands to type on the host for this intent, one on each line; `None` if there are none. `fence` is the
-    /// file that keeps etcd from starting, `seen` the state of the service if it is known.
+    /// The commands that an operator would run on the host for `intent`, if any. `fence` is the path of the file that
+    /// prevents etcd from starting.
     fn typed(&self, host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>>;
 
-    /// The place of etcd's settings, and the commands to type after a change.
+    /// Where to edit etcd's settings by hand, and the commands to run afterwards.
     fn settings_by_hand(&self) -> (&'static str, Option<&'static str>);
 
-    /// The commands that show why etcd ended and start it. The default is for a systemd unit, as in the next function.
+    /// The commands that show why etcd exited and start it again. The default assumes a systemd unit.
     fn how_to_start(&self, host: &Host) -> String {
         let unit = &host.service.unit;
         format!("on {}: journalctl -u {unit}, then systemctl start {unit}", host.name)
     }
 
-    /// The command that shows a part of the log on the host; the times as `2026-11-20 11:50:00 UTC`.
+    /// The command that prints the log between two times, given as `2026-11-20 11:50:00 UTC`. The default assumes a
+    /// systemd unit.
     fn log_command(&self, host: &Host, since: &str, until: &str) -> String {
         format!("journalctl -u {} --since '{since}' --until '{until}'", quote(&host.service.unit))
     }
 
-    /// Why this action cannot be carried out here; a plan with it is refused.
+    /// Returns the reason if this manager does not support the action. Plans with such an action are refused.
     fn lacks(&self, _action: &str, _seen: &ServiceSeen) -> Option<String> {
         None
     }
@@ -109,7 +113,6 @@ pub fn manager(host: &Host) -> &'static dyn ServiceManager {
     }
 }
 
-/// The manager of a service kind.
 pub fn of_kind(kind: ServiceKind) -> &'static dyn ServiceManager {
     match kind {
         ServiceKind::Systemd => &systemd::Systemd { in_container: false },

@@ -1,4 +1,4 @@
-//! A plain process, as `etcdops playground` starts it. Its folder has `argv` and `env` (one word or `NAME=value` on each line), `pid`, `log`
+//! A plain process, as `etcdops playground` starts it. Its directory has `argv` and `env` (one word or `NAME=value` on each line), `pid`, `log`
 //! and `data`. It is not started at boot.
 
 use std::path::Path;

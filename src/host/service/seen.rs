@@ -1,4 +1,4 @@
-//! What an inspection shows of etcd's service on a host.
+//! The inspected state of the etcd service on a host.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,6 @@ use crate::host::settings::{ConfigSeen, Setting};
 /// The state of the unit and its process.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ServiceSeen {
-    /// The service kind.
     pub kind: ServiceKind,
     /// The unit was found, and is not masked.
     pub exists: bool,
@@ -43,14 +42,14 @@ pub struct ServiceSeen {
     pub drop_ins: Vec<String>,
     pub user: Option<String>,
     pub exec_start: Vec<String>,
-    /// The settings in force for etcd by their flags' names (`data-dir`), with systemd's quoting and precedence applied. They are those of the
-    /// running process, or of the unit if there is none.
+    /// The effective settings by flag name (`data-dir`), with systemd's quoting and precedence applied. They come from
+    /// the running process, or from the unit if etcd is not running.
     pub settings: BTreeMap<String, Setting>,
     /// The configuration for the next start.
     pub config: Arc<ConfigSeen>,
-    /// The other conditions on the host for the next start.
+    /// The host state, apart from the configuration, that the next start depends on.
     pub ground: Ground,
-    /// What the next boot would not bring back.
+    /// Problems that would appear after a reboot.
     pub boot: Vec<super::boot::BootFault>,
     /// Settings whose configuration has changed since the start, with their new value; `None`: no longer set.
     pub at_next_start: BTreeMap<String, Option<String>>,
@@ -66,7 +65,7 @@ pub struct ServiceSeen {
     /// The directory exists and is empty.
     pub data_dir_empty: bool,
     pub data_dir_is_mount: bool,
-    /// The size of the member's files in bytes, including its log.
+    /// The size of the member's files in bytes, including the WAL.
     pub data_size: Option<u64>,
     /// The file system of the data directory.
     pub data_disk: Option<DiskSeen>,
@@ -74,10 +73,10 @@ pub struct ServiceSeen {
     pub wal_disk: Option<DiskSeen>,
     /// The files of failed defragmentations next to the database, with their sizes in bytes. No process has them open.
     pub defrag_left: BTreeMap<String, u64>,
-    /// The log's directory, if it is not the default one in the data directory.
+    /// The WAL directory, unless it is the default one.
     pub wal_dir: Option<String>,
     pub wal_dir_is_mount: bool,
-    /// Why etcd's user cannot create new data there, as far as the unit decides this.
+    /// Why the unit prevents etcd's user from creating new data.
     pub cannot_begin: Option<String>,
     /// The directories to create before the next start.
     pub directories: super::Directories,
@@ -92,26 +91,28 @@ pub struct ServiceSeen {
     pub tools: BTreeMap<String, Version>,
     /// The paths of the tools that are not taken from PATH.
     pub tool_paths: BTreeMap<String, String>,
-    /// A binary of this machine could not run after an upload: the state directory is noexec, or the platform differs.
+    /// Uploaded binaries cannot run, because the state directory is mounted `noexec` or the platform differs.
     pub cannot_run_uploads: bool,
-    /// The files of etcd and its tools there, with their sizes in bytes.
+    /// The installed binaries of etcd and its tools, with their sizes in bytes.
     pub installed: BTreeMap<String, u64>,
-    /// Those of `curl`, `openssl` and `bash` that are on PATH.
+    /// Which of `curl`, `openssl` and `bash` are on PATH.
     pub programs: Vec<String>,
     pub unmet_requirements: Vec<super::requirements::UnmetRequirement>,
     /// The fence is in place and prevents a start.
     pub fenced: bool,
     /// Active overrides of etcdops: name → settings.
     pub overrides: BTreeMap<String, BTreeMap<String, String>>,
-    /// Leases of etcdops: name → expiry, RFC 3339.
+    /// The expiry time (RFC 3339) of each revert timer, by name.
     pub leases: BTreeMap<String, String>,
-    /// Leases that the host gave up after trying to end them for a long time: name → time, RFC 3339.
+    /// Timers whose revert kept failing, by name, with the time (RFC 3339) at which the host stopped retrying.
     pub leases_given_up: BTreeMap<String, String>,
     /// The timer of a temporary stop will start etcd again.
     pub starts_again: bool,
-    /// The known messages since the last start and the last lines of the log, newest last. Empty if the unit is running normally.
+    /// Recognized messages since the last start, and the tail of the log, newest last. Empty if the unit is running
+    /// normally.
     pub last_log: Vec<String>,
-    /// The same for the start before, if systemd has restarted etcd by itself and the new start has not finished.
+    /// Like `last_log`, for the previous start. Set if systemd has restarted etcd automatically and the new start has
+    /// not finished.
     pub previous_log: Vec<String>,
     /// The exit status of the last process, if none is running.
     pub exit_status: Option<i32>,
@@ -147,7 +148,7 @@ pub const NO_UNIT: &str =
     "the host has no such unit: install etcd there, or name the unit that it has in the inventory (service: {unit: …})";
 
 impl ServiceSeen {
-    /// The value of a setting in force.
+    /// The effective value of a setting.
     pub fn setting(&self, key: &str) -> Option<&str> {
         Some(self.settings.get(key)?.value.as_str())
     }
@@ -157,7 +158,7 @@ impl ServiceSeen {
         self.tool_paths.get(tool).map_or(tool, String::as_str)
     }
 
-    /// A setting in force, for deriving names and advice.
+    /// Like `setting`, but distinguishes an unset value from one that could not be determined.
     pub fn known(&self, key: &str) -> Known<'_> {
         // Without a container, the main process may be the script and not etcd.
         let is_of_etcd = self.main_pid.is_some() && self.process_unread.is_none() && self.config.container.is_some();
@@ -176,7 +177,7 @@ impl ServiceSeen {
         self.active == "activating" && self.sub.starts_with("auto-restart")
     }
 
-    /// systemd has ended etcd's last start because it took too long, and tries again. Without a quorum no start ever ends.
+    /// Whether etcd's last start timed out and systemd is retrying. A start never completes without a quorum.
     pub fn start_timed_out(&self) -> bool {
         let tries = matches!(self.active.as_str(), "activating" | "deactivating");
         tries && self.last_log.iter().chain(&self.previous_log).any(|line| line.contains(START_TIMED_OUT))
@@ -201,19 +202,19 @@ impl ServiceSeen {
         self.masked.as_ref().map(|unit| format!("the unit {unit} is masked")).or(fatal.map(|trouble| trouble.says))
     }
 
-    /// Why the files on disk would not bring back the data of the running etcd.
+    /// Returns a message if the running etcd could not restart with its data from the files on disk.
     pub fn lost_files(&self) -> Option<String> {
         let mut troubles = self.next_start(&KnownCluster::default()).troubles.into_iter();
         troubles.find(|trouble| trouble.code == Code::DataFilesLost).map(|trouble| trouble.says)
     }
 
-    /// A file of this check that etcd cannot open or use, and that can be fixed on the host.
+    /// The fault that `check` reports for a file that etcd cannot open or use, if it can be fixed on the host.
     pub fn unusable_file(&self, check: Check) -> Option<StartTrouble> {
         let mut troubles = self.next_start(&KnownCluster::default()).troubles.into_iter();
         troubles.find(|trouble| trouble.check == check && trouble.code == Code::NextStartUnsafe)
     }
 
-    /// What the data directory has in place of a database and a WAL, as in `has no data`. `None`: it has both.
+    /// Describes what the data directory lacks, such as `no data`. Returns `None` if it has a database and a WAL.
     pub fn missing_data(&self) -> Option<&'static str> {
         if self.data_dir_empty || !self.data_dir_exists {
             return Some("no data");
@@ -223,20 +224,20 @@ impl ServiceSeen {
         files.missing().filter(|_| self.main_pid.is_none() || files.open.is_some())
     }
 
-    /// Whether the running process may have another value of this setting than a new one would get. Another config file can change any
-    /// setting. `None`: the process cannot be read.
+    /// Whether a restart may change this setting. A different config file can change any setting. Returns `None` if the
+    /// process cannot be read.
     pub fn outdated(&self, setting: &str) -> Option<bool> {
         let changes = |key: &str| self.at_next_start.contains_key(key);
         let known = self.main_pid.is_none() || self.process_unread.is_none();
         known.then(|| changes(setting) || changes("config-file"))
     }
 
-    /// The lease exists, and the host has not given it up.
+    /// Whether the timer exists and the host has not abandoned it.
     pub fn lease_is_armed(&self, name: &str) -> bool {
         self.leases.contains_key(name) && !self.leases_given_up.contains_key(name)
     }
 
-    /// The log's path relative to the data directory, if it is inside but not in the default place.
+    /// The WAL directory relative to the data directory, if it is a non-default subdirectory.
     pub fn log_inside(&self) -> Option<&str> {
         inside(self.wal_dir.as_deref()?, self.data_dir.as_deref()?)
     }
@@ -247,7 +248,7 @@ impl ServiceSeen {
         (program.rsplit('/').next() != Some("etcd")).then_some(program)
     }
 
-    /// If the unit is masked: a message with the remedy.
+    /// Returns a message with the remedy if the unit is masked.
     pub fn why_masked(&self) -> Option<String> {
         let unit = self.masked.as_ref()?;
         Some(format!("its unit is masked, so that nothing can start it: systemctl unmask {unit}"))
@@ -271,13 +272,13 @@ impl ServiceSeen {
         self.kind == ServiceKind::Systemd && is_down && has_no_server && !self.ports_open.is_empty()
     }
 
-    /// Inactive, no process uses the directories, and no etcd has the ports.
+    /// Whether the unit is inactive, no process has the directories open, and no etcd listens on the ports.
     pub fn proved_stopped(&self) -> bool {
         let is_silent = self.ports_open.is_empty() || self.has_foreign_listener();
         !self.is_active() && self.main_pid.is_none() && self.holders.is_empty() && is_silent
     }
 
-    /// The evidence against a stop; `None`: etcd is proved stopped.
+    /// Describes the evidence that etcd may still be running. Returns `None` if it is verified to be stopped.
     pub fn why_not_stopped(&self) -> Option<String> {
         if self.is_active() {
             return Some(format!("unit is {} ({})", self.active, self.sub));
@@ -297,15 +298,15 @@ impl ServiceSeen {
     }
 }
 
-/// The reason why a new override would have no effect: a later override already in place takes precedence. They apply in the order of
-/// their files' names.
+/// Returns a message if an active override would take precedence over the new override `name`. Overrides apply in file
+/// name order.
 pub fn override_conflict(in_place: &BTreeMap<String, BTreeMap<String, String>>, name: &str) -> Option<String> {
     let file = |name: &str| format!("{name}.conf");
     let later = in_place.keys().find(|other| file(other) > file(name))?;
     Some(format!("the override `{later}` is in place and is read after `{name}`; take it away first"))
 }
 
-/// The path relative to a folder that contains it.
+/// Returns `path` relative to `dir`, if it is inside `dir`.
 pub fn inside<'a>(path: &'a str, folder: &str) -> Option<&'a str> {
     path.strip_prefix(folder)?.strip_prefix('/')
 }

@@ -1,4 +1,4 @@
-//! A static pod. Kubelet runs etcd as long as its manifest is in kubelet's folder, so etcdops starts and stops etcd by moving that file.
+//! A static pod. Kubelet runs etcd as long as its manifest is in kubelet's directory, so etcdops starts and stops etcd by moving that file.
 
 use super::facts::{RUNNING, STOPPED, read_run, set_state};
 use super::files::Files;
@@ -10,7 +10,7 @@ use crate::host::settings::{Blocked, ConfigKind, ConfigSeen, ConfigText, Later, 
 
 pub(super) struct StaticPod;
 
-/// The manifest in kubelet's default folder.
+/// The manifest in kubelet's default directory.
 const DEFAULT_MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 
 impl ServiceManager for StaticPod {
@@ -78,7 +78,7 @@ pub fn home(path: &str, aside: &str) -> String {
     moved.unwrap_or_else(|| path.to_owned())
 }
 
-/// The path of a changed manifest until etcd is restarted. Kubelet does not read that folder, and the hidden name keeps starts from using it as
+/// The path of a changed manifest until etcd is restarted. Kubelet does not read that directory, and the hidden name keeps starts from using it as
 /// a manifest.
 fn later(path: &str, aside: &str) -> String {
     let name = path.rsplit('/').next().unwrap_or_default();
@@ -95,7 +95,7 @@ pub fn replaced_by(later: &str) -> Option<String> {
 /// The state of kubelet and its manifests on a host.
 #[derive(Clone, Copy, Debug)]
 pub struct KubeletState<'a> {
-    /// The folder of the manifests that were moved away from kubelet.
+    /// The directory of the manifests that were moved away from kubelet.
     pub aside: &'a str,
     /// Kubelet runs a changed copy of a manifest that was moved away.
     pub linked: bool,
@@ -105,7 +105,7 @@ pub struct KubeletState<'a> {
     pub kubelet: bool,
 }
 
-/// The settings for etcd's next start, from the manifests in kubelet's folder and those that were moved away.
+/// The settings for etcd's next start, from the manifests in kubelet's directory and those that were moved away.
 pub fn config(
     manifests: &[ConfigText],
     folder: KubeletState<'_>,

@@ -28,7 +28,7 @@ impl<'a> AdvertisedUrl<'a> {
         Self { setting: FOR_CLIENTS, at, may_be_local }
     }
 
-    /// Whether an etcd with these listen addresses answers at the URL. `None`, they are not set yet: yes.
+    /// Whether an etcd with these listen addresses responds at the URL. `None`, they are not set yet: yes.
     pub fn is_served_by(&self, listen: Option<&str>) -> bool {
         let (Some(listen), Some(called)) = (listen, parse_url(self.at)) else {
             return true;

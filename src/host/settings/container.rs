@@ -55,7 +55,7 @@ pub enum Launcher {
     Engine(Standalone),
 }
 
-/// A folder or file of the host, and its path in the container.
+/// A directory or file of the host, and its path in the container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mount {
     pub inside: String,
@@ -70,7 +70,7 @@ pub(super) fn is_engine(program: &str) -> bool {
     ENGINES.contains(&file_name(program))
 }
 
-/// Settings that name a file or folder.
+/// Settings that name a file or directory.
 fn is_path(key: &str) -> bool {
     matches!(key, "data-dir" | "wal-dir") || key.ends_with("-file")
 }

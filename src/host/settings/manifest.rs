@@ -34,7 +34,7 @@ struct PodContainer {
 }
 
 impl PodContainer {
-    /// The container whose program is etcd.
+    /// The container whose binary is etcd.
     fn of(text: &str) -> Option<Self> {
         let pod: Value = serde_yaml::from_str(text).ok()?;
         let containers = pod.get("spec")?.get("containers")?.as_sequence()?;

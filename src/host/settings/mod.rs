@@ -1,5 +1,6 @@
-//! etcd's settings on a host: one reader (what the next start will use, and where each setting comes from) and one writer (changes
-//! settings in place).
+//! Reads and edits etcd's settings on a host.
+//!
+//! `reader` determines the value and source of each setting for the next start. `writer` edits settings in place.
 
 pub mod called;
 pub mod catalog;
@@ -28,7 +29,7 @@ use crate::host::systemd::env_file::{self, About};
 use crate::host::systemd::{Argument, unit_file};
 use container::Container;
 
-/// The configuration of etcd on a host: the settings of the next start, and the texts that they come from.
+/// The configuration of etcd on a host: the settings for the next start, and their source files.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ConfigSeen {
     /// The unit exists.
@@ -41,7 +42,7 @@ pub struct ConfigSeen {
     pub variables: BTreeMap<String, String>,
     /// The last `ExecStart=` as written, continuations joined.
     pub command: Option<String>,
-    /// The program and flags of etcd.
+    /// The etcd binary and its flags.
     pub arguments: Vec<String>,
     /// The shell, script or other program through which the unit starts etcd.
     pub through: Option<String>,
@@ -53,11 +54,11 @@ pub struct ConfigSeen {
     pub user: Option<String>,
     /// The unit's files have changed since systemd read them.
     pub stale: bool,
-    /// Kubelet runs etcd as the manifest says.
+    /// Whether kubelet is running etcd from the manifest.
     pub live: bool,
-    /// Where changes are written while etcd runs: kubelet restarts etcd as soon as its manifest changes.
+    /// Where changes are staged while etcd runs, because kubelet restarts etcd as soon as its manifest changes.
     pub later: Option<Later>,
-    /// The reason why nothing may be changed on the host until it is fixed.
+    /// A problem that must be fixed before anything is changed on the host.
     pub blocked: Option<Blocked>,
     /// The container that the unit starts etcd in. Paths in `settings` are the host's.
     pub container: Option<Container>,
@@ -129,7 +130,7 @@ pub enum SettingFrom {
     EnvFile(String),
     /// A flag on the command line, literally in `ExecStart=`.
     Flag,
-    /// A flag in a variable such as `DAEMON_ARGS`, which this file sets; without a file, the unit.
+    /// A flag in a variable such as `DAEMON_ARGS`. The variable is set in `file`, or in the unit if that is `None`.
     ArgsVariable {
         variable: String,
         file: Option<String>,
@@ -147,7 +148,7 @@ pub struct Place {
     pub line: Option<usize>,
 }
 
-/// Something that could not be read reliably.
+/// A part of the configuration that could not be parsed reliably.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Doubt {
     pub place: Option<Place>,
@@ -181,7 +182,6 @@ impl fmt::Display for Doubt {
 }
 
 impl Doubt {
-    /// A doubt about every setting.
     pub fn of_all(why: impl Into<String>) -> Self {
         Self { place: None, why: why.into(), about: About::Anything }
     }
@@ -215,7 +215,7 @@ impl ConfigSeen {
         named.find_map(|file| file.text.as_deref())
     }
 
-    /// All doubts in one text.
+    /// Joins all doubts into one message.
     pub fn unreadable(&self) -> Option<String> {
         let texts: Vec<String> = self.doubts.iter().map(Doubt::to_string).collect();
         (!texts.is_empty()).then(|| texts.join("; "))
@@ -230,7 +230,7 @@ impl ConfigSeen {
         })
     }
 
-    /// The doubt that keeps a setting from being changed, if any: one about a line that could set it.
+    /// The first doubt about a line that could set `key`. Such a setting cannot be edited safely.
     pub fn doubt_about(&self, key: &str) -> Option<&Doubt> {
         let variable = variable_of(key);
         let through = match self.settings.get(key).map(|setting| &setting.from) {
@@ -280,7 +280,7 @@ impl ConfigSeen {
         }
     }
 
-    /// The last file of the unit in which `line` finds one.
+    /// Searches the unit file and its drop-ins with `line`, and returns the match in the last file that has one.
     fn place_in_unit(&self, line: impl Fn(&str) -> Option<usize>) -> Option<Place> {
         let files = self.files.iter().rev();
         let mut files = files.filter(|file| matches!(file.kind, ConfigKind::Unit | ConfigKind::DropIn));
@@ -288,7 +288,7 @@ impl ConfigSeen {
     }
 }
 
-/// The settings that differ in `next`; `None`: `next` does not have it.
+/// The settings that differ in `next`, with their new values. A removed setting maps to `None`.
 pub fn changes(now: &BTreeMap<String, Setting>, next: &BTreeMap<String, Setting>) -> BTreeMap<String, Option<String>> {
     let keys = now.keys().chain(next.keys());
     let changed = keys.filter(|key| value_of(now, key) != value_of(next, key));
@@ -300,7 +300,7 @@ fn value_of<'s>(settings: &'s BTreeMap<String, Setting>, key: &str) -> Option<&'
     Some(&settings.get(key)?.value)
 }
 
-/// A word of etcd's command line that does not come from a variable.
+/// A command-line argument that does not come from a variable.
 fn literal(text: impl Into<String>) -> Argument {
     Argument { text: text.into(), variable: None }
 }
@@ -310,7 +310,7 @@ fn escape_for_command(value: &str) -> String {
     value.replace('%', "%%").replace('$', "$$")
 }
 
-/// The error for a place that could only be changed by guessing.
+/// The error for text that cannot be edited without guessing.
 fn unclear(what: impl fmt::Display) -> String {
     format!("{what} is written in a way that cannot be changed for sure")
 }

@@ -26,12 +26,12 @@ use crate::findings::problem::Code;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ground {
     pub data: Option<ResolvedFolder>,
-    /// The folder of the write-ahead log, if it is not in the data directory.
+    /// The directory of the write-ahead log, if it is not in the data directory.
     pub log: Option<ResolvedFolder>,
-    /// The data directory of the running etcd, and the folder of its write-ahead log.
+    /// The data directory of the running etcd, and the directory of its write-ahead log.
     pub runs_on: Option<String>,
     pub logs_to: Option<String>,
-    /// Other folders with a member's data that the unit's files name.
+    /// Other directories with a member's data that the unit's files name.
     pub elsewhere: Vec<String>,
     /// The host's addresses. `None`: unknown, or etcd may also listen on others.
     pub addresses: Option<Vec<IpAddr>>,
@@ -44,7 +44,7 @@ pub struct Ground {
     pub v2_before_upgrade: Option<String>,
 }
 
-/// A folder, with symbolic links resolved.
+/// A directory, with symbolic links resolved.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResolvedFolder {
     pub path: String,
@@ -201,7 +201,7 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
     troubles.extend(access::data(start));
     troubles.extend(access::unit(start));
     troubles.extend(files::troubles(start));
-    // A second trouble with the same line of a file would mostly repeat the first.
+    // A second fault with the same line of a file would mostly repeat the first.
     let settings = [reachable::troubles(start), values::troubles(start)];
     for trouble in settings.into_iter().flatten().filter(|_| config.lacks.is_empty()) {
         if trouble.place.is_none() || troubles.iter().all(|known| known.place != trouble.place) {
@@ -254,7 +254,7 @@ fn join_names(names: &[String]) -> String {
     }
 }
 
-/// The next start reads data or write-ahead log from another folder than the one that has them.
+/// The next start reads data or write-ahead log from another directory than the one that has them.
 fn other_data_dir(config: &ConfigSeen, ground: &Ground) -> Option<StartTrouble> {
     let begins = match config.value("initial-cluster-state") {
         Some("existing") => "with an empty log, it would vote and know nothing",

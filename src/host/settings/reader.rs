@@ -35,7 +35,7 @@ pub struct Sources<'a> {
     pub resolved: &'a str,
     /// The other files, by the path that names them.
     pub file: &'a dyn Fn(&str, ConfigKind) -> ConfigText,
-    /// The folder of a container engine's volume, by its name.
+    /// The directory of a container engine's volume, by its name.
     pub volume: &'a dyn Fn(&str) -> Option<String>,
 }
 

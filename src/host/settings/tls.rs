@@ -20,7 +20,7 @@ fn tls_setting<'a>(settings: &'a BTreeMap<String, Setting>, of: &str, name: &str
     keys.iter().filter_map(|key| settings.get(key)).find(|setting| !setting.value.is_empty())
 }
 
-/// Whether etcd's certificate for clients or for peers has no trusted authority, so that only its key identifies it.
+/// Whether etcd's certificate for clients or for peers has no trusted CA, so that only its key identifies it.
 pub fn known_by_key(settings: &BTreeMap<String, Setting>, of: &str) -> bool {
     let file = |file| tls_file(settings, of, file);
     tls_switch(settings, of, "auto-tls") || file("cert-file").is_some() && file("trusted-ca-file").is_none()

@@ -81,7 +81,7 @@ mod tests {
     }
 
     proptest! {
-        /// As our own reader of systemd's words has it, which follows systemd's; `%` is systemd's to undo.
+        /// Our parser follows systemd's word splitting, but leaves `%` escapes in place.
         #[test]
         fn reads_back(words in proptest::collection::vec("[^\n\r\0]{0,20}", 0..4)) {
             let line: Vec<String> = words.iter().filter_map(|word| argument(word)).collect();

@@ -65,7 +65,7 @@ pub fn with_notes<T>(notes: &SharedNotes, change: impl FnOnce(&mut Notes) -> T) 
     change(&mut lock(notes))
 }
 
-/// The error of a call that got no answer within `bound`, depending on how far the connection came.
+/// The error of a call that got no response within `timeout`, depending on how far the connection came.
 pub fn timeout_error(notes: &SharedNotes, bound: Duration) -> DialError {
     let length = in_seconds(bound);
     with_notes(notes, |notes| match notes.stage {

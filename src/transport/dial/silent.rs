@@ -1,4 +1,4 @@
-//! Ports that do not answer at all.
+//! Ports that do not respond at all.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::transport::lock;
 use crate::transport::silence::{Silence, SilenceLimits};
 
-/// TCP sends two packets within the first time; the second is long enough for an answer from anywhere.
+/// TCP sends two packets within `short`. `shortest` covers a round trip to anywhere.
 const PATIENCE: SilenceLimits =
     SilenceLimits { short: Duration::from_millis(1500), shortest: Duration::from_millis(300) };
 
@@ -16,7 +16,7 @@ const PATIENCE: SilenceLimits =
 pub struct Silent(Mutex<HashMap<String, Silence>>);
 
 impl Silent {
-    /// The time limit for connecting to a port, `full` at most. From now on an answer is expected from it.
+    /// The time limit for connecting to a port, `full` at most. From now on a response is expected from it.
     pub(super) fn patience(&self, authority: &str, full: Duration) -> Duration {
         let mut all = lock(&self.0);
         let (silence, now) = (all.entry(authority.to_owned()).or_default(), Instant::now());
@@ -35,7 +35,7 @@ impl Silent {
         }
     }
 
-    /// For how long the port has not answered.
+    /// For how long the port has not responded.
     pub fn silent_for(&self, authority: &str) -> Duration {
         let all = lock(&self.0);
         all.get(authority).map_or(Duration::ZERO, |silence| silence.silent_for(Instant::now()))

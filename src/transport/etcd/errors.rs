@@ -62,7 +62,7 @@ const NOT_ETCD: [(&str, &str); 2] = [
     ("protocol error: received message with invalid compression flag", "this server is not etcd"),
 ];
 
-/// The error of a call, or an answer if the message proves one: a read can be denied after it went through the quorum.
+/// The error of a call, or a response if the message proves one: a read can be denied after it went through the quorum.
 pub(super) fn classify(error: &Error, op: &EtcdOp, what: &str, link: &Link) -> Result<EtcdAnswer, CallError> {
     let failure = failure(error, what, link);
     if *op == EtcdOp::LinearizableRead && denied_after_quorum(error) {

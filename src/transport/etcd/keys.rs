@@ -9,7 +9,7 @@ use crate::base::secret::Secret;
 use crate::op::EtcdAnswer;
 use crate::op::keys::{KeyContent, KeySeen, KeyWrite};
 
-/// The longest answer, in bytes: far more than etcd's largest value.
+/// The longest response, in bytes: far more than etcd's largest value.
 const LONGEST: usize = 32 << 20;
 
 fn kv(client: &Client) -> KvClient {

@@ -47,7 +47,7 @@ impl StreamDigests {
     }
 }
 
-/// The revision in the answer is a lower bound, requested right before: the stream has none.
+/// The revision in the response is a lower bound, requested right before: the stream has none.
 pub(super) async fn take(link: &Link, path: &Path, watch: &dyn Watch) -> Result<EtcdAnswer, CallError> {
     let failed = |error: etcd_client::Error| errors::failure(&error, WHAT, link);
     let on_disk = |error: io::Error| {

@@ -95,7 +95,7 @@ async fn relay(
         }
         digest.write_all(&bytes).map_err(|error| request.not_sent(Fault::Unsupported, error.to_string()))?;
         done += bytes.len() as u64;
-        // If the receiver stops reading, its own answer has the reason.
+        // If the receiver stops reading, its own response has the reason.
         let _ = unless_stalled(request, to.send(bytes)).await?;
         request.watch.bytes(done, Some(total));
     }

@@ -66,7 +66,7 @@ pub(super) fn read_config(host: &Host, frame: &Frame) -> ConfigSeen {
     seen
 }
 
-/// Folders and TLS files that matter, but that the script was not given and did not find itself.
+/// Directories and TLS files that matter, but that the script was not given and did not find itself.
 pub(super) fn folders_not_seen(host: &Host, service: &ServiceSeen, frame: &Frame, asked: &[String]) -> Vec<String> {
     let looked: BTreeSet<String> = frame.all("dir").into_iter().chain(asked.iter().cloned()).collect();
     let ground = &service.ground;

@@ -99,7 +99,7 @@ impl HostCall<'_> {
                 peer_links = op.links(&frame, &seen);
                 leftovers = op.leftovers.then(|| op::Leftovers::within(&frame).map(Arc::new));
             }
-            // A folder that the script could not guess is inspected in a second round.
+            // A directory that the script could not guess is inspected in a second round.
             let missed: Vec<String> = inspect::folders_not_seen(host, &seen, &frame, &dirs);
             if missed.is_empty() {
                 let mut seen = ServiceSeen { peer_links, leftovers, ..seen };

@@ -16,11 +16,11 @@ use crate::host::settings::Setting;
 use crate::host::settings::tls::{known_by_key, tls_file};
 use crate::op::host::script::Script;
 
-/// etcd's settings for the authority, the certificate and its key; those for peers begin with `peer-`.
+/// etcd's settings for the CA, the certificate and its key; those for peers begin with `peer-`.
 const FILES: [&str; 3] = ["trusted-ca-file", "cert-file", "key-file"];
 /// The flags of curl and etcdctl for these files.
 const FLAGS: [&str; 3] = ["--cacert", "--cert", "--key"];
-/// curl's flags for a certificate without an authority: it accepts only the keys that were seen when the timer was armed. `-k` turns
+/// curl's flags for a certificate without a CA: it accepts only the keys that were seen when the timer was armed. `-k` turns
 /// off all other checks, but not this one.
 const BY_KEY: &str = r#"-k --pinnedpubkey "$keys""#;
 /// The flags of `openssl s_client` for these files.
@@ -88,7 +88,7 @@ fn first_url(settings: &BTreeMap<String, Setting>, key: &str) -> Option<String> 
 }
 
 /// The flags of curl, etcdctl or openssl with the files that etcd uses for clients (`of` is empty) or for peers (`peer-`), quoted for a
-/// shell that reads them twice. Without an authority curl compares keys instead.
+/// shell that reads them twice. Without a CA curl compares keys instead.
 fn tls_flags(settings: &BTreeMap<String, Setting>, of: &str, flags: [&str; 3]) -> String {
     let by_key = known_by_key(settings, of);
     let files = std::iter::zip(flags, FILES).filter(|(_, file)| !by_key || *file != FILES[0]);

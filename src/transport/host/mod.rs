@@ -1,4 +1,4 @@
-//! Hosts: their shells, through ssh or on this machine, and the operations on them.
+//! Runs operations on hosts, through ssh or the local shell.
 
 mod carry;
 mod copy;
@@ -45,10 +45,10 @@ pub use manual::manual;
 pub use received::read_all;
 pub use ssh::{Forward, SshAliases};
 
-/// Calls to a host at a time. They fit on one connection if sshd has its default `MaxSessions` of 10.
+/// The limit per host. This many calls fit on one connection with sshd's default `MaxSessions` of 10.
 const AT_ONCE: usize = 8;
 
-/// The time limit for the first answer of a host, before a long query begins.
+/// The timeout for a host's first response, before a long query begins.
 const FIRST_CONTACT: Duration = Duration::from_secs(20);
 
 /// The hosts of one cluster. Connects to each on first use.
@@ -57,23 +57,21 @@ pub struct Hosts {
     sudo_password: Option<Secret<String>>,
     control: Arc<ssh::ControlFolder>,
     states: PlainMutex<HashMap<String, Arc<HostState>>>,
-    /// Ports that do not answer, as the dialer has found them: a host whose etcd is silent, too, is given up sooner.
+    /// Ports that the dialer found unresponsive. ssh times out sooner for a host whose etcd port is among them.
     pub silent_ports: Arc<Silent>,
 }
 
-/// One host: its connection, and what is remembered of it.
+/// The connection and cached results of one host.
 struct HostState {
     host: Host,
-    /// `None`: this machine.
+    /// `None` for the local machine.
     ssh: Option<ssh::Connection>,
     slots: Semaphore,
-    /// The number of answered calls.
     answered: AtomicU64,
     idle: idle::Idle,
     inspected: Mutex<Option<inspection::LastInspection>>,
-    /// Counts the changes on this host.
     changes: AtomicU64,
-    /// The versions of etcd's programs, and the files that they were read from.
+    /// The versions of etcd's binaries, and the files that they were read from.
     programs: PlainMutex<programs::ProgramVersions>,
     /// The results for data directories, valid while their files are unchanged.
     judged: PlainMutex<copy::Judgements>,
@@ -87,20 +85,20 @@ struct HostCall<'a> {
     what: String,
     change: bool,
     deadline: Instant,
-    /// The milliseconds that it waited for a slot. They extend the deadline, because other calls caused them.
+    /// Time spent waiting for a slot. It extends the deadline, because other calls caused the wait.
     queued: &'a AtomicU64,
     watch: &'a dyn Watch,
 }
 
 impl<'a> HostCall<'a> {
-    /// A query on this or another host, within the same time limit.
+    /// Creates a read-only call to this or another host, with the same deadline.
     fn query(&self, state: &'a HostState, what: impl Into<String>) -> Self {
         Self { state, what: what.into(), change: false, ..*self }
     }
 }
 
 impl Hosts {
-    /// `sudo_password`: given to sudo, on its input only, if it asks for one.
+    /// `sudo_password` is sent only on sudo's stdin, and only if sudo asks for it.
     pub fn new(cluster: Arc<ClusterConfig>, sudo_password: Option<Secret<String>>) -> Self {
         Self {
             cluster,
@@ -111,11 +109,11 @@ impl Hosts {
         }
     }
 
-    /// Performs one operation on one host. `bound` counts from when the host has a free slot: it takes 8 calls at a time. Never
-    /// retries.
+    /// Performs one operation on one host, without retrying. `timeout` excludes the wait for one of the host's
+    /// `MAX_CONCURRENT_CALLS` slots.
     ///
-    /// A change with a tag runs detached on the host: if the time limit passes or the connection is lost, it continues there
-    /// (`maybe_done`), and the same call with the same tag finds it again and waits for its end.
+    /// A change with a tag runs detached. It continues on the host after a timeout or a lost connection (`maybe_done`).
+    /// Repeating the call with the same tag reattaches and waits for it to finish.
     pub async fn perform(
         &self,
         host: &str,
@@ -150,7 +148,7 @@ impl Hosts {
             }
             HostOp::UpgradeBackups(op) => request.upgrade_backups(&op.prefix).await.map(Into::into),
             HostOp::ReadCopy(_) | HostOp::ReadWholeCopy(_) => {
-                // A host that does not answer must not delay the others for as long as reading may take.
+                // An unreachable host must not delay the others for the full read timeout.
                 let first = HostCall {
                     deadline: Instant::now() + bound.min(FIRST_CONTACT),
                     what: request.what.clone(),
@@ -190,7 +188,7 @@ impl Hosts {
         }
     }
 
-    /// Carries out a query, and returns the answer as the query's own type.
+    /// Runs a query and returns its typed response.
     pub async fn ask<Q: Query>(
         &self,
         host: &str,
@@ -201,7 +199,7 @@ impl Hosts {
         answer_in(Box::pin(self.perform(host, &query.into(), None, bound, watch)).await.map(Reply::Host))
     }
 
-    /// Reads a part of a file, from an offset on and with a length; it is shorter at the end of the file. Also returns the size of the file.
+    /// Reads up to `length` bytes at `offset`. Also returns the size of the file.
     pub async fn read_part(
         &self,
         host: &str,
@@ -213,7 +211,8 @@ impl Hosts {
         Ok((part.bytes, part.size))
     }
 
-    /// A Unix socket that leads through ssh to `target` as the host sees it; the same one as long as the connection lasts.
+    /// Forwards a local Unix socket through ssh to `target`, as resolved by the host. The socket is reused while the
+    /// connection lasts.
     pub async fn forward(&self, host: &str, target: &str, port: u16, bound: Duration) -> Result<Forward, CallError> {
         let what = format!("reach {target}:{port} through ssh");
         let state = self.state_of(host, &what)?;
@@ -226,7 +225,7 @@ impl Hosts {
             .unwrap_or_else(|_| Err(ssh::not_sent_error(Fault::Timeout, &what, host, "no answer in time")))
     }
 
-    /// Ends all ssh connections. Otherwise they end after a minute without use.
+    /// Closes all ssh connections. Otherwise they close after a minute of inactivity.
     pub async fn close(&self) {
         let states: Vec<Arc<HostState>> = lock(&self.states).drain().map(|(_, state)| state).collect();
         for state in states {
@@ -253,7 +252,8 @@ impl Hosts {
         connection.await_proxied_login(bound).await
     }
 
-    /// The port of etcd on the host, unless ssh may lead to it: then a firewall may be the reason for its silence.
+    /// The host's etcd client port, if the route is direct. With other routes, an unresponsive port may only be
+    /// firewalled.
     fn etcd_port(&self, host: &Host) -> Option<ssh::EtcdPort> {
         let is_direct = host.route.unwrap_or(self.cluster.route) == Route::Direct;
         let target = target_of(host.client_url.as_ref().filter(|_| is_direct)?).ok()?;

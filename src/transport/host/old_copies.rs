@@ -1,11 +1,11 @@
-//! Copies of data that runs have left on a host, and what each contains.
+//! Lists the old data directories that runs have left on a host.
 
 use super::HostCall;
 use crate::host::service::ServiceSeen;
 use crate::op::CallError;
 use crate::op::host::{HostAnswer, HostOp};
 
-/// Lists the copies, and reads the content of each data directory among them.
+/// Lists the leftover data, and reads the content of each data directory in it.
 pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<HostAnswer, CallError> {
     let answer = request.perform(op, None).await?;
     let HostAnswer::OldCopies(mut seen) = answer else {

@@ -1,15 +1,15 @@
-//! The versions of etcd's programs on a host.
+//! The versions of etcd's binaries on a host.
 
 use super::frame::Frame;
 use crate::host::service::requirements::read_unmet;
 
-/// The smallest of etcd's programs has several times as many bytes. A smaller file may be a script that calls another program.
+/// The smallest of etcd's binaries has several times as many bytes. A smaller file may be a script that calls another binary.
 const LEAST_PROGRAM: u64 = 1 << 20;
 
-/// The versions that etcd's programs have reported: starting them takes longer than the rest of an inspection.
+/// The versions that etcd's binaries have reported: starting them takes longer than the rest of an inspection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ProgramVersions {
-    /// `SIZE DEVICE:INODE:MODIFIED:CHANGED PATH` of each program, one per line. Empty: the programs must be started.
+    /// `SIZE DEVICE:INODE:MODIFIED:CHANGED PATH` of each binary, one per line. Empty: the binaries must be started.
     pub(super) files: String,
     pub(super) versions: String,
     /// The system tools have passed their probes, which need not run again.

@@ -1,4 +1,4 @@
-//! Gives any bytes to every reader of hosts' answers, for tests.
+//! Gives any bytes to every reader of hosts' responses, for tests.
 
 use super::copy::Listing;
 use super::frame::Frame;
@@ -9,7 +9,7 @@ use crate::cluster::host::{Host, ServiceKind};
 use crate::op;
 use crate::op::host::{Command, HostOp, Tag, certificates};
 
-/// Reads the output as if it were the answer to each operation.
+/// Reads the output as if it were the response to each operation.
 pub fn read_all(output: &[u8]) {
     let Ok(frame) = Frame::parse(output, "0") else { return };
     let path = || "/x".to_owned();
@@ -27,7 +27,7 @@ pub fn read_all(output: &[u8]) {
         op::RunLook { command: Command::Argv(Vec::new()), become_root: false }.into(),
     ];
     for look in &looks {
-        // An error is an answer, too.
+        // An error is a response, too.
         let _ = look.read(&frame);
     }
     let mut host = Host::named("x");

@@ -299,7 +299,7 @@ fn nonce() -> String {
     format!("{:016x}{:016x}", draw(), draw())
 }
 
-/// The records that a detached change wrote. The command of a runbook writes none, and is an answer whatever its status.
+/// The records that a detached change wrote. The command of a runbook writes none, and is a response whatever its status.
 fn parse_detached(op: &HostOp, ran: RunOutput) -> Result<(HostAnswer, Frame), String> {
     if matches!(op, HostOp::Run(_)) {
         return Ok((HostAnswer::Ran(ran), Frame::default()));

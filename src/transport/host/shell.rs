@@ -1,6 +1,6 @@
 //! Turns operations on a host into shell scripts. They are POSIX; every value in them is quoted; they never contain a secret.
 //!
-//! Files on a host, all in a state folder with mode 0700 (`/var/lib/etcdops`, or `<process_dir>/state` for the kind `process`):
+//! Files on a host, all in a state directory with mode 0700 (`/var/lib/etcdops`, or `<process_dir>/state` for the kind `process`):
 //! - `<cluster>.run`: the marker of the active run, with the unit of its etcd
 //! - `<cluster>.fenced`: the fence
 //! - `<run>/journal`: the copy of the journal
@@ -76,7 +76,7 @@ impl Scripts<'_> {
         Ok(Payload { text, feed })
     }
 
-    /// Starts the change detached, unless it was started already, and waits at most `bound` seconds for its end.
+    /// Starts the change detached, unless it was started already, and waits at most `timeout` seconds for its end.
     pub(super) fn detached(&self, op: &HostOp, tag: &Tag, values: &Values, bound: u64) -> Result<Payload, String> {
         let body = self.body(op, Some(&tag.run), values)?;
         let mut text = self.preamble(Some(&tag.run))?;
@@ -145,7 +145,7 @@ impl Scripts<'_> {
         Ok(text)
     }
 
-    /// The script that carries out the operation and reports its answer. With a `run` it is stored on the host.
+    /// The script that carries out the operation and reports its response. With a `run` it is stored on the host.
     fn body(&self, op: &HostOp, run: Option<&RunId>, values: &Values) -> Result<String, String> {
         let script = op.script(self.host)?;
         let mut text = self.preamble(run.or(op.run()))?;
@@ -171,7 +171,7 @@ impl Scripts<'_> {
     }
 }
 
-/// Finds the files that were sent for a change: a detached script gets the path of their folder.
+/// Finds the files that were sent for a change: a detached script gets the path of their directory.
 const INPUT: &str =
     "if [ -n \"${1:-}\" ]; then dir=$1 input=$1/input reserve=$1/reserve login=$(cat \"$1/login\"); fi\n";
 

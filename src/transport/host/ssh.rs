@@ -34,13 +34,13 @@ use crate::op::{CallError, Fault};
 use crate::transport::dial::silent::Silent;
 use crate::transport::lock;
 
-/// The longest time to wait for a host that does not answer.
+/// The longest time to wait for a host that does not respond.
 const CONTACT: Duration = Duration::from_secs(10);
 /// The least time that a login through a jump host or a proxy command may take. A caller with a longer limit gets up to three times as much.
 const PROXIED_CONTACT: Duration = Duration::from_secs(20);
 /// How often a caller that waits for a host checks whether the host is completely silent.
 const GLANCE: Duration = Duration::from_millis(100);
-/// The interval of ssh's keep-alive messages: after three without an answer it gives the connection up.
+/// The interval of ssh's keep-alive messages: after three without a response it gives the connection up.
 const ALIVE: Duration = Duration::from_secs(5);
 /// The ssh master of a killed etcdops ends after this many seconds without use.
 const IDLE: u32 = 60;
@@ -191,7 +191,7 @@ impl Connection {
         }
     }
 
-    /// For how long etcd's port on the host has not answered.
+    /// For how long etcd's port on the host has not responded.
     fn etcd_silence(&self) -> Duration {
         self.etcd.as_ref().map_or(Duration::ZERO, |port| port.silent.silent_for(&port.authority))
     }
@@ -231,7 +231,7 @@ impl Connection {
         }
     }
 
-    /// The connection. The time limit for making it depends on how the host answered before.
+    /// The connection. The time limit for making it depends on how the host responded before.
     async fn session(&self, what: &str, bound: Duration) -> Result<Arc<Session>, CallError> {
         self.target.checked().map_err(|why| not_sent_error(Fault::Unsupported, what, &self.place, why))?;
         if self.is_proxied().await {
@@ -252,7 +252,7 @@ impl Connection {
         Err(self.failed(what, "Connection timed out"))
     }
 
-    /// Returns when neither ssh nor etcd of the host answers: such a host is given up sooner than one whose login is slow.
+    /// Returns when neither ssh nor etcd of the host responds: such a host is given up sooner than one whose login is slow.
     async fn found_unreachable(&self) {
         while !self.is_unreachable() {
             if self.probe_time().is_some() {
@@ -291,7 +291,7 @@ impl Connection {
             Err(said) => {
                 let failed = self.failed(what, &said);
                 cached.failed = Some((Instant::now(), said));
-                // A quick refusal is an answer, too.
+                // A quick refusal is a response, too.
                 if begun.elapsed() < FRESH {
                     self.availability().answered();
                 } else {

@@ -29,7 +29,7 @@ const DECODE: &str = r#"b=$1; shift; eval "$(printf %b "$b")""#;
 
 /// The three streams of a shell, and its process.
 pub(super) struct Pipes {
-    /// The nonce of its first exchange, if it has answered and waits for another script.
+    /// The nonce of its first exchange, if it has responded and waits for another script.
     pub(super) first: Option<String>,
     pub(super) stdin: Box<Input>,
     pub(super) stdout: Box<dyn AsyncRead + Send + Unpin>,

@@ -18,7 +18,7 @@ impl Bastion {
         Self { lab: lab.to_owned(), home }
     }
 
-    /// The operator's home folder, empty at first. Everything that etcdops records on the bastion is below it.
+    /// The operator's home directory, empty at first. Everything that etcdops records on the bastion is below it.
     pub fn home(&self) -> &Path {
         &self.home
     }

@@ -86,7 +86,7 @@ fn bind_mount(value: &str) -> Option<(&str, &str)> {
     Some((field(&["source", "src"])?, field(&["target", "destination", "dst"])?))
 }
 
-/// Reads `podman run …`. `volume` gives the folder of a named volume on the host. `None`: the command starts no new container.
+/// Reads `podman run …`. `volume` gives the directory of a named volume on the host. `None`: the command starts no new container.
 pub(in crate::host::settings) fn read(line: &[&str], volume: &dyn Fn(&str) -> Option<String>) -> Option<ContainerLine> {
     let program = line.first().filter(|program| is_engine(program))?;
     let run = line.iter().position(|word| *word == "run")?;
@@ -152,7 +152,7 @@ impl ContainerLine {
     }
 }
 
-/// The folder of a named volume, unless the engine is configured to use another one.
+/// The directory of a named volume, unless the engine is configured to use another one.
 fn default_volume(engine: &str, name: &str) -> Option<String> {
     let home = match engine {
         "podman" => "/var/lib/containers/storage/volumes",

@@ -47,7 +47,7 @@ pub fn in_use(config: &ConfigSeen) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// One trouble for each file, whatever the number of settings that name it.
+/// One fault for each file, whatever the number of settings that name it.
 pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
     let config = start.config;
     let mut reported = Vec::new();

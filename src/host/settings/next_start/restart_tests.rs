@@ -23,7 +23,7 @@ fn with_lines(lines: &str) -> ConfigSeen {
     config(VERSION, &[(UNIT, SERVICE), (ENV, &format!("{URLS}{lines}\n"))])
 }
 
-/// Each trouble with its remedy.
+/// Each fault with its remedy.
 fn troubles(before: &ConfigSeen, next: &ConfigSeen, needs: Needs) -> Vec<String> {
     let addresses = Some(["10.0.0.1", "10.0.1.1"].map(|address| address.parse().unwrap()).into());
     let ground = Ground { addresses, needs, ..running(VERSION) };

@@ -1,5 +1,5 @@
-//! Reads a data directory: lists its files, reads the newest raft snapshot, and then database and log, on the host if our reader runs
-//! there.
+//! Inspects a data directory: lists its files, then reads the newest raft snapshot, the database and the WAL. The
+//! database and WAL are parsed on the host if the reader binary can run there.
 
 mod address;
 mod download;
@@ -26,10 +26,10 @@ use crate::op::{CallError, Fault};
 pub(super) use listing::Listing;
 pub(super) use on_host::Judgements;
 
-/// Longer raft snapshots are not read, in bytes.
+/// Larger raft snapshots are not read.
 const LONGEST_SNAP: u64 = 32 << 20;
 
-/// A folder `member` with its files.
+/// A `member` directory and its files.
 struct MemberFolder<'a> {
     member: &'a str,
     log: &'a str,
@@ -41,14 +41,15 @@ struct MemberFolder<'a> {
 }
 
 impl MemberFolder<'_> {
-    /// The last entry in the raft snapshot: the log need not have it any more.
+    /// The index of the last entry in the raft snapshot. The WAL may no longer contain that entry.
     fn covered(&self) -> u64 {
         self.snap.as_ref().map_or(0, |snap| snap.at.index)
     }
 }
 
 impl HostCall<'_> {
-    /// Reads the copy on this host, whatever state it is in. Fails only if the host gives no answer.
+    /// Reads the data directory. Damage is reported in the result. Fails if the directory cannot be determined or the
+    /// host does not respond.
     pub(super) async fn copy(&self, service: ServiceSeen) -> Result<CopySeen, CallError> {
         if let Some((fault, why)) = service.why_data_unknown() {
             return Err(self.error(fault, why));
@@ -84,8 +85,8 @@ impl HostCall<'_> {
             }
             copy.lost_address = self.lost_address(&copy, &service).await?;
         }
-        // etcd creates new data if `data-dir` leads to another folder by mistake, and the old data is still there. The same is true of a restore
-        // that was given up before it started etcd.
+        // If `data-dir` points to the wrong directory, etcd creates new data there and the old data still exists. A
+        // restore that was abandoned before it started etcd also leaves old data.
         let is_new = is_young || !copy.has_served();
         if copy.intact() && is_new || !copy.intact() && !copy.running {
             self.put_aside(&mut copy, &data, &service).await?;
@@ -93,7 +94,7 @@ impl HostCall<'_> {
         Ok(copy)
     }
 
-    /// Reads one folder `member`, and adds the results to `copy`.
+    /// Reads one `member` directory, and adds the results to `data_dir`.
     async fn read<'a>(
         &self,
         copy: &mut CopySeen,
@@ -116,7 +117,7 @@ impl HostCall<'_> {
         Ok(folder)
     }
 
-    /// The result, and a note on parts that were not read.
+    /// Checks the database and the WAL segments `names`. Also returns a note if parts were not read.
     async fn judge_files(
         &self,
         folder: &MemberFolder<'_>,
@@ -172,8 +173,8 @@ impl HostCall<'_> {
             .ok_or_else(|| self.error(Fault::Garbage, format!("{path}: the host sent no bytes")))
     }
 
-    /// The newest raft snapshot that can be read, and what is wrong with newer ones. That is not damage: if the log reaches back far
-    /// enough, etcd ignores a snapshot that was not complete at a power cut.
+    /// Returns the newest readable raft snapshot, and a note for each newer unreadable one. Those do not count as
+    /// damage, because etcd ignores a torn snapshot if the WAL reaches back far enough.
     async fn newest_snap(&self, folder: &str, listing: &Listing) -> Result<(Option<Snap>, Vec<String>), CallError> {
         let mut torn = Vec::new();
         for (name, size) in listing.snaps.iter().rev() {

@@ -24,9 +24,9 @@ const REST: (u64, u64) = (3, 5);
 pub(in super::super) struct Judgements {
     /// The reader cannot run on this host.
     unable: bool,
-    /// By the folder and its log: the state of their files, and the result.
+    /// By the directory and its log: the state of their files, and the result.
     known: HashMap<(String, String), (String, Judged)>,
-    /// By the folder: the state of its database file, and the result of a download.
+    /// By the directory: the state of its database file, and the result of a download.
     pub(super) downloaded: HashMap<String, (String, Result<Summary, String>)>,
 }
 

@@ -12,15 +12,15 @@ use crate::op::host::read_copy;
 use crate::op::host::script::{OWNER, Script};
 use crate::transport::host::frame::Frame;
 
-/// The most folders that are read.
+/// The most directories that are read.
 const MOST: usize = 6;
 
-/// A folder that holds data of a member.
+/// A directory that holds data of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Old {
     /// When its database was changed last, in seconds since the epoch.
     changed: i64,
-    /// It is only the folder `member` of a data directory.
+    /// It is only the directory `member` of a data directory.
     only_member: bool,
     /// It is on another file system than the data directory.
     far: bool,
@@ -53,7 +53,7 @@ impl Old {
     }
 }
 
-/// The reported folders, the newest first.
+/// The reported directories, the newest first.
 fn all(frame: &Frame) -> Vec<Old> {
     let mut found: Vec<Old> = frame.all("old").iter().filter_map(|text| Old::read(text)).collect();
     found.sort_by_key(|old| std::cmp::Reverse(old.changed));
@@ -79,8 +79,8 @@ fn ignored(frame: &Frame, data: &str) -> Vec<String> {
 }
 
 impl HostCall<'_> {
-    /// Adds old data that can be used to `copy`; if that is intact and has served, only data of the same cluster that goes further. If the log has a
-    /// separate folder, the data must fit that log, or one that was moved aside, too.
+    /// Adds old data that can be used to `data_dir`; if that is intact and has served, only data of the same cluster that goes further. If the log has a
+    /// separate directory, the data must fit that log, or one that was moved aside, too.
     pub(super) async fn put_aside(
         &self,
         copy: &mut CopySeen,

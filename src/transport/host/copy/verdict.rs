@@ -12,7 +12,7 @@ use crate::etcd_files::wal::FIRST_TERM;
 use crate::etcd_files::wal::ReplayedLog;
 use crate::op::copy::{CopySeen, MemberRole, WalEnd};
 
-/// Adds everything that was read to `copy`.
+/// Adds everything that was read to `data_dir`.
 pub(super) fn fill(copy: &mut CopySeen, folder: &MemberFolder<'_>, judged: &Judged) {
     let log = &judged.log;
     copy.damage.extend(judged.log_damage.as_ref().map(|why| format!("log: {why}")));

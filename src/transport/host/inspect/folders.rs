@@ -21,7 +21,7 @@ fn without_slashes(path: &str) -> &str {
     }
 }
 
-/// The path without links: it, or a folder above it, may be one.
+/// The path without links: it, or a directory above it, may be one.
 fn without_links(path: &str, frame: &Frame) -> String {
     let links: BTreeMap<String, String> = titled(frame, "link").into_iter().collect();
     let led = links.iter().rev().find_map(|(link, to)| match path.strip_prefix(link)? {
@@ -100,7 +100,7 @@ fn member_ids(service: &ServiceSeen, frame: &Frame) -> Option<MemberIds> {
     reader.finish().identity.map(|(member, cluster)| MemberIds { cluster: Id(cluster), member: Id(member) })
 }
 
-/// What the next start will find: its folders for data and log, and those that are in use now.
+/// What the next start will find: its directories for data and log, and those that are in use now.
 fn ground(host: &Host, service: &ServiceSeen, frame: &Frame, working: Option<&str>) -> Ground {
     let (there, empty) = (frame.all("dir"), frame.all("dir_empty"));
     let folder = |key: &str, known: &Option<String>| {
@@ -157,7 +157,7 @@ fn data_size(service: &ServiceSeen, frame: &Frame) -> Option<u64> {
     Some((data + service.wal_dir.as_ref().and_then(kibibytes).unwrap_or(0)) * 1024)
 }
 
-/// The free and the whole space of a folder's file system: both in blocks, then the size of a block.
+/// The free and the whole space of a directory's file system: both in blocks, then the size of a block.
 fn disk(path: &str, frame: &Frame) -> Option<DiskSeen> {
     let (_, found) = titled(frame, "dir_disk").into_iter().find(|(folder, _)| folder == path)?;
     let numbers: Option<Vec<u64>> = found.split_ascii_whitespace().map(|word| word.parse().ok()).collect();

@@ -1,4 +1,4 @@
-//! Calls to the backup library, as commands to type on this machine.
+//! Calls to the backup store, as commands to type on this machine.
 
 use super::etcdctl_words;
 use crate::base::quote::{join, quote};

@@ -1,4 +1,4 @@
-//! The folder for ssh's control sockets.
+//! The directory for ssh's control sockets.
 
 use std::fs::{self, DirEntry, OpenOptions};
 use std::io::{self, Write};
@@ -10,10 +10,10 @@ use crate::base::machine;
 use crate::base::ownership::{self, CONTROL_MARKER_FILE as MARK, Kind, Owned};
 use crate::transport::lock;
 
-/// The longest path of the parent folder: control sockets must fit into 104 bytes, with what ssh appends.
+/// The longest path of the parent directory: control sockets must fit into 104 bytes, with what ssh appends.
 const LONGEST_FOLDER: usize = 40;
 
-/// A private folder for control sockets, with a short path, removed at the end.
+/// A private directory for control sockets, with a short path, removed at the end.
 #[derive(Debug, Default)]
 pub(in crate::transport::host) struct ControlFolder(Mutex<Option<tempfile::TempDir>>);
 
@@ -51,7 +51,7 @@ fn mark_of(process: u32) -> String {
     format!("Control sockets of etcdops, process {process}. This folder goes when that has ended.\n")
 }
 
-/// Removes the folders that killed processes have left.
+/// Removes the directories that killed processes have left.
 fn sweep(parent: &Path) {
     let entries = fs::read_dir(parent).into_iter().flatten().flatten();
     for directory in entries.filter_map(|entry| claim_abandoned(&entry)) {
@@ -91,7 +91,7 @@ mod tests {
         let copy = inside("etcdops-2026-12-21-before-upgrade");
         fs::create_dir(&copy).unwrap();
         fs::File::create(copy.join("snapshot.db")).unwrap();
-        // A folder with the mark of another process, and a link to one of ours.
+        // A directory with the mark of another process, and a link to one of ours.
         let other = inside(&format!("etcdops-{}-x", GONE + 1));
         fs::create_dir(&other).unwrap();
         fs::copy(left.join(MARK), other.join(MARK)).unwrap();

@@ -1,5 +1,5 @@
 //! Forwards through the ssh connection, to ports of the host or ports that it can reach. They begin at Unix sockets in the private
-//! control folder.
+//! control directory.
 
 use std::collections::HashMap;
 use std::path::PathBuf;

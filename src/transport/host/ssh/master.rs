@@ -21,7 +21,7 @@ pub(super) const LOG: &str = "log";
 /// The pause before another attempt, if sshd has dropped the connection.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-/// Logs in and leaves ssh in the background; the error is the message of ssh. `patience`: the time limit, which ssh counts in whole
+/// Logs in and leaves ssh in the background; the error is the message of ssh. `timeout`: the time limit, which ssh counts in whole
 /// seconds.
 ///
 /// Beyond its `MaxStartups`, sshd drops new connections at random. Such a connection is tried again.
@@ -54,7 +54,7 @@ async fn attempt(
     patience: Duration,
 ) -> Result<Session, String> {
     let failed = |error: io::Error| format!("failed to start ssh: {error}");
-    // The `openssh` crate expects the socket `master` in this folder, and removes the folder when the session ends.
+    // The `openssh` crate expects the socket `master` in this directory, and removes the directory when the session ends.
     let folder = tempfile::Builder::new().prefix("").tempdir_in(control).map_err(failed)?;
     let [socket, log] = ["master", LOG].map(|name| folder.path().join(name).to_string_lossy().into_owned());
     let mut argv: Vec<String> = ["ssh", "-E", &log, "-S", &socket, "-M", "-f", "-N"].map(str::to_owned).to_vec();

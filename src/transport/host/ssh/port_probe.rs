@@ -1,4 +1,4 @@
-//! Probes the ssh port of a host: if it answers, the host is alive, however long a login takes.
+//! Probes the ssh port of a host: if it responds, the host is alive, however long a login takes.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub(super) enum SshPort {
     Indirect,
 }
 
-/// Whether the port answers within this time. Also true if it cannot be probed.
+/// Whether the port responds within this time. Also true if it cannot be probed.
 pub(super) async fn is_answered(ssh_port: &SshPort, within: Duration) -> bool {
     let SshPort::Direct(name, port) = ssh_port else {
         return true;
@@ -29,7 +29,7 @@ pub(super) async fn is_answered(ssh_port: &SshPort, within: Duration) -> bool {
         let mut attempts = FuturesUnordered::new();
         loop {
             attempts.push(TcpStream::connect((name.as_str(), *port)));
-            // A refusal is an answer, too.
+            // A refusal is a response, too.
             if timeout(BETWEEN, attempts.next()).await.is_ok() {
                 return;
             }

@@ -10,7 +10,7 @@ use crate::transport::silence::{Silence, SilenceLimits};
 
 /// ssh makes a connection in much less than a second, a busy host in a few.
 const PATIENCE: SilenceLimits = SilenceLimits { short: Duration::from_secs(3), shortest: Duration::from_millis(500) };
-/// When etcd's port on the host has not answered for this long, the ssh port is probed.
+/// When etcd's port on the host has not responded for this long, the ssh port is probed.
 const PROBE_AFTER: Duration = Duration::from_millis(300);
 /// How long the ssh port is probed, and how long if it has just ignored other probes.
 const PROBE: Duration = Duration::from_millis(700);
@@ -41,7 +41,7 @@ pub(super) struct Availability {
     probe: PortState,
 }
 
-/// Whether the port for ssh answers at all, however long a login takes.
+/// Whether the port for ssh responds at all, however long a login takes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum PortState {
     #[default]
@@ -59,8 +59,8 @@ impl Availability {
         self.silence.patience(bound, PATIENCE, Instant::now())
     }
 
-    /// Neither etcd's port nor, a moment ago, the ssh port has answered: callers stop waiting. `etcd_silence`: for how long etcd's port on the
-    /// host has not answered.
+    /// Neither etcd's port nor, a moment ago, the ssh port has responded: callers stop waiting. `etcd_silence`: for how long etcd's port on the
+    /// host has not responded.
     pub(super) fn is_unreachable(&self, etcd_silence: Duration) -> bool {
         let unanswered = matches!(self.probe, PortState::Unanswered(at) if at.elapsed() < FRESH);
         unanswered && etcd_silence >= SUSPICIOUS

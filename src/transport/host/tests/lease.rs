@@ -1,4 +1,4 @@
-//! What a host does at the end of a lease, and how it reports a lease that it gave up.
+//! Tests for expired and abandoned revert timers.
 
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Mutex;
@@ -28,7 +28,7 @@ fn programs(world: &World, all: &[(&str, &str)]) {
     }
 }
 
-/// The lease script of one of two hosts. Its turn begins at this second of each half minute.
+/// The revert timer script of one of two hosts. Its turn begins at this second of each half minute.
 fn lease(world: &World, version: Version, turn: u64) -> String {
     let url = "http://127.0.0.1:1";
     let settings =
@@ -69,7 +69,7 @@ async fn hosts_whose_leases_end_together_restart_their_members_one_after_another
     let [clock, restarted] = ["clock", "restarted"].map(|name| world.path(name));
     let shown = format!("cat {}", quote(&clock));
     let passes = format!("now=$({shown}); echo $((now + $1)) >{}", quote(&clock));
-    // One of the two members is unhealthy until then. The other one also answers at the address that both advertise first.
+    // One of the two members is unhealthy until then. The other one also responds at the address that both advertise first.
     let answers = format!(
         r#"for url; do :; done
 id=1
@@ -114,7 +114,7 @@ async fn the_level_is_reverted_with_the_peers_certificate_if_the_servers_is_refu
 #[tokio::test]
 async fn a_host_records_that_it_gave_a_lease_up_after_six_hours() {
     let world = World::new();
-    // Time passes at once, and there are no answers.
+    // Time passes at once, and there are no responses.
     programs(&world, &[("sleep", "true"), ("curl", "false")]);
     write(world.path("state/debug-log.lease.sh"), lease(&world, Version::new(3, 4, 23), 0));
     write(world.path("state/debug-log.lease"), "2026-11-20T13:30:00Z\n");
@@ -203,7 +203,7 @@ async fn without_an_authority_only_the_key_seen_before_is_accepted() {
     }
 }
 
-/// `see_keys` passes the lease's script as one argument, for which Linux allows 128 KiB. A detected service has the longest script.
+/// `see_keys` passes the revert timer's script as one argument, for which Linux allows 128 KiB. A detected service has the longest script.
 #[test]
 fn the_longest_lease_script_fits_into_an_argument() {
     let mut cluster = ClusterConfig::clone(&cluster(Path::new("/x")));

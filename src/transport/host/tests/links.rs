@@ -1,4 +1,4 @@
-//! Links that etcd's account makes in its own folders never lead root elsewhere.
+//! Links that etcd's account makes in its own directories never lead root elsewhere.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown, symlink};
@@ -14,7 +14,7 @@ use crate::transport::process;
 /// An account that does not exist on this machine.
 const ETCD: u32 = 54_321;
 
-/// A folder that belongs to etcd's account, and a file of root's that must not change.
+/// A directory that belongs to etcd's account, and a file of root's that must not change.
 struct Planted {
     world: World,
     kept: String,
@@ -72,7 +72,7 @@ impl Planted {
         assert_eq!(fs::read_dir(self.world.path("roots")).unwrap().count(), 1);
     }
 
-    /// etcd's folder contains only this.
+    /// etcd's directory contains only this.
     #[track_caller]
     fn holds(&self, expected: &[&str]) {
         let mut names: Vec<String> = fs::read_dir(self.world.path("etcd"))
@@ -126,7 +126,7 @@ async fn a_file_beside_etcds_data_is_written_through_no_link() {
     assert_eq!(fs::read_to_string(planted.path("linked")).unwrap(), "new");
     planted.untouched();
 
-    // A folder that leads to one of root's.
+    // A directory that leads to one of root's.
     symlink(planted.world.path("roots"), planted.path("way")).unwrap();
     for (key, op) in [("w", text(planted.path("way/cron")).into()), ("p", put(planted.path("way/cron")).into())] {
         let refused = planted.world.change(op, key).await.unwrap_err();
@@ -169,7 +169,7 @@ async fn an_old_proof_beside_the_data_is_not_trusted() {
     assert!(fs::exists(format!("{made}/member/snap/db")).unwrap());
     assert!(fs::exists(format!("{made}.unproved/member/forged")).unwrap());
     assert!(!fs::exists(format!("{made}.restored")).unwrap());
-    // Its own proof it knows again.
+    // It recognizes its own verification file.
     write(format!("{made}/mark"), "");
     planted.world.change(op, "known").await.unwrap();
     assert!(fs::exists(format!("{made}/mark")).unwrap());
@@ -209,7 +209,7 @@ async fn no_other_name_of_a_file_gets_its_new_owner() {
     planted.untouched();
 }
 
-/// An administrator may have given the folder of etcd's programs to etcd's account.
+/// An administrator may have given the directory of etcd's binaries to etcd's account.
 #[tokio::test]
 async fn an_upgrade_replaces_a_program_through_no_link() {
     let Some(planted) = Planted::new().await else { return };
@@ -227,7 +227,8 @@ async fn an_upgrade_replaces_a_program_through_no_link() {
     planted.holds(&["bin", "bin.etcdops-new", "data", "new"]);
 }
 
-/// One of them can fail for want of room, or of a folder: then etcd would not fit its tools.
+/// Replacing one binary can fail for lack of disk space or a directory. etcd and its tools would then have different
+/// versions.
 #[tokio::test]
 async fn an_upgrade_replaces_all_programs_or_none_and_says_why() {
     let Some(planted) = Planted::new().await else { return };

@@ -1,4 +1,4 @@
-//! Copies of data that runs have left: found wherever they are, and removed only if their run has ended.
+//! Old data directories are found in every location, and removed only if their run has ended.
 
 use std::fs;
 

@@ -209,7 +209,7 @@ async fn an_interrupted_deletion_continues() {
     old.fence();
     old.send("whole").await.unwrap();
     let sha256 = sha256_hex(&fs::read(&old.kept).unwrap());
-    // The state after a power cut in the middle: proved, and partly deleted.
+    // The state after a power cut in the middle: verified, and partly deleted.
     fs::create_dir_all(old.world.path("state/2026-11-20-1304-k3f9")).unwrap();
     write(old.world.path(&format!("state/2026-11-20-1304-k3f9/old-data.{sha256}")), "");
     fs::remove_dir_all(old.world.path("data/member")).unwrap();

@@ -94,7 +94,7 @@ async fn the_copy_of_the_journal_has_each_record_once() {
 #[tokio::test]
 async fn freeze_disk_clock_and_leftovers_are_reported() {
     let world = World::new();
-    // The commands in this inventory do not quote the folder's name, so they fail and report it.
+    // The commands in this inventory do not quote the directory's name, so they fail and report it.
     assert!(world.change(op::Freeze { at_most: None }.into(), "f").await.is_err());
     assert_eq!(world.ask(op::FreezeCheck.into()).await.unwrap(), HostAnswer::Frozen(false));
     let HostAnswer::Disk(DiskSeen { free, total, device }) =

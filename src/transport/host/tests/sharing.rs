@@ -103,7 +103,7 @@ async fn runs_exclude_each_other_if_inventories_name_one_cluster_differently() {
     ask(&two, write_marker(&second, false)).await.unwrap();
 }
 
-/// The functions for a systemd unit, with another folder in place of /etc/systemd/system, and nothing that a real systemd would do.
+/// The functions for a systemd unit, with another directory in place of /etc/systemd/system, and nothing that a real systemd would do.
 #[tokio::test]
 async fn a_fence_holds_under_every_name_of_the_cluster() {
     let world = World::new();

@@ -13,7 +13,7 @@ use crate::op::Watch;
 const PORTION: usize = 1 << 20;
 
 /// Sends `size` bytes, and reports the progress. It also ends if the file is shorter than expected, or if the reader closes the pipe: the
-/// reader's answer has the reason.
+/// reader's response has the reason.
 pub(super) async fn send(
     path: &Path,
     size: u64,
