@@ -12,7 +12,7 @@ pub struct Alarm {
 }
 
 impl Alarm {
-    /// Reads `memberID:N alarm:NOSPACE` or `alarm:NOSPACE`, with one blank or two.
+    /// Parses `memberID:N alarm:NOSPACE` or `alarm:NOSPACE`. etcd separates the fields with one or two spaces.
     pub fn read(error: &str) -> Option<Self> {
         let field = |name: &str| error.split_whitespace().find_map(|word| word.strip_prefix(name));
         let by = field("memberID:").and_then(|number| number.parse().ok());

@@ -1,4 +1,4 @@
-//! The answers of each endpoint, as collected by a survey: data only.
+//! The raw responses that a survey collects from each endpoint.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::op::etcd::{LeasedCount, MemberList, StatusAnswer};
 use crate::op::host::RecentLog;
 use crate::op::{CallError, EtcdAnswer, HttpAnswer};
 
-/// A question to one endpoint, or about it.
+/// A query to an endpoint or to its host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum EndpointQuestion {
     Status,
@@ -19,9 +19,11 @@ pub enum EndpointQuestion {
     Read,
     /// GET /version on the client port: needs no credentials.
     Version,
-    /// GET /livez on the client port. In versions that have it, /health writes nothing to the log: only these are asked for `Ready`.
+    /// GET /livez on the client port. `Ready` is sent only if this path exists, because in older versions /health
+    /// writes to the WAL.
     Live,
-    /// GET /health on the client port: proves quorum without credentials, and reports a missing leader at once.
+    /// GET /health on the client port. It verifies quorum without credentials, and reports a missing leader
+    /// immediately.
     Ready,
     /// GET /version on the peer port.
     PeerVersion,
@@ -37,19 +39,19 @@ pub enum EndpointQuestion {
     Keys,
     /// The number of keys that have a lease.
     Leases,
-    /// The unit, through the host's shell.
+    /// Inspects the etcd service on the host.
     Service,
-    /// The known messages in the recent log, through the host's shell.
+    /// Searches the host's recent log for known messages.
     Log,
 }
 
-/// A client URL, with all answers from there.
+/// All responses from one client URL.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct EndpointAnswers {
     pub url: String,
     /// The operator named it; otherwise it comes from the member list or a host's `client_url`.
     pub configured: bool,
-    /// The member that the list says is behind this URL.
+    /// The member that has this URL, according to the member list.
     pub expected: Option<Id>,
     /// With the response time in milliseconds.
     pub status: Option<Result<(StatusAnswer, f64), CallError>>,
@@ -73,7 +75,7 @@ pub struct EndpointAnswers {
     pub leased: Option<LeasedCount>,
 }
 
-/// The keys of one member's own store.
+/// The number of keys in one member's store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Counted {
     pub keys: u64,
@@ -104,7 +106,7 @@ impl EndpointAnswers {
         matches!(&self.members, Some(Ok((id, members))) if is_proxy_list(*id, members))
     }
 
-    /// Whether a read went through the quorum.
+    /// Whether a linearizable read reached quorum.
     pub fn proves_quorum(&self) -> bool {
         matches!(self.read, Some(Ok(EtcdAnswer::Read { .. } | EtcdAnswer::ReadDenied)))
             || matches!(&self.ready, Some(Ok(answer)) if answer.status == 200)

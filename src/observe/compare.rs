@@ -1,4 +1,4 @@
-//! Whether the members hold the same data: suspected from their status, proved by hashes at one revision.
+//! Detects diverged members. Their statuses can suggest a difference, and hashes at a common revision confirm it.
 
 use std::collections::BTreeMap;
 
@@ -18,9 +18,9 @@ pub use crate::op::comparison::{Comparison, EqualMembers};
 /// When hashes are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hashing {
-    /// After an alarm, a loss, an earlier difference, or statuses that do not fit together.
+    /// Only after an alarm, a loss, an earlier difference or inconsistent statuses.
     InDoubt,
-    /// Also if that is cheap, or if a member has restarted.
+    /// Like `InDoubt`, and also if the database is small or a member has restarted.
     Routine,
     Always,
 }
@@ -34,7 +34,7 @@ pub async fn compare(
     transport: &dyn Transport,
     (bound, hashing): (Span, Hashing),
 ) {
-    // The sides are known to differ, and neither is a majority of the other.
+    // In a split brain, the sides are already known to differ, and a majority vote is meaningless.
     if evidence.observed.is_forked() {
         return;
     }
@@ -83,7 +83,7 @@ pub async fn finds_new_difference(
     found.differs()
 }
 
-/// Notes the result of a comparison in `record` and in its file.
+/// Stores the result of a comparison in `record` and on disk.
 fn remember(
     found: &Comparison,
     evidence: &Evidence,
@@ -97,7 +97,7 @@ fn remember(
     }
     let Some(record) = record else { return };
     let agreed = record.hashes.update(found, observed, now);
-    // The hash from before a loss is the proof that the data is back, so it is not replaced.
+    // Keep the hash from before a loss. It is needed to verify that the data was restored.
     if observed.doubt.loss.is_none() && record.findings.is_empty() && record.cluster_id == observed.cluster_id {
         record.hashes.agreed = agreed.or(record.hashes.agreed);
     }
@@ -135,7 +135,7 @@ async fn by_hash(
 ) -> Option<Comparison> {
     let alarmed = evidence.alarms.iter().any(|alarm| alarm.kind == CORRUPT);
     let observed = &evidence.observed;
-    // During a write, a member may report the new revision with the old index: a second look excludes that.
+    // During a write, a member may report the new revision with the old index. Query again to rule that out.
     let apart = revisions_differ(observed) && revisions_differ(&observe(cluster, transport, bound, Depth::Brief).await);
     if !is_wanted && !alarmed && !apart && !counts_differ(evidence) {
         return None;
@@ -188,8 +188,10 @@ async fn up_to_latest(found: Comparison, observed: &Observed, transport: &dyn Tr
     later
 }
 
-/// Groups the members by their own revision: they hold the same data at the lowest one, but the same entries have brought them to
-/// different ones, as after restores from backups of different age.
+/// Groups the members by their current revision.
+///
+/// Members that were restored from backups of different ages have equal hashes at the lowest revision, but different
+/// revisions at the same applied index.
 fn by_revision(mut found: Comparison, evidence: &Evidence) -> Comparison {
     let Some(same) = found.groups.pop() else { return found };
     let mut groups: BTreeMap<u64, EqualMembers> = BTreeMap::new();
@@ -216,13 +218,13 @@ fn answering(observed: &Observed) -> impl Iterator<Item = &MemberSeen> {
     members.filter(|seen| seen.member.is_some() && seen.standing != Standing::Unreachable)
 }
 
-/// Members that have applied the same entries must have come to the same revision.
+/// Whether two members have the same applied index but different revisions.
 fn revisions_differ(observed: &Observed) -> bool {
     let members = || answering(observed).filter_map(|seen| Some((seen.raft_applied_index?, seen.revision?)));
     members().any(|(index, revision)| members().any(|(other, at)| other == index && at != revision))
 }
 
-/// At one revision there is one number of keys.
+/// Whether two members have the same revision but different key counts.
 fn counts_differ(evidence: &Evidence) -> bool {
     let members = || answering(&evidence.observed).filter_map(|seen| evidence.counts.get(&seen.endpoint));
     members().any(|one| members().any(|other| other.revision == one.revision && other.keys != one.keys))
@@ -298,7 +300,7 @@ mod tests {
         assert!(!counts_differ(&counted(7)));
     }
 
-    /// Each host was restored from a backup of its own: up to the oldest one they hold the same data.
+    /// The hosts were restored from different backups, so their data is equal up to the oldest backup.
     #[test]
     fn members_that_hold_the_same_and_are_at_other_revisions_differ() {
         let evidence = Evidence {

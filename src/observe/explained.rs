@@ -1,4 +1,4 @@
-//! Which losses the known runs can have caused or undone. Pure.
+//! Decides whether a known run caused or reverted a loss. Does no I/O.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -8,11 +8,13 @@ use super::record::{Explains, LastKnown};
 use crate::cluster::member::Member;
 use crate::cluster::runs::summary::{Effect, RunSummary};
 
-/// A run that is dated later than this from now explains nothing. It would otherwise explain every loss until then.
+/// Runs dated further in the future than this are ignored. Such a run would otherwise explain every loss until that
+/// date.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
 
 impl KnownRuns {
-    /// The record after a look. A loss is no finding if one of these runs explains it, or if `is_intended`.
+    /// Updates the record from the current state. A loss is not reported if one of these runs explains it, or if
+    /// `is_intended` returns true.
     pub fn record_after(
         &self,
         before: Option<&LastKnown>,
@@ -49,14 +51,14 @@ impl KnownRuns {
                 .flat_map(|run| run.changes.effects.clone())
                 .collect()
         };
-        // A look without SSH may have recorded the loss before it could know the run.
+        // A check without SSH cannot see other accounts' runs, so it may have recorded a loss that such a run caused.
         let earlier = effects(&|run| found.is_none_or(|found| run.began < found));
         // An abandoned run has not verified that the data is back.
         let later = effects(&|run| !run.progress.abandoned && found.is_none_or(|found| run.last >= found));
         causes(&earlier, seen, before, lost) || undoes(&later, seen, before, lost)
     }
 
-    /// The runs that were active since the record, and whose result is not part of it.
+    /// The runs that were active after `record` was saved, except those whose result it already includes.
     pub fn unseen<'a>(&'a self, record: &'a LastKnown, now: Timestamp) -> impl Iterator<Item = &'a RunSummary> {
         let since: Timestamp = record.at.parse().unwrap_or(Timestamp::MAX);
         self.summaries().filter(move |run| {
@@ -128,7 +130,7 @@ mod tests {
         Observed { cluster_id, read_revision, members, member_list_known: true, ..Observed::default() }
     }
 
-    /// The record after a look in this minute, if one run has had this effect in that minute.
+    /// The record after a check at minute `at`. `run` gives the minute and the effect of a known run.
     fn after(before: Option<&LastKnown>, (at, observed): (i64, &Observed), run: Option<(i64, Effect)>) -> LastKnown {
         let cluster = cluster();
         let runs = run.map(|(at, effect)| {

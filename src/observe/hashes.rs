@@ -1,4 +1,4 @@
-//! What the record of a cluster keeps about comparisons of its members' hashes. Pure.
+//! The hash comparison results that are stored in a cluster's record.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,8 @@ impl Hashes {
         *self == Self::default()
     }
 
-    /// Takes in the result of a comparison. Returns the common hash if it resolves all doubts about differences.
+    /// Records the result of a comparison. Returns the common hash if all voters agree and any earlier difference is
+    /// resolved.
     pub fn update(&mut self, found: &Comparison, observed: &Observed, now: Timestamp) -> Option<AgreedHash> {
         if found.differs() {
             let (first, revision) = self.difference.as_ref().map_or((now, 0), |known| (known.found, known.revision));

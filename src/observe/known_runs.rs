@@ -1,4 +1,4 @@
-//! The runs of a cluster, from the records of this account and from the summaries on the hosts. Pure.
+//! Merges this account's run records with the run summaries stored on the hosts. Does no I/O.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use crate::cluster::runs::summary::RunSummary;
 use crate::op::CallError;
 use crate::op::host::LeftoversSeen;
 
-/// A host, and what runs have left there.
+/// A host name and the result of its `Leftovers` query.
 pub type LeftOnHost = (String, Result<LeftoversSeen, CallError>);
 
 /// The latest summary of a run.
@@ -55,8 +55,8 @@ impl KnownRuns {
         Self::newest_first(all.into_values())
     }
 
-    /// The same for the answers of hosts. A host outside the cluster may have the runs of an earlier one, so only the
-    /// run that locks it counts.
+    /// Adds the summaries in the hosts' `Leftovers` responses. A host outside the cluster may still store runs of a
+    /// previous cluster, so it contributes only the run that locks it.
     #[must_use]
     pub fn with_answers(&self, cluster: &ClusterConfig, observed: &Observed, answers: &[LeftOnHost]) -> Self {
         let counts = |host: &String| {
@@ -93,7 +93,8 @@ impl KnownRuns {
         self.0.iter().find(|known| known.summary.run == *run)
     }
 
-    /// The runs that are not closed, unless a later run of the same runbook or a recovery has made up for them.
+    /// The runs that are not closed, except those superseded by a later recovery or a successful run of the same
+    /// runbook.
     pub fn open(&self) -> impl Iterator<Item = &KnownRun> {
         self.0.iter().enumerate().filter_map(|(at, run)| {
             let makes_up = |KnownRun { summary: later, .. }: &KnownRun| {

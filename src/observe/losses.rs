@@ -1,4 +1,4 @@
-//! Losses since an earlier look: data, members or the cluster itself. Pure.
+//! Detects lost data, lost members or a replaced cluster by comparing the current state with the last known one.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,22 +9,22 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 
-/// A cluster with fewer keys may lose all of them in normal work.
+/// A cluster with fewer keys than this can become empty in normal operation.
 const FEW_KEYS: u64 = 10;
 
-/// From this number of keys on, the loss of nine in ten is not normal work either.
+/// With at least this many keys, losing 90% of them also counts as a loss.
 const MANY_KEYS: u64 = 50;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "lost", rename_all = "kebab-case")]
 pub enum Lost {
-    /// Another cluster answers.
+    /// A cluster with a different ID responds.
     Cluster { now: Id },
-    /// The revision fell, which etcd never lets it do.
+    /// The revision decreased, which never happens in normal operation.
     Revision { to: u64 },
-    /// There are fewer members. These, by name, were removed.
+    /// The cluster has shrunk. `names` lists the removed members.
     Members { names: Vec<String> },
-    /// All keys, or nearly all.
+    /// All or nearly all keys are gone.
     Keys,
 }
 
@@ -35,14 +35,14 @@ impl Lost {
     }
 }
 
-/// A loss that no run explains. It stays until one does, or until the operator accepts the state.
+/// A loss that no run explains. It is reported until a run explains it or the operator accepts the state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnexplainedLoss {
     #[serde(flatten)]
     pub lost: Lost,
     /// When it was found, RFC 3339.
     pub found: String,
-    /// Hosts that did not answer then: they may still have the old data.
+    /// The hosts that were not serving at that time. They may still have the old data.
     #[serde(default)]
     pub away: Vec<String>,
 }
@@ -57,12 +57,12 @@ impl UnexplainedLoss {
     }
 }
 
-/// Whether so many keys are gone that it looks like a mistake, such as `del --prefix`.
+/// Whether so many keys are gone that an accident, such as `del --prefix`, is likely.
 fn are_lost(now: u64, before: u64) -> bool {
     now == 0 && before >= FEW_KEYS || before >= MANY_KEYS && now <= before / 10
 }
 
-/// The result of one look at a cluster, to be compared with the record.
+/// The state of a cluster as just observed, for comparison with [`LastKnown`].
 #[derive(Clone, Copy, Debug)]
 pub struct LookResult<'a> {
     pub cluster: &'a ClusterConfig,
@@ -73,7 +73,7 @@ pub struct LookResult<'a> {
 }
 
 impl LookResult<'_> {
-    /// All losses that are open after this look: earlier ones that were not undone, and new ones.
+    /// The new losses, and the earlier ones that have not been reverted.
     pub fn findings(&self, before: &LastKnown) -> Vec<UnexplainedLoss> {
         let mut open: Vec<UnexplainedLoss> = before.findings.clone();
         open.retain(|finding| !self.is_undone(before, &finding.lost));
@@ -84,12 +84,12 @@ impl LookResult<'_> {
                 open.push(UnexplainedLoss { lost, found, away });
             }
         }
-        // Another cluster has other members, revisions and keys: that is one loss. An earlier drop of the revision stays, in case the old
-        // cluster returns.
+        // A replaced cluster implies different members and keys, so report only the replacement. Keep an earlier
+        // revision drop in case the old cluster returns.
         if open.iter().any(|finding| matches!(finding.lost, Lost::Cluster { .. })) {
             open.retain(|finding| matches!(finding.lost, Lost::Cluster { .. } | Lost::Revision { .. }));
         }
-        // A cluster that began again has no keys either.
+        // A revision drop already accounts for the missing keys.
         if open.iter().any(|finding| matches!(finding.lost, Lost::Revision { .. })) {
             open.retain(|finding| finding.lost != Lost::Keys);
         }
@@ -109,7 +109,7 @@ impl LookResult<'_> {
             return other.into_iter().collect();
         }
         let mut lost = Vec::new();
-        // Only a read through the quorum returns the newest revision: a lagging member has an older one.
+        // Use the revision of a linearizable read, because a lagging member reports an older one.
         let read = self.observed.read_revision;
         let reached = before.revision.min(self.observed.recorded_revision.or(before.revision));
         lost.extend(read.filter(|now| Some(*now) < reached).map(|to| Lost::Revision { to }));
@@ -125,7 +125,6 @@ impl LookResult<'_> {
         lost
     }
 
-    /// Whether a loss was undone.
     fn is_undone(&self, before: &LastKnown, lost: &Lost) -> bool {
         match lost {
             Lost::Cluster { .. } => self.is_same_cluster(before),
@@ -161,7 +160,8 @@ impl LookResult<'_> {
         gone.filter(|old| !is_there(old)).map(|old| old.name.clone()).collect()
     }
 
-    /// Hosts that had a member and do not serve now. One whose etcd runs, but takes no part in the cluster, does not serve either.
+    /// The hosts that had a member but are not serving now. This includes hosts where etcd runs but has not joined the
+    /// cluster.
     fn away(&self, before: &LastKnown) -> Vec<String> {
         let serves = |seen: &&MemberSeen| seen.standing != Standing::Unreachable && seen.revision.is_some();
         let serving = self.observed.members.iter().filter(serves);

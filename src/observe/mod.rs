@@ -1,5 +1,7 @@
-//! Read-only queries about a cluster: all members are asked in parallel, within one time limit, and an error ends only its own query.
-//! All go through `Transport`, so that a simulated world can answer them.
+//! Read-only queries about a cluster.
+//!
+//! All members are queried in parallel under one timeout, and a failed query does not affect the others. All network
+//! I/O goes through `Transport`, so tests can simulate the cluster.
 
 pub mod alarms;
 pub mod answers;
@@ -48,34 +50,34 @@ use self::losses::{LookResult, UnexplainedLoss};
 use self::record::LastKnown;
 use self::separate::SeparateCluster;
 
-/// The extent of a look.
+/// How thoroughly a cluster is queried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
-    /// For plans, probes and guards: each member has a short time to answer (at most `FIRST_PATIENCE`). If none does, all are asked once
-    /// more, up to the time limit.
+    /// For plans, probes and guards. Each member gets at most `FIRST_ATTEMPT_TIMEOUT` to respond. If none responds, all
+    /// are retried with the remaining time.
     Brief,
-    /// All queries, up to the time limit. Silent members are asked again, and explained from their peer port and their unit.
+    /// Sends all queries. Unresponsive members are retried, and diagnosed through their peer port and their service.
     Thorough,
 }
 
-/// The time after which a member counts as silent and is explained from other sources.
+/// A member that takes longer than this counts as unresponsive.
 pub const FIRST_PATIENCE: Duration = Duration::from_secs(3);
 
-/// The observations about a cluster, beyond its members.
+/// The observed state of a cluster, with the details needed to diagnose it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Evidence {
     pub observed: Observed,
-    /// Units of hosts whose member is not healthy, if the host's shell could be used.
+    /// The service state by host, for unhealthy members. Empty without shell access.
     pub services: BTreeMap<String, Result<ServiceSeen, CallError>>,
     /// The recent logs by host. They are searched only if a member runs and is not healthy.
     pub logs: BTreeMap<String, RecentLog>,
-    /// The tested connections between members. Only an examination tests them.
+    /// The results of connection tests between members. Only the health checks fill this in.
     pub links: Links,
-    /// `/v2/keys` is not empty: a v3 snapshot holds none of it. `None`: not asked or no answer.
+    /// Whether there are v2 keys, which a v3 snapshot does not include. `None` if unknown.
     pub v2_data: Option<bool>,
-    /// Endpoints whose port accepts connections and says nothing while the member's peer port is alive.
+    /// Endpoints that accept connections but never respond, although their peer or metrics port does.
     pub mute: Vec<String>,
-    /// Endpoints whose /health says that no read goes through the quorum.
+    /// Endpoints whose /health reports that linearizable reads fail.
     pub not_ready: Vec<String>,
     /// Endpoints that respond and have no leader, including those without a row in `observed`.
     pub leaderless: Vec<String>,
@@ -89,7 +91,7 @@ pub struct Evidence {
     pub refused_writes: Vec<String>,
     /// The result of `health --try-write`.
     pub tried_write: Option<Result<(), CallError>>,
-    /// Member lists that differ from the one that was chosen: each with its endpoint.
+    /// Descriptions of the member lists that differ from the chosen one, with the endpoint that reported each.
     pub other_views: Vec<String>,
     /// All alarms of the cluster, of any member.
     pub alarms: Vec<Alarm>,
@@ -99,15 +101,15 @@ pub struct Evidence {
     pub metrics: BTreeMap<String, Metrics>,
     /// Members that serve a cluster of their own.
     pub separate: Vec<SeparateCluster>,
-    /// The hosts without a member that responded, and on which a new member can be added.
+    /// The reachable hosts that have no member and can take a new one.
     pub spares: Vec<String>,
-    /// The members at an earlier look, if none reports them now.
+    /// The last known member list. Set only if no endpoint reports a current one.
     pub remembered: Vec<Member>,
     /// The state before an unexplained loss.
     pub lost: Option<LastKnown>,
-    /// The members' content, if there was a reason to compare it.
+    /// The result of comparing the members' hashes, if it was requested or a difference was suspected.
     pub compared: Option<Comparison>,
-    /// Without such a reason: the members whose hashes are equal, or why the hashes were not compared.
+    /// The result of the routine hash comparison: the members that agree, or the reason why it was skipped.
     pub routine: Option<Result<Vec<String>, &'static str>>,
 }
 
@@ -118,12 +120,12 @@ impl Evidence {
         members.find_map(|seen| Some(self.counts.get(&seen.endpoint)?.keys))
     }
 
-    /// What is compared with the record of the cluster.
+    /// The state to compare with the cluster's record.
     pub fn look_result<'a>(&'a self, cluster: &'a ClusterConfig, now: jiff::Timestamp) -> LookResult<'a> {
         LookResult { cluster, observed: &self.observed, keys: self.keys(), now }
     }
 
-    /// Takes the doubts and the unexplained losses from the record.
+    /// Copies suspected divergence and unexplained losses from the record.
     pub fn apply_record(&mut self, record: &LastKnown, cluster: &ClusterConfig, now: jiff::Timestamp) {
         self.observed.doubt = record.doubt(&self.look_result(cluster, now));
         self.lost = Some(record.clone()).filter(|record| !record.findings.is_empty());
@@ -139,7 +141,8 @@ impl Evidence {
         self.lost.iter().flat_map(|record| &record.findings)
     }
 
-    /// If no member list is available: drops the silent hosts that had no member in the last known one, and returns its number of voters.
+    /// Falls back to the last known member list if no endpoint reported one. Drops unreachable hosts that had no
+    /// member, and returns the number of voters.
     pub fn recall(&mut self, cluster: &ClusterConfig, members: &[Member]) -> Option<usize> {
         if self.observed.member_list_known {
             return None;
@@ -161,8 +164,8 @@ impl Evidence {
         Some(members.iter().filter(|member| !member.learner).count())
     }
 
-    /// Without any member list, a host outside `endpoints` that has no data is a spare, and not a member that has lost
-    /// its data. Returns the number of the other rows if there was such a host.
+    /// Drops the rows of hosts that have no data and are not in `endpoints`. Without a member list, they are assumed to
+    /// be spares rather than wiped members. Returns the number of remaining rows if any were dropped.
     fn drop_spares(&mut self, cluster: &ClusterConfig) -> Option<usize> {
         let is_spare = |seen: &MemberSeen| {
             let is_listed = |url: &String| cluster.host_of_url(url).map(|host| &host.name) == seen.host.as_ref();
@@ -179,7 +182,8 @@ impl Evidence {
         })
     }
 
-    /// The observations for people and monitoring: while no member reports the list, the rows have the members that were there last.
+    /// The observed state for display and monitoring. Rows without a member are filled in from the last known member
+    /// list.
     pub fn named(&self, cluster: &ClusterConfig) -> Observed {
         let mut observed = self.observed.clone();
         for seen in observed.members.iter_mut().filter(|seen| seen.member.is_none()) {
@@ -188,7 +192,7 @@ impl Evidence {
                 member.client_urls.contains(&seen.endpoint) || on.is_some() && on == seen.host.as_ref()
             };
             let mut known = self.remembered.iter().filter(is_it);
-            // Several members on one machine cannot be told apart by its name.
+            // The host name is ambiguous if several members share a machine.
             let found = known.next().filter(|_| known.next().is_none()).cloned();
             seen.member = found;
         }
@@ -196,12 +200,13 @@ impl Evidence {
     }
 }
 
-/// Asks every endpoint and member, all at once. Ends within `bound`, and as soon as everything has answered.
+/// Queries all endpoints and members in parallel. Returns when all have responded or `timeout` expires.
 pub async fn observe(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span, depth: Depth) -> Observed {
     observe_with_evidence(cluster, transport, bound, depth).await.observed
 }
 
-/// As `observe`, with what explains unhealthy members. Boxed, so that the future is not compiled again for each caller.
+/// Like [`observe`], but also returns diagnostic details. The future is boxed so that it is not compiled again for each
+/// caller.
 pub fn observe_with_evidence<'a>(
     cluster: &'a ClusterConfig,
     transport: &'a dyn Transport,
@@ -211,7 +216,7 @@ pub fn observe_with_evidence<'a>(
     observe_with_metrics(cluster, transport, bound, depth, false)
 }
 
-/// The same. With `metrics`, each member is also asked for its metrics, at the same time as for its status.
+/// Like [`observe_with_evidence`], but also fetches each member's metrics if `metrics` is set.
 pub fn observe_with_metrics<'a>(
     cluster: &'a ClusterConfig,
     transport: &'a dyn Transport,
@@ -241,7 +246,7 @@ pub fn observe_with_metrics<'a>(
     })
 }
 
-/// Sends the same read-only request to several hosts in parallel. Returns the answer of each.
+/// Sends a query to several hosts in parallel, and returns each host's result.
 pub(crate) async fn ask_hosts<Q: Query + Clone>(
     hosts: &[&Host],
     query: Q,
@@ -254,14 +259,15 @@ pub(crate) async fn ask_hosts<Q: Query + Clone>(
     join_all(asked).await
 }
 
-/// The time limit for reading a data directory once the host answers. Every page of the database is read: 8 GiB take more than two minutes
-/// on a slow disk.
+/// The timeout for reading a data directory. Every database page is read, and 8 GiB take over two minutes on a slow
+/// disk.
 pub(crate) const READING_BOUND: Span = Span(Duration::from_mins(5));
 
-/// The time limit for looking at a file once the host answers: its digest is part of the answer, and a backup may have many gigabytes.
+/// The timeout for queries that hash a file, which may be a backup of many gigabytes.
 pub(crate) const HASHING_BOUND: Span = Span(Duration::from_mins(30));
 
-/// Carries out one look; an error becomes `Observation::Blind`. Boxed, so that the future is not compiled again for each caller.
+/// Executes one query. An error becomes `Observation::Failed`. The future is boxed so that it is not compiled again for
+/// each caller.
 pub fn see<'a>(
     look: &'a Look,
     cluster: &'a ClusterConfig,

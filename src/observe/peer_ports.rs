@@ -1,9 +1,9 @@
-//! Tests of a peer port: one host listens, the others connect, and all must do so at the same time. A host under load may begin late.
+//! Coordinates peer port tests, in which one host listens while the others connect. A host under load may start late,
+//! so tests are retried.
 //!
-//! | the listener | it is late | a connecting host is late |
-//! |---|---|---|
-//! | cannot count connections | the refused host tries again | it listens again until all have answered |
-//! | counts them | all start over: a new listener needs every connection again | all start over |
+//! An open-ended listener is restarted until all clients have finished, and a refused client retries while the listener
+//! is late. A listener that expects a fixed number of connections needs all of them again after a restart, so the whole
+//! test is repeated if either side is late.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -14,31 +14,30 @@ use jiff::{SignedDuration, Timestamp};
 use crate::op::host::{HostAnswer, HostOp, PeerProof, PeerSeen};
 use crate::op::{self, Look, Observation};
 
-/// A host listens at most this many times for one proof, 5 s each.
+/// The maximum number of 5 s listening rounds in one test.
 const MOST_LISTENERS: u32 = 12;
-/// A host tries at most this many times to reach a listener that is late, 11 s each.
+/// The maximum number of 11 s attempts to reach a late listener.
 const MOST_ATTEMPTS: u32 = 4;
-/// A listener that counts waits 14 s, and a host tries for 11 s. If they end further apart than this, they may have missed each other.
+/// A counting listener waits 14 s, and a client tries for 11 s. If they finish further apart than this, they may have
+/// missed each other.
 const FURTHEST_APART: SignedDuration = SignedDuration::from_secs(7);
 
-/// How far a listener has got.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ListenerState {
-    /// It has listened so many times to the end, and listens again.
+    /// The listener is still active, and has completed this many rounds.
     Rounds(u32),
     Ended,
 }
 
-/// A look with its answer, and the time of that.
 struct Ended<'a> {
     look: &'a Look,
     answer: Observation,
     at: Timestamp,
 }
 
-/// Carries out each look by `one`, all in parallel, and repeats those that may have missed their other side.
+/// Runs `execute` on all queries in parallel, and retries peer port tests whose two sides may have missed each other.
 ///
-/// A listener that cannot count is not waited for after all other hosts have connected: its answer follows from theirs.
+/// Once all clients have connected, the result of an open-ended listener is inferred instead of awaited.
 pub(super) async fn in_parallel<'a, F>(
     looks: &'a [Look],
     now: impl Fn() -> Timestamp,
@@ -100,7 +99,8 @@ where
     looks.iter().filter_map(|look| if listens_without_end(look) { heard.next() } else { answers.next() }).collect()
 }
 
-/// The earlier listeners that must listen again for these looks. They do not count: the hosts that connected earlier do not come back.
+/// The listeners in `earlier` that must be restarted for `queries`. They become open-ended, because the earlier clients
+/// will not connect again.
 pub fn listeners_again(looks: &[Look], earlier: &[Look]) -> Vec<Look> {
     let mut again: Vec<Look> = Vec::new();
     for look in looks {
@@ -131,7 +131,7 @@ fn connects_to(look: &Look, listener: &Look) -> bool {
     }
 }
 
-/// Whether a host was refused, and the listener for it was there at another time.
+/// Whether a client was refused, and its listener may not have been running at that time.
 fn may_have_missed(all: &[Ended<'_>]) -> bool {
     all.iter().filter(|host| was_refused(&host.answer)).any(|host| {
         let mut listeners = all.iter().filter(|other| connects_to(host.look, other.look));
@@ -145,12 +145,12 @@ fn was_refused(answer: &Observation) -> bool {
     answer.read().is_ok_and(PeerSeen::is_refused)
 }
 
-/// Whether our own listener had the port, and has ended by its time limit.
+/// Whether the test listener bound the port and ran until its timeout.
 fn has_listened(answer: &Observation) -> bool {
     matches!(answer.read(), Ok(PeerSeen { proof: PeerProof::Tcp | PeerProof::Tls, trouble: None, .. }))
 }
 
-/// The listener's answer, if all hosts have connected to it. `None`: at least one has not.
+/// Infers the listener's response from the clients' responses. Returns `None` unless all of them connected.
 fn answer_of_listener(looks: &[&Look], seen: &[Observation]) -> Option<Observation> {
     let mut proof = None;
     for (look, answer) in looks.iter().zip(seen) {
@@ -198,7 +198,7 @@ mod tests {
         }))
     }
 
-    /// The answers of the hosts: this one for `b`, the requested one for the listener.
+    /// Host `b` responds with the error `b`. The listener responds once the `listener` future completes.
     async fn reported(look: &Look, b: Option<&str>, listener: impl Future<Output = ()>) -> Observation {
         match look {
             look if listens_without_end(look) => {
@@ -253,7 +253,8 @@ mod tests {
         assert_eq!(listeners.get(), 4);
     }
 
-    /// The answer of a host that tries for 11 turns, and the number of its attempts. The listener is there from this turn on.
+    /// Returns the response and attempt count of a client that tries for 11 turns. The listener starts at turn
+    /// `listens_from`.
     async fn reached(listens_from: u32, is_blocked: bool) -> (Observation, u32) {
         let looks = [listen(), reach("a")];
         let (is_listening, attempts, delay) = (Cell::new(false), Cell::new(0), Cell::new(listens_from));
@@ -292,7 +293,8 @@ mod tests {
         }
     }
 
-    /// Whether a host reaches a listener that counts, and how often it tries. In the first attempt they begin after so many seconds.
+    /// Returns whether the client connected, and its attempt count. `delays` postpones the first attempt of the
+    /// listener and the client, in seconds.
     async fn counted(delays: [i64; 2], is_blocked: bool) -> (bool, u32) {
         let op = op::PeerListen { address: "new".to_owned(), port: 2380, connections: Some(1), tls: true };
         let looks = [on("new", op.into()), reach("a")];

@@ -1,4 +1,4 @@
-//! The last known state of a cluster, kept on the bastion: for the losses of a recovery, and for completion.
+//! The last known state of a cluster. It is stored on the bastion, and used to detect losses and for shell completion.
 
 use std::path::Path;
 
@@ -24,10 +24,10 @@ pub const SCHEMA: &str = "etcdops/record/v1";
 /// A record that is older than this is written again, even without a change.
 const LONG_AGO: jiff::SignedDuration = jiff::SignedDuration::from_mins(1);
 
-/// The number of runs that a record lists as seen. Older runs are ruled out by their time.
+/// The maximum length of `applied_runs`. Older runs are excluded by their timestamp.
 const SEEN_RUNS: usize = 8;
 
-/// Whether a run explains a loss between a record and a look.
+/// Decides whether a loss between the record and the current state has a known cause.
 pub type Explains<'a> = &'a dyn Fn(&LookResult<'_>, &LastKnown, &Lost) -> bool;
 
 /// The last known state. During an unexplained loss, the state before it.
@@ -38,19 +38,19 @@ pub struct LastKnown {
     pub cluster_id: Option<Id>,
     /// RFC 3339.
     pub at: String,
-    /// The highest revision seen of this cluster ID.
+    /// The highest revision observed under this cluster ID.
     pub revision: Option<u64>,
     /// The number of keys at the last count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<u64>,
-    /// At least so many of them had no lease.
+    /// A lower bound on the number of keys without a lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub permanent_keys: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authentication: Option<Authentication>,
     pub members: Vec<Member>,
     pub hosts: Vec<String>,
-    /// The losses since then.
+    /// The unexplained losses since this state was recorded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<UnexplainedLoss>,
     #[serde(default, skip_serializing_if = "Hashes::is_empty")]
@@ -63,15 +63,16 @@ pub struct LastKnown {
 }
 
 impl LastKnown {
-    /// The record after this look. `None`: the look saw no member list. `is_explained`: whether a run caused a loss.
+    /// Updates the record from the current state, ignoring losses for which `is_explained` returns true. Returns `None`
+    /// if no member list was observed.
     ///
-    /// A member without a quorum has a member list and nothing else, and after it has lost its data even that list is only the one of its
-    /// settings: without the cluster's ID nothing that is known is replaced.
+    /// The record is unchanged if the cluster ID is unknown. A member without quorum reports only a member list, and
+    /// after a data loss that list comes from its configuration.
     pub fn after(before: Option<&Self>, seen: &LookResult<'_>, is_explained: Explains<'_>) -> Option<Self> {
         if !seen.observed.member_list_known {
             return None;
         }
-        // Either side may be the one that stays.
+        // In a split brain, it is not known yet which side will be kept.
         if seen.observed.is_forked() {
             return before.cloned();
         }
@@ -122,7 +123,7 @@ impl LastKnown {
         now
     }
 
-    /// The record of this look, with everything that outlasts the `closed` findings.
+    /// Builds a record of the current state, keeping the history that still matters after the `closed` losses.
     fn continued(&self, seen: &LookResult<'_>, closed: &[UnexplainedLoss]) -> Self {
         let (hashes, earlier, seen_runs) = (self.hashes.clone(), self.earlier.clone(), self.seen_runs.clone());
         let mut now = Self { hashes, earlier, seen_runs, ..Self::of(seen) };
@@ -149,7 +150,7 @@ impl LastKnown {
         }
     }
 
-    /// The record after a recovery whose result cannot be observed. Only the former IDs still hold.
+    /// The record after a recovery whose result cannot be observed. It keeps only the former cluster and member IDs.
     #[must_use]
     pub fn superseded(&self, by: &RunSummary) -> Self {
         let mut earlier = self.earlier.clone();
@@ -158,12 +159,12 @@ impl LastKnown {
         Self { schema: SCHEMA.to_owned(), cluster: self.cluster.clone(), at, earlier, seen_runs, ..Self::default() }
     }
 
-    /// The number of keys that would not have expired since. All keys count if the leases were never counted.
+    /// The number of keys without a lease, or of all keys if leases were never counted.
     pub fn lasting_keys(&self) -> Option<u64> {
         self.keys.map(|keys| self.permanent_keys.unwrap_or(keys).min(keys))
     }
 
-    /// The open finding of this kind.
+    /// The unresolved loss of the same kind as `lost`.
     pub fn finding(&self, lost: &Lost) -> Option<&UnexplainedLoss> {
         self.findings.iter().find(|finding| finding.lost.is_like(lost))
     }
@@ -180,7 +181,7 @@ impl LastKnown {
         doubt
     }
 
-    /// The record of this look alone.
+    /// Creates a record without any history.
     pub fn of(seen: &LookResult<'_>) -> Self {
         let rows = &seen.observed.members;
         Self {
@@ -198,7 +199,7 @@ impl LastKnown {
         }
     }
 
-    /// The part that a plan needs.
+    /// The fields that planning needs.
     pub fn remembered(&self) -> Remembered {
         Remembered {
             cluster_id: self.cluster_id,
@@ -210,7 +211,7 @@ impl LastKnown {
         }
     }
 
-    /// Whether only the time differs, by less than `LONG_AGO`: then the file need not be written.
+    /// Whether only the timestamps differ, by less than `REWRITE_INTERVAL`. If so, the file need not be rewritten.
     pub fn says_the_same(&self, before: &Self) -> bool {
         let time = |record: &Self| record.at.parse::<jiff::Timestamp>().ok();
         let recent = match (time(before), time(self)) {
@@ -221,12 +222,11 @@ impl LastKnown {
         recent && timeless == *before
     }
 
-    /// Reads `CLUSTER.json` in a folder. `None`: it is missing or cannot be read.
+    /// Reads `CLUSTER.json` from `dir`. Returns `None` if it is missing or unreadable.
     pub fn read(folder: &Path, cluster: &str) -> Option<Self> {
         Self::parse(&std::fs::read(folder.join(file_name(cluster))).ok()?)
     }
 
-    /// Reads the text of a record.
     pub fn parse(text: &[u8]) -> Option<Self> {
         let mut record: Self = serde_json::from_slice(text).ok()?;
         // Earlier versions took a grpc-proxy for a cluster with ID 0.
@@ -268,7 +268,7 @@ fn find_majority_revision(observed: &Observed) -> Option<u64> {
     *revisions.iter().rev().nth(revisions.len() / 2)?
 }
 
-/// A cluster's name as a file name: names that come from endpoints may hold anything.
+/// Sanitizes the cluster name, which may contain any character if it was derived from an endpoint.
 fn file_name(cluster: &str) -> String {
     format!("{}.json", safe_name(cluster.trim_start_matches('.')))
 }

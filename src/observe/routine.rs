@@ -1,4 +1,4 @@
-//! The comparison of hashes that is made although nothing suggests a difference.
+//! The routine hash comparison, which runs even if no difference is suspected.
 
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ use crate::transport::Transport;
 /// A database up to this size in bytes is hashed within about 50 ms.
 const SMALL: u64 = 64 << 20;
 
-/// A larger database is compared once after a start of a member, if the start is this recent or later than the record.
+/// A large database is compared once after a member starts, if it started within this window or after the record was
+/// saved.
 const RECENT: SignedDuration = SignedDuration::from_hours(1);
 
 /// A compaction that is still running can change a hash, so a difference is confirmed after this pause.

@@ -1,4 +1,4 @@
-//! Turns the answers of endpoints into one row for each member.
+//! Turns the endpoints' responses into one row per member.
 
 mod fill;
 mod gathered;
@@ -19,8 +19,8 @@ use crate::op::etcd::StatusAnswer;
 use self::fill::{etcd_cause, fill, kinds};
 pub use self::gathered::evidence;
 
-/// Whether the client port accepts connections without answering, while the peer port (by an answer or a TLS error) or the metrics listener
-/// is alive.
+/// Whether the client port accepts connections but never responds, although the peer or metrics port does. A TLS error
+/// from the peer port counts as a response.
 pub fn is_mute(endpoint: &EndpointAnswers) -> bool {
     let silent = matches!(endpoint.status_error(), Some(error) if error.fault == Fault::Silent);
     let metrics_live = matches!(&endpoint.metrics, Some(Ok(answer)) if answer.status == 200);
@@ -41,13 +41,13 @@ pub fn is_not_ready(endpoint: &EndpointAnswers) -> bool {
     matches!(&endpoint.ready, Some(Ok(answer)) if answer.status == 503 && no_read(&answer.body))
 }
 
-/// The answers of all endpoints, and the cluster that was asked.
+/// Builds the member rows from the responses of all endpoints.
 struct Reports<'a> {
     cluster: &'a ClusterConfig,
     cluster_id: Option<Id>,
     member_list_known: bool,
     endpoints: &'a [EndpointAnswers],
-    /// Those that serve a cluster of their own, by their index.
+    /// The endpoints that serve a separate cluster, by index.
     separate: &'a BTreeMap<usize, SeparateCluster>,
 }
 
@@ -80,7 +80,7 @@ impl Reports<'_> {
         rows
     }
 
-    /// The row of a member, from the endpoints that lead to it: by the ID that they report, else by URL.
+    /// Builds a member's row. Endpoints are matched by the member ID that they report, or else by URL.
     fn member_row(&self, member: &Member, common: &[Member], used: &mut [bool]) -> MemberSeen {
         let host = self.cluster.host_of_member(member);
         let mut best: Option<&EndpointAnswers> = None;
@@ -97,7 +97,7 @@ impl Reports<'_> {
                 }
                 continue;
             }
-            // If the member has answered already, another configured endpoint of it (a load balancer, an alias) gets a row of its own.
+            // A second configured endpoint of the same member, such as a load balancer or an alias, gets its own row.
             let second = by_id && best.is_some_and(|best| best.status_ok().is_some());
             if second && endpoint.configured && !by_url {
                 continue;
@@ -140,7 +140,7 @@ impl Reports<'_> {
         status.member_id == member.id.0 && belongs(status, self.cluster_id)
     }
 
-    /// The alarms of a member that does not report them itself, as reported by the others: they also apply while it is down.
+    /// The member's alarms according to its peers. Alarms stay active while a member is down.
     fn alarms_elsewhere(&self, member: &Member) -> Option<Vec<String>> {
         let raised = kinds(self.alarms().iter().filter(|alarm| alarm.by == Some(member.id)));
         (!raised.is_empty()).then_some(raised)
@@ -155,7 +155,7 @@ impl Reports<'_> {
         all.into_iter().collect()
     }
 
-    /// Assigns a host to members whose URLs and names match none: the host at whose endpoint the member answers.
+    /// If a member's name and URLs match no host, assigns the host at whose endpoint the member responded.
     fn assign_hosts_by_answers(&self, rows: &mut [MemberSeen]) {
         // If the inventory has fewer hosts than members, an endpoint may be a load balancer that leads to several of them.
         if self.cluster.hosts.len() < rows.len() {
@@ -202,12 +202,11 @@ impl Reports<'_> {
     }
 }
 
-/// Whether a status is of this cluster.
 fn belongs(status: &StatusAnswer, cluster_id: Option<Id>) -> bool {
     cluster_id.is_none_or(|id| id.0 == status.cluster_id)
 }
 
-/// The leader that most members name; the highest term among equals.
+/// The leader that most members report. The highest term breaks ties.
 pub(super) fn leader(rows: &[MemberSeen]) -> Option<Id> {
     let mut named: BTreeMap<Id, (usize, u64)> = BTreeMap::new();
     for row in rows.iter().filter(|row| row.member.is_some()) {
@@ -235,7 +234,7 @@ fn set_role(row: &mut MemberSeen, leader: Option<Id>) {
     };
 }
 
-/// Another cluster answers in this member's place.
+/// Marks a member whose endpoint serves another cluster.
 fn mark_as_separate(row: &mut MemberSeen, found: &SeparateCluster) {
     row.standing = Standing::Unhealthy;
     row.endpoint.clone_from(&found.endpoint);
@@ -243,7 +242,7 @@ fn mark_as_separate(row: &mut MemberSeen, found: &SeparateCluster) {
     row.own_list = OwnList::Other("a cluster of its own".to_owned());
 }
 
-/// A process that has the IDs of a member, but is another one.
+/// The row of a separate etcd process that has the same IDs as a member.
 fn twin_row(endpoint: &EndpointAnswers, found: &SeparateCluster) -> MemberSeen {
     MemberSeen {
         host: found.host.clone(),

@@ -1,4 +1,5 @@
-//! Members that serve a cluster of their own: restored alone, started by a package before they were configured, or each with the defaults.
+//! Finds endpoints that serve a separate cluster. This happens if a member is restored alone, or if etcd starts with
+//! default settings, for example right after a package installation.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +7,10 @@ use super::answers::EndpointAnswers;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 
-/// Start times that differ by less, in seconds, are those of one process: kernels report them this exactly.
+/// The precision of the kernel's process start times. Closer values are treated as the same process.
 const SAME_START: f64 = 2.0;
 
-/// An etcd that answers at an endpoint of the cluster, and belongs to another cluster.
+/// An etcd that responds at one of this cluster's endpoints but belongs to another cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SeparateCluster {
     pub endpoint: String,
@@ -66,7 +67,8 @@ fn same_url(one: &str, other: &str) -> bool {
     one.trim_end_matches('/') == other.trim_end_matches('/')
 }
 
-/// Whether another process has the same IDs and more data, or as much and comes first: that one counts as the member.
+/// Whether another process with the same IDs should count as the member instead. The one with more data wins, then the
+/// earlier endpoint.
 fn is_twin(endpoints: &[EndpointAnswers], place: usize) -> bool {
     let weight = |endpoint: &EndpointAnswers| {
         let revision = endpoint.status_ok().map(|status| status.revision);

@@ -1,4 +1,4 @@
-//! The local record of the service that runs each member, for the day the member is down.
+//! Records which service runs each member, so that it is still known when the member is down.
 //!
 //! It is a file of its own, because every inspection of a host may update it, also while the cluster has no member list.
 

@@ -1,4 +1,4 @@
-//! Finds the groups of members that serve under one leader, and marks the rows of a cluster that has several.
+//! Detects a split brain. A side is a group of members that serve under one leader.
 
 use super::Evidence;
 use super::answers::EndpointAnswers;
@@ -8,7 +8,7 @@ use crate::cluster::observed::{Cause, CauseKind, MemberSeen, OwnList, Role, Stan
 use crate::cluster::side::ServingSide;
 use crate::op::comparison::place_of;
 
-/// The sides that serve. Members of one cluster that name different leaders during an election are one side.
+/// Groups the serving members by leader. Members that report different leaders during an election count as one side.
 pub(super) fn find(cluster: &ClusterConfig, endpoints: &[EndpointAnswers]) -> Vec<ServingSide> {
     let mut by_leader: Vec<(ServingSide, bool)> = Vec::new();
     for endpoint in endpoints {
@@ -56,7 +56,8 @@ fn merge(side: &mut ServingSide, other: ServingSide) {
     side.revision = side.revision.max(other.revision);
 }
 
-/// Takes a fork that a second look did not find for one side: the leader was removed during the first look.
+/// Merges the sides of a split brain that a second survey did not confirm. Removing the leader during a survey causes
+/// such a false positive.
 pub(super) fn dismiss_fork(evidence: &mut Evidence) {
     let id = evidence.observed.cluster_id;
     let own = evidence.observed.sides.extract_if(.., |side| Some(side.cluster_id) == id);
@@ -67,7 +68,7 @@ pub(super) fn dismiss_fork(evidence: &mut Evidence) {
     evidence.observed.sides.extend(merged);
 }
 
-/// Keeps the state of the side whose member list the rows have. The members of the other sides do not serve it.
+/// Picks the side whose member list matches the rows, and marks the members of all other sides as unhealthy.
 pub(super) fn mark_fork(evidence: &mut Evidence) {
     let observed = &mut evidence.observed;
     let listed: Vec<Id> = observed.members.iter().filter_map(|seen| Some(seen.member.as_ref()?.id)).collect();
@@ -114,7 +115,7 @@ mod tests {
     use crate::op::EtcdAnswer;
     use crate::op::etcd::StatusAnswer;
 
-    /// The places of each side, if member N names this leader, has this member list, and serves a read or not.
+    /// The hosts of each side. Each tuple holds a member's leader, its member list, and whether it serves reads.
     fn sides(answers: [(u64, &[u64], bool); 3]) -> Vec<String> {
         let endpoint = |(number, (leader, list, serves)): (u64, (u64, &[u64], bool))| {
             let status =

@@ -1,4 +1,4 @@
-//! The content of the members' stores at one revision: hashes and numbers of keys.
+//! Reads the hash and key count of each member's store at a common revision.
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ use crate::transport::Transport;
 /// The lowest rate at which etcd hashes a database, in bytes per second. A fast host takes 5 s for 8 GB.
 const HASHED_A_SECOND: u64 = 50 << 20;
 
-/// How often members are asked until all are compacted up to the same revision, and the pause between the attempts.
+/// Hashing is retried until all members have the same compact revision.
 const TRIES: usize = 4;
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Each host (or endpoint, if the inventory has no host for it) with the content of its member's store, or why that is unknown.
+/// Each member's store state or error, by host name. The endpoint is used if the inventory has no host for it.
 pub type Stores = Vec<(String, Result<StoreSeen, String>)>;
 
-/// The stores of all members at a revision; 0: the latest that one of them has. The present content could not be compared: it differs while
-/// clients write.
+/// Hashes all members at `revision`, where 0 means the highest observed one. A fixed revision keeps the hashes
+/// comparable while clients write.
 pub async fn all(observed: &Observed, revision: u64, transport: &dyn Transport, bound: Span) -> Stores {
     let revision = match revision {
         0 => observed.highest_revision().unwrap_or(0),
@@ -46,7 +46,8 @@ pub async fn all(observed: &Observed, revision: u64, transport: &dyn Transport, 
     stores
 }
 
-/// A hash covers what compaction has left, and a compaction reaches the members one after the other.
+/// Whether all stores have the same compact revision. Compaction changes the hash, and reaches the members at different
+/// times.
 fn are_comparable(stores: &Stores) -> bool {
     let mut known = stores.iter().filter_map(|(_, store)| store.as_ref().ok());
     let first = known.next();
@@ -111,7 +112,7 @@ impl<'a> StoreReader<'a> {
         }
     }
 
-    /// The store for a comparison between members, which may use the hash of the next revision.
+    /// Reads the hash and key count at revision `at`. Falls back to the hash of the next revision if `at` is compacted.
     async fn read(&self, at: u64) -> Result<StoreSeen, CallError> {
         let (hash, keys) = join(self.hash(at), self.count_keys(at)).await;
         let StoreHash { hash, revision, compacted } = match hash {

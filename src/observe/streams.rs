@@ -19,7 +19,7 @@ use crate::transport::{Transport, ask_host};
 /// etcd logs a failing probe every 5 seconds.
 const LAST_PROBE_SECONDS: u64 = 12;
 
-/// The stream that one member opens to another. Both are named as in a comparison.
+/// The Raft stream that one member opens to another. Members are named by host, or else by endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stream {
     pub from: String,
@@ -64,7 +64,7 @@ impl StreamState {
 #[derive(Clone, Copy)]
 pub struct Logs<'a> {
     pub hosts: &'a [String],
-    /// Also read it if the metrics show only active peers.
+    /// Read the logs even if the metrics show that all peers are active.
     pub always: bool,
 }
 

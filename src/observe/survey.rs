@@ -1,4 +1,5 @@
-//! The queries of one look: sent in parallel, with further ones as answers arrive, and none beyond the time limit.
+//! Queries all endpoints of a cluster in parallel, and sends follow-up queries as responses arrive. One timeout covers
+//! the whole survey.
 
 mod destination;
 mod enough;
@@ -25,19 +26,19 @@ use crate::cluster::metrics::Metrics;
 use crate::op::{Call, CallError, EtcdAnswer, Fault, Reply, Unwatched, answer_in};
 use crate::transport::{SUSPICIOUS, Transport};
 
-/// The minimum time that a brief look waits for silent members after the others have answered and the quorum is proved.
+/// The minimum time that a brief survey gives unresponsive members if the others have confirmed quorum.
 const SILENT_WAIT: Duration = Duration::from_secs(1);
 
-/// The same, for members that were already silent before this look.
+/// Replaces `SILENT_WAIT` for members that were already unresponsive before this survey.
 const STILL_SILENT_WAIT: Duration = Duration::from_millis(20);
 
 /// The minimum time to wait for a host without a member.
 const SPARE_WAIT: Duration = Duration::from_millis(10);
 
-/// In a brief look, a member counts as silent after this multiple of the slowest answer.
+/// A brief survey gives up on a member after this multiple of the highest latency so far.
 const SLOWER: u32 = 8;
 
-/// The pause before a member without a leader is asked again.
+/// The delay before a member without a leader is queried again.
 const PAUSE: Duration = Duration::from_millis(250);
 
 struct Response {
@@ -49,16 +50,16 @@ struct Response {
 
 type Pending<'a> = FuturesUnordered<Pin<Box<dyn Future<Output = Response> + Send + 'a>>>;
 
-/// One look in progress.
+/// The pending queries and collected responses of one cluster check.
 pub struct Survey<'a> {
     cluster: &'a ClusterConfig,
     transport: &'a dyn Transport,
     started: Timestamp,
-    /// When all endpoints were last asked: at the start, or at the second attempt.
+    /// When the current round of queries started. It is reset if all endpoints are retried.
     asked: Timestamp,
     bound: Duration,
     depth: Depth,
-    /// Every endpoint is asked for its metrics, together with its status.
+    /// Whether to fetch each endpoint's metrics along with its status.
     reads_metrics: bool,
     answers: Answers,
     /// The members of all lists that were reported.
@@ -67,14 +68,13 @@ pub struct Survey<'a> {
     asked_twice: BTreeSet<(usize, EndpointQuestion)>,
     services_asked: BTreeSet<String>,
     logs_asked: BTreeSet<String>,
-    /// An endpoint is still to be asked for keys of the v2 API: none was asked yet, or none has answered.
+    /// The query for v2 keys has not been sent yet, or has failed.
     asks_old_keys: bool,
-    /// The cluster IDs of which a member was asked for the leases.
+    /// The IDs of the clusters whose leased keys have been queried.
     leases_asked: BTreeSet<u64>,
-    /// Failed endpoints that may have no member. Their hosts are asked only if a member is unhealthy.
+    /// Failed endpoints that may have no member. Their hosts are inspected only if a member is unhealthy.
     strays: Vec<usize>,
     pending: Pending<'a>,
-    /// The longest time that an answer took.
     slowest: Duration,
     /// Each pending query through a proxy holds a clone. It gets its whole timeout, however fast direct members respond.
     delayed: Arc<()>,
@@ -115,7 +115,7 @@ impl<'a> Survey<'a> {
         self.answers
     }
 
-    /// Asks until all queries are answered or the time limit is reached.
+    /// Runs until all needed responses have arrived or the timeout expires.
     pub async fn run(&mut self) {
         for url in &self.cluster.endpoints {
             self.add_endpoint(url, true, None);
@@ -146,7 +146,8 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// Waits for hosts without a member, but only as long as the slowest answer took: a separate cluster may run there.
+    /// Waits for hosts without a member, because a separate cluster may run there. The wait is about as long as the
+    /// slowest response so far.
     async fn wait_for_spare_hosts(&mut self) {
         if !self.spares_are_open() {
             return;
@@ -174,7 +175,7 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// The next response. `None`: there are no more, or a brief look has waited long enough for silent members.
+    /// Returns `None` if no query is pending, or if a brief survey has given up on the unresponsive members.
     async fn next(&mut self) -> Option<Response> {
         if self.depth == Depth::Thorough || !self.only_the_silent_remain() {
             return self.pending.next().await;
@@ -211,7 +212,7 @@ impl<'a> Survey<'a> {
         self.bound.saturating_sub(elapsed)
     }
 
-    /// The timeout of a query whose failure has a second attempt or is not decisive.
+    /// The timeout for queries that are optional or will be retried.
     fn short_timeout(&self) -> Duration {
         FIRST_PATIENCE.min(self.bound * 2 / 5)
     }
@@ -236,7 +237,7 @@ impl<'a> Survey<'a> {
         self.ask_after(Duration::ZERO, endpoint, question, timeout);
     }
 
-    /// Asks once more after a pause, unless most of the time is up.
+    /// Retries a query after a delay, unless most of the time is used up.
     fn ask_later(&mut self, endpoint: usize, question: EndpointQuestion) {
         if self.remaining() >= self.bound * 2 / 5 {
             self.ask_after(PAUSE, endpoint, question, self.short_timeout());
@@ -272,7 +273,7 @@ impl<'a> Survey<'a> {
         }));
     }
 
-    /// Keeps an answer, and sends the queries that follow from it.
+    /// Stores a response and sends any follow-up queries.
     fn take(&mut self, response: Response) {
         let Response { endpoint, question, took_ms, reply } = response;
         self.outstanding.remove(&(endpoint, question));
@@ -283,7 +284,7 @@ impl<'a> Survey<'a> {
                     Reply::Etcd(EtcdAnswer::Status(status)) => Ok((status, took_ms)),
                     _ => Err(another_answer(&place.url)),
                 });
-                // If a repeated query fails, the earlier answer is kept.
+                // If a retry fails, keep the earlier response.
                 if status.is_ok() || place.status_ok().is_none() {
                     place.status = Some(status);
                     self.after_status(endpoint);

@@ -1,4 +1,4 @@
-//! Several looks at once.
+//! Executes queries in parallel.
 
 use super::{peer_ports, see};
 use crate::base::duration::Span;
@@ -6,7 +6,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::op::{Look, Observation};
 use crate::transport::Transport;
 
-/// Carries out all looks in parallel; equal looks are carried out once.
+/// Returns one observation per query, in order. Duplicate queries are executed only once.
 pub async fn together(
     looks: &[Look],
     cluster: &ClusterConfig,
@@ -19,7 +19,7 @@ pub async fn together(
     spread(seen, &places)
 }
 
-/// The items without repetitions, and each item's place among them.
+/// Returns the distinct items, and each original item's index among them.
 fn distinct<T: Clone + PartialEq>(items: &[T]) -> (Vec<T>, Vec<usize>) {
     let (mut distinct, mut places): (Vec<T>, Vec<usize>) = (Vec::new(), Vec::new());
     for item in items {
@@ -32,7 +32,7 @@ fn distinct<T: Clone + PartialEq>(items: &[T]) -> (Vec<T>, Vec<usize>) {
     (distinct, places)
 }
 
-/// The answer at each of the places. An answer may be large, so it is copied only if it is needed again.
+/// Returns the response at each index. Responses can be large, so one is cloned only if it is needed again.
 fn spread<T: Clone>(answers: Vec<T>, places: &[usize]) -> Vec<T> {
     let mut answers: Vec<Option<T>> = answers.into_iter().map(Some).collect();
     let given = places.iter().enumerate().filter_map(|(at, place)| {

@@ -83,7 +83,7 @@ fn agree(one: &[Member], other: &[Member]) -> bool {
     one == other || shared_parts(one) == shared_parts(other)
 }
 
-/// The list that most endpoints report; among equals, that of the leader.
+/// The list that most endpoints report. The leader's list breaks ties.
 pub(super) fn most_reported(endpoints: &[EndpointAnswers], cluster_id: Option<Id>) -> Option<&[Member]> {
     let mut lists: Vec<(&[Member], usize, bool)> = Vec::new();
     for endpoint in endpoints {

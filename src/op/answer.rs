@@ -1,4 +1,4 @@
-//! Typed answers: each look is read as the type that its caller expects.
+//! Converts an `Observation` to the response type that the caller expects.
 
 use std::sync::LazyLock;
 
@@ -26,19 +26,19 @@ use crate::host::service::{DiskSeen, ServiceSeen};
 use crate::host::settings::ConfigSeen;
 use crate::op::THIS_MACHINE;
 
-/// A type of answer to a look.
+/// A type that a query can return.
 pub trait Answer {
-    /// The answer in an observation, if it has this type.
+    /// Returns `None` if the observation holds another type.
     fn of(seen: &Observation) -> Option<&Self>;
 }
 
-/// The error for an answer of another type than expected, which only a bug can cause.
+/// The error for a response of an unexpected type, which indicates a bug.
 static WRONG_TYPE: LazyLock<CallError> = LazyLock::new(|| {
     CallError::new(Fault::Garbage, "read the answer", THIS_MACHINE, "nothing of this kind was looked at")
 });
 
 impl Observation {
-    /// The answer, or why the look failed.
+    /// Returns the typed response, or the query's error.
     pub fn read<T: Answer>(&self) -> Result<&T, &CallError> {
         match self {
             Self::Blind(error) => Err(error),
@@ -60,21 +60,21 @@ impl From<Result<Reply, CallError>> for Observation {
     }
 }
 
-/// The answer in a reply, as the type that its query names.
+/// Extracts a response of type `T` from a reply.
 pub fn answer_in<T: Answer + Clone>(reply: Result<Reply, CallError>) -> Result<T, CallError> {
     Observation::from(reply).read().cloned().map_err(Clone::clone)
 }
 
-/// Makes `HostAnswer` from the types that hosts answer with. `in` names the box of a large one.
+/// Defines `HostResponse` and its conversions. `in Box<T>` stores a large variant in a box.
 macro_rules! host_answers {
     ($($variant:ident($answer:ty $(, in $boxed:ty)?),)*) => {
-        /// The answer of a host to any operation.
+        /// A host's response to any operation.
         #[derive(Clone, Debug, PartialEq)]
         pub enum HostAnswer {
             $($variant(host_answers!(@held $answer $(, $boxed)?)),)*
             /// The output of a command.
             Ran(RunOutput),
-            /// A change has ended.
+            /// A change has completed.
             Done,
         }
 

@@ -18,7 +18,7 @@ pub fn votes(seen: &MemberSeen) -> bool {
     seen.member.as_ref().is_some_and(|member| member.started() && !member.learner)
 }
 
-/// Members that hold the same.
+/// A group of members with identical data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EqualMembers {
     /// Hosts; endpoints if the inventory has no host for them.
@@ -26,7 +26,7 @@ pub struct EqualMembers {
     pub store: StoreSeen,
 }
 
-/// The members' content at one revision.
+/// The members, grouped by their data at one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Comparison {
     pub revision: u64,
@@ -34,9 +34,9 @@ pub struct Comparison {
     pub groups: Vec<EqualMembers>,
     /// Members that could not be compared, and why.
     pub unknown: Vec<(String, String)>,
-    /// They hold the same data at `revision`, but the same entries have brought them to different revisions.
+    /// The hashes at `revision` are equal, but the members have different revisions at the same applied index.
     pub by_revision: bool,
-    /// Places that are in their group only by their number of keys, because they are compacted up to another revision.
+    /// The members that were matched only by key count, because their compact revision differs.
     pub by_count: Vec<String>,
 }
 
@@ -71,7 +71,7 @@ impl Comparison {
         found
     }
 
-    /// The comparison of only these places. A place whose hash was not compared is unknown.
+    /// Restricts the comparison to the named members. Those whose hash was not compared move to `unknown`.
     #[must_use]
     pub fn verified_among(&self, places: &[String]) -> Self {
         let mut groups = self.groups.clone();
@@ -104,7 +104,7 @@ impl Comparison {
         (first.places.len() * 2 > compared + self.unknown.len()).then_some((first, others))
     }
 
-    /// Places that hold keys which the majority lacks.
+    /// The members that have more keys than the majority.
     pub fn with_more(&self) -> Vec<&String> {
         let Some((most, others)) = self.majority() else {
             return Vec::new();

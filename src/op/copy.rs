@@ -1,4 +1,4 @@
-//! A member's copy of the data, as found in its data directory.
+//! The state of a member's data directory.
 
 mod relation;
 
@@ -19,11 +19,11 @@ use crate::etcd_files::wal::WalSpan;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CopySeen {
     pub data_dir: Option<String>,
-    /// The log's directory, if it is outside the data directory.
+    /// The WAL directory, if it is outside the data directory.
     pub wal_dir: Option<String>,
     /// The data directory exists, and is not empty.
     pub there: bool,
-    /// It had only a database without any key, although the cluster has some: see [`Self::discounted`].
+    /// The database is blank, although the cluster had keys. See [`Self::into_reinitialized`].
     pub began_again: bool,
     /// etcd is running with this data directory.
     pub running: bool,
@@ -36,7 +36,7 @@ pub struct CopySeen {
     pub cluster: Option<Id>,
     /// The highest raft term known to this member, which does not show how new its data is.
     pub term: u64,
-    /// The commit index in the log.
+    /// The commit index in the WAL.
     pub commit: u64,
     /// The index of the last log entry that the database contains.
     pub consistent_index: u64,
@@ -45,35 +45,34 @@ pub struct CopySeen {
     pub last_index: u64,
     pub revision: u64,
     pub part: MemberRole,
-    /// The voters, according to this copy.
+    /// The voters, according to this data directory.
     pub voters: Vec<Id>,
     pub members: Vec<Member>,
     /// It contains keys of the v2 API, which are outside the database.
     pub v2_data: bool,
-    /// By etcd's names.
+    /// The active alarms, such as `NOSPACE`.
     pub alarms: Vec<String>,
-    /// Authentication is on.
     pub auth: bool,
     /// Present members that the database also lists as removed: etcd 3.6 would remove them.
     pub wrongly_removed: Vec<Id>,
     /// The size of the database file in bytes.
     pub db_size: u64,
-    /// Why etcd cannot start from it; empty: intact.
+    /// The reasons why etcd cannot start from this data. Empty if it is intact.
     pub damage: Vec<String>,
     /// Remarks other than damage.
     pub notes: Vec<String>,
     /// Why some pages of the database were not read: a start may still find damage there.
     pub unread: Option<String>,
-    /// The database is intact, whatever the state of the log, and can be restored.
+    /// The database can be restored, even if the WAL is damaged.
     pub sound_database: bool,
     /// It contains keys of Kubernetes.
     pub kubernetes: bool,
-    /// The number of requests in the log that the database has not applied yet.
+    /// The number of WAL requests that the database has not applied yet.
     pub unapplied: u64,
     /// The peer URL that the other members use for this one, if it no longer leads to this host.
     pub lost_address: Option<String>,
-    /// Other data directories on this host from which etcd could start, in the order of [`SetAsideData::newest_first`]. Next to intact data: only
-    /// those that go further.
+    /// Other usable data directories on this host, sorted by [`SetAsideData::sort_newest_first`]. If the current data
+    /// is intact, only newer ones are listed.
     pub beside: Vec<SetAsideData>,
     /// The leased keys in the database and in the unapplied requests.
     pub leased: Leased,
@@ -87,7 +86,7 @@ pub struct CopySeen {
     pub recent_writes: Vec<WriteDigest>,
 }
 
-/// The place at which a WAL continues.
+/// The position at which new records are appended to a WAL.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WalEnd {
     /// The path of the last segment.
@@ -118,11 +117,11 @@ pub struct SetAsideData {
     pub revision: u64,
     /// When its database was written to last, in seconds since the epoch.
     pub changed: i64,
-    /// It needs the separate log that etcd uses now.
+    /// It depends on the separate WAL directory that etcd currently uses.
     pub with_log: bool,
-    /// The separate log that it needs, which was moved aside as well.
+    /// Its separate WAL directory, if that was moved aside too.
     pub log: Option<String>,
-    /// It is only the folder `member` of a data directory.
+    /// `path` is the `member` subdirectory rather than a full data directory.
     pub only_member: bool,
     pub leased: Leased,
     pub members: Vec<Member>,
@@ -138,7 +137,7 @@ pub struct SetAsideData {
 }
 
 impl SetAsideData {
-    /// Greater is newer, among voters of one cluster.
+    /// A sort key for voters of the same cluster. Newer data ranks higher.
     pub fn rank(&self) -> (u64, u64, u64) {
         (self.commit, self.last_term, self.last_index)
     }
@@ -148,12 +147,13 @@ impl SetAsideData {
         self.path.rsplit_once('.').is_some_and(|(stem, suffix)| suffix == "new" && stem.contains(".etcdops-"))
     }
 
-    /// The revision that it certainly has. Requests such as lease grants and failed transactions create none.
+    /// A lower bound on the revision. Unapplied requests, such as lease grants and failed transactions, may not raise
+    /// it.
     pub fn stored_revision(&self) -> u64 {
         self.revision.saturating_sub(self.unapplied)
     }
 
-    /// Sorts data of one host: first that of the cluster that was written to last, and within a cluster the newest.
+    /// Sorts by cluster, the most recently written first, and then by descending rank.
     pub fn newest_first(found: &mut [Self]) {
         let mut last: BTreeMap<Option<Id>, i64> = BTreeMap::new();
         for old in &*found {
@@ -171,7 +171,7 @@ impl SetAsideData {
     }
 }
 
-/// The role of this copy's member in the cluster.
+/// The member's role, according to its data directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MemberRole {
@@ -194,23 +194,23 @@ impl CopySeen {
         self.there && self.damage.is_empty() && self.member.is_some()
     }
 
-    /// Its members have elected a leader. Until then restored data has only entries of term 1.
+    /// Whether the cluster has ever elected a leader. Until then, restored data has only entries of term 1.
     pub fn has_served(&self) -> bool {
         self.there && self.last_term > 1
     }
 
-    /// A restore has put it in place, and it has not served yet. A restore by etcdops keeps the host fenced until then.
+    /// Whether the data was restored without etcdops and has not served yet. etcdops would have kept the host fenced.
     pub fn is_restored_by_hand(&self) -> bool {
         self.restored && !self.has_served() && !self.fenced
     }
 
-    /// Its database was read whole, and never had a key.
+    /// Whether the database is intact and has never had a key.
     pub fn is_blank(&self) -> bool {
         self.there && self.sound_database && self.revision <= 1 && self.unapplied == 0 && !self.v2_data
     }
 
-    /// A restore of this copy also applies what only its log has. An alarm may have made etcd refuse that, and data of the v2 API is restored in
-    /// another way.
+    /// Whether a restore also applies the entries that are only in the WAL. It does not if there is an alarm, because
+    /// etcd may have rejected them. v2 data is restored by another method.
     pub fn is_restored_with_log(&self) -> bool {
         let is_usual = self.intact() && !self.v2_data && self.revision > 0;
         let has_entries = is_usual || self.consistent_index > 0 && self.wal_continues(self.consistent_index);
@@ -227,8 +227,8 @@ impl CopySeen {
         self.commit.max(self.consistent_index)
     }
 
-    /// The log marks fewer entries as committed than the database contains. A forced start truncates the log at that point, and members
-    /// that join later would lack the other entries.
+    /// Whether the WAL's commit index is behind the database. `force-new-cluster` truncates the WAL at that index, so
+    /// members that join later would miss entries.
     pub fn log_short(&self) -> bool {
         self.commit < self.consistent_index
     }
@@ -238,7 +238,7 @@ impl CopySeen {
         self.last_index.saturating_sub(self.committed())
     }
 
-    /// How far its log goes, for people.
+    /// Describes the commit index and any uncommitted entries.
     pub fn position(&self) -> String {
         let text = format!("committed up to {}", self.committed());
         match self.uncommitted() {
@@ -248,7 +248,7 @@ impl CopySeen {
         }
     }
 
-    /// Greater is newer, among voters of one cluster.
+    /// A sort key for voters of the same cluster. Newer data ranks higher.
     pub fn rank(&self) -> (u64, u64, u64) {
         (self.committed(), self.last_term, self.last_index)
     }
@@ -270,12 +270,12 @@ impl CopySeen {
         (self.revision > 0 || self.sound_database).then(|| self.revision.max(1))
     }
 
-    /// Like [`Self::reaches`], but as etcd reports it, and only if it is known.
+    /// Like [`Self::revision_after_replay`], but based on [`Self::store_revision`].
     pub fn revision_after_start(&self) -> Option<u64> {
         Some(self.store_revision()? + (self.reaches() - self.revision))
     }
 
-    /// A blank copy as it counts if the cluster had keys: as a host without data.
+    /// Treats a blank database as missing data. Use this if the cluster is known to have had keys.
     #[must_use]
     pub fn discounted(self) -> Self {
         Self {
@@ -296,7 +296,7 @@ impl CopySeen {
         !self.unit && self.data_dir.is_none()
     }
 
-    /// It can be the survivor, and counts for a quorum.
+    /// Whether this member can be the survivor and counts toward quorum.
     pub fn eligible(&self) -> bool {
         self.intact() && self.part == MemberRole::Voter
     }
@@ -311,12 +311,12 @@ impl CopySeen {
         self.data_dir.is_some() && !self.there
     }
 
-    /// The members that vote, according to this copy.
+    /// The voters, according to this data directory.
     pub fn voting_members(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| self.voters.contains(&member.id))
     }
 
-    /// The entry for this copy's own member in its member list.
+    /// This member's own entry in the stored member list.
     pub fn own(&self) -> Option<&Member> {
         self.members.iter().find(|member| Some(member.id) == self.member)
     }

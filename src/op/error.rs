@@ -13,9 +13,9 @@ pub enum Fault {
     Name,
     /// Connection refused, no route, reset before anything was sent.
     Connect,
-    /// No answer within the timeout, not even to the connection attempt.
+    /// The connection attempt timed out.
     Timeout,
-    /// The connection was accepted, but no answer came within the timeout: the member waits for quorum, or the process hangs.
+    /// The connection was accepted, but the request timed out. The member is waiting for quorum or hangs.
     Silent,
     /// The connection was lost during the call: a change may have happened.
     Lost,
@@ -35,7 +35,7 @@ pub enum Fault {
     Missing,
     /// The unit is masked: it cannot be started, and its content cannot be read.
     Masked,
-    /// The answer cannot be read: it is damaged, or of another protocol.
+    /// The response is malformed or uses another protocol.
     Garbage,
     /// Not possible with this transport, service kind or version.
     Unsupported,
@@ -48,10 +48,10 @@ impl Fault {
     }
 }
 
-/// The place of a failure on the machine that runs etcdops.
+/// The `target` of an error on the machine that runs etcdops.
 pub const THIS_MACHINE: &str = "this machine";
 
-/// The advice if the other side cannot be reached, or does not answer.
+/// The hint for an unreachable target.
 pub const FIND_OUT: &str = "test the connections: etcdops config check";
 
 /// The advice if sshd does not forward connections to etcd.
@@ -67,9 +67,9 @@ pub struct CallError {
     pub what: String,
     /// The host or endpoint.
     pub place: String,
-    /// The answer.
+    /// The cause of the failure.
     pub message: String,
-    /// For changes: it may have been carried out although no answer came.
+    /// A change may have been applied even though no valid response arrived.
     pub maybe_done: bool,
 }
 
@@ -93,7 +93,8 @@ impl CallError {
         Self { symptom: symptom.into().or(self.symptom), ..self }
     }
 
-    /// The host is up, but an obstacle that the operator can remove prevents the look. Such a host cannot be declared dead.
+    /// Whether the host is up, and the query failed for a reason that the operator can fix. Such a host cannot be
+    /// declared dead.
     pub fn is_removable_obstacle(&self) -> bool {
         matches!(self.fault, Fault::Auth | Fault::HostKey | Fault::Sudo | Fault::Missing | Fault::Masked)
             || self.is_ssh_limit()

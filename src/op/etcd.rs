@@ -1,4 +1,5 @@
-//! Operations on one endpoint of etcd: their parameters, words and commands to type. `transport/etcd/rpc.rs` has the calls of each.
+//! Operations on one etcd endpoint, with their descriptions and etcdctl equivalents. `transport/etcd/rpc.rs` implements
+//! them.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ pub const TEST_WRITE_BYTES: usize = 4096;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum EtcdOp {
-    // Looks, which write nothing to the log.
+    // Queries, which write nothing to the WAL.
     Status,
     /// The member's own list (serializable): works without quorum.
     MemberList,
@@ -39,16 +40,16 @@ pub enum EtcdOp {
     /// The names of keys, in their order, without their values.
     ListKeys {
         from: Vec<u8>,
-        /// Empty: to the end.
+        /// The exclusive end of the range. Empty means no limit.
         below: Vec<u8>,
-        /// 0: now.
+        /// 0 means the latest revision.
         revision: u64,
         limit: u64,
     },
-    /// These keys, if they exist.
+    /// Reads these keys. Missing keys are skipped.
     ReadKeys {
         keys: Vec<Vec<u8>>,
-        /// 0: now.
+        /// 0 means the latest revision.
         revision: u64,
         values: bool,
     },
@@ -85,14 +86,14 @@ pub enum EtcdOp {
         member: Option<Id>,
         alarm: String,
     },
-    /// Rewrites this member's database without its free pages. The member answers no requests meanwhile.
+    /// Rewrites this member's database without its free pages. The member serves no requests meanwhile.
     Defragment,
-    /// Drops the history of all keys before this revision. The answer comes when the pages are free.
+    /// Drops the history before this revision. Returns once the pages are freed.
     Compact {
         revision: u64,
     },
-    /// Proves that this member can write and read: a transaction whose condition is never true goes through the log of all members, but
-    /// changes no key and no revision. A linearizable read follows.
+    /// Verifies that this member can write and read. It commits a transaction whose condition is never true, so no key
+    /// or revision changes, and then makes a linearizable read.
     Prove,
     /// One transaction, which writes nothing if one of the keys has changed since it was read.
     WriteKeys(Vec<KeyWrite>),
@@ -144,7 +145,7 @@ impl EtcdOp {
         }
     }
 
-    /// The arguments of etcdctl that do the same, for a person. `None`: actions describe it in words, because values of keys are not typed.
+    /// The equivalent etcdctl arguments. `None` for operations on keys, which their actions describe in prose.
     pub fn by_hand(&self, cluster: &ClusterConfig) -> Option<Vec<String>> {
         let words = |words: &[&str]| -> Vec<String> { words.iter().map(ToString::to_string).collect() };
         let peers = |urls: &[String]| format!("--peer-urls={}", urls.join(","));
@@ -223,7 +224,7 @@ impl LeasedCount {
     }
 }
 
-/// The answer of Status; fields that a version lacks are `None`.
+/// The response to `Status`. Fields that the etcd version lacks are `None`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StatusAnswer {
     pub cluster_id: u64,
@@ -293,7 +294,7 @@ pub enum EtcdAnswer {
     Writes(Vec<(Vec<u8>, u64)>),
     /// The member that raised each alarm, and its kind.
     Alarms(Vec<(Id, String)>),
-    /// Whether the transaction was carried out.
+    /// Whether the transaction was applied.
     Written(bool),
     Added {
         id: Id,

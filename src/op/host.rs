@@ -1,4 +1,5 @@
-//! Operations on a host, one file each: its parameters, its words, its script, the reader of its answer, and the commands to type.
+//! Operations on a host. Each submodule defines an operation's parameters, script, response parser and equivalent
+//! manual commands.
 
 pub mod append_journal;
 pub mod append_wal;
@@ -107,17 +108,17 @@ pub use stat::StatSeen;
 pub use tag::Tag;
 pub use write_file::FileState;
 
-/// What can be asked of a host, or done to it.
+/// A query or a change on a host.
 pub trait Op: Sync {
     /// The operation in a few words, for errors and progress.
     fn what(&self) -> String;
 
-    /// Its script for this host. An operation that takes several steps has none: the transport carries these out.
+    /// Builds the script for this host. Multi-step operations have no script, and are implemented by the transport.
     fn script(&self, _host: &Host) -> Result<Script, String> {
         Err(format!("to {} takes several steps", self.what()))
     }
 
-    /// The inspection of the service that `values` needs; `None`: the script has all its values.
+    /// The service inspection that `script_variables` needs, if any.
     fn inspection(&self) -> Option<Inspection> {
         None
     }
@@ -132,7 +133,7 @@ pub trait Op: Sync {
         Ok(None)
     }
 
-    /// The run whose files it works on, if it names one itself.
+    /// The run whose files the operation accesses, if it specifies one.
     fn run(&self) -> Option<&RunId> {
         None
     }
@@ -143,11 +144,11 @@ pub trait Op: Sync {
     }
 }
 
-/// An operation that changes nothing, and has an answer.
+/// A read-only operation with a typed response.
 pub trait Query: Op + Into<HostOp> {
     type Answer: Answer + Clone + Into<HostAnswer>;
 
-    /// The answer in the records that its script reports. The transport makes the answer of a query that takes several steps.
+    /// Parses the script's output. For a multi-step query, the transport builds the response instead.
     fn read(_records: &Frame) -> Result<Self::Answer, String> {
         Err("its answer takes several steps".to_owned())
     }
@@ -158,11 +159,11 @@ pub trait Query: Op + Into<HostOp> {
 pub enum Inspection {
     /// Made together with the operation: other queries that start at that moment share it.
     Simultaneous,
-    /// That of the probe right before the operation is enough.
+    /// The inspection made by the preceding probe can be reused.
     Recent,
 }
 
-/// The shell of a host, in which a person types.
+/// The host details needed to print manual commands.
 pub struct HostPrompt<'a> {
     pub host: &'a Host,
     /// The file that keeps etcd from starting.
@@ -172,13 +173,13 @@ pub struct HostPrompt<'a> {
 }
 
 impl HostPrompt<'_> {
-    /// The commands of the host's kind of service.
+    /// The commands for `intent` under the host's service manager.
     fn service(&self, intent: Intent<'_>) -> Option<Vec<String>> {
         manager(self.host).typed(self.host, self.fence, intent, self.seen)
     }
 }
 
-/// Makes the closed set of operations that calls carry.
+/// Defines the `HostOp` enum and its conversions.
 macro_rules! operations {
     (queries { $($query_file:ident::$query:ident,)* } changes { $($change_file:ident::$change:ident,)* }) => {
         /// The type of every operation.
@@ -224,7 +225,7 @@ macro_rules! operations {
                 matches!(self, $(Self::$change(_))|*)
             }
 
-            /// The answer in the records that its script reports.
+            /// Parses the output of the operation's script.
             pub fn read(&self, records: &Frame) -> Result<HostAnswer, String> {
                 match self {
                     $(Self::$query(_) => $query::read(records).map(Into::into),)*

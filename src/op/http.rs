@@ -33,7 +33,7 @@ pub struct HttpAnswer {
 }
 
 impl HttpAnswer {
-    /// For an answer to `/v2/keys/`: whether it lists any key.
+    /// For a response to `/v2/keys/`, whether it lists any key.
     pub fn has_v2_keys(&self) -> Option<bool> {
         if self.status != 200 {
             return None;

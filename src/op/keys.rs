@@ -1,4 +1,4 @@
-//! Single keys: of a cluster, compared with a backup, and written back.
+//! Types for reading individual keys, comparing them with a backup, and restoring them.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,7 @@ use crate::base::id::RunId;
 use crate::base::secret::Secret;
 use crate::etcd_files::keys::Selection;
 
-/// A key as a member has it.
+/// A key as read from a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeySeen {
     pub key: Vec<u8>,
@@ -28,9 +28,9 @@ pub struct KeyContent {
 #[derive(Clone, Debug, PartialEq)]
 pub struct KeyWrite {
     pub key: Vec<u8>,
-    /// The last known revision of its last change; 0: there was no such key.
+    /// The expected mod revision, or 0 if the key did not exist.
     pub seen: u64,
-    /// `None`: it is deleted.
+    /// `None` deletes the key.
     pub value: Option<Secret<Vec<u8>>>,
     /// The write is refused if the key is attached to a lease.
     pub unless_leased: bool,
@@ -43,7 +43,7 @@ impl KeyWrite {
     }
 }
 
-/// The keys of a backup that are compared with those of the cluster.
+/// A request to compare keys in a backup with the live cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CompareKeys {
     pub backup: String,
@@ -51,35 +51,35 @@ pub struct CompareKeys {
     pub undo: bool,
     /// Compare the backup as of this revision instead of its last one.
     pub revision: Option<u64>,
-    /// Compare only the keys of the row of `history` that has this revision, as they were before it.
+    /// Compare only the keys changed by the `history` row with this revision, using their previous values.
     pub change: Option<u64>,
     /// With `change`, also the keys that were written since.
     pub overwrite: bool,
-    /// As the operator gave it.
+    /// The keys that the operator selected.
     pub selection: Selection,
-    /// The escapes in the selection are never read literally.
+    /// Always interpret escape sequences in the selection.
     pub escaped: bool,
     /// Keys that the backup lacks are to be deleted.
     pub delete_extra: bool,
-    /// Also those that belong to a lease.
+    /// Include keys that are attached to a lease.
     pub leased: bool,
     /// The client URL of the queried member.
     pub endpoint: String,
-    /// The run that will write them: the list is kept for it.
+    /// The run for which the list of differences is stored.
     pub run: RunId,
 }
 
-/// The result of a comparison. The keys themselves are in a list in the library, of any length.
+/// The summary of a comparison. The list of keys can be long, so it is kept in the backup store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeysCompared {
-    /// The keys that the operator's selection means in this backup.
+    /// The operator's selection, resolved against this backup.
     pub selection: Selection,
     /// The cluster's revision.
     pub revision: u64,
     pub added: u64,
     pub changed: u64,
     pub removed: u64,
-    /// All such keys of the backup.
+    /// The number of selected keys in the backup.
     pub in_backup: u64,
     /// Keys that have the same value already.
     pub same: u64,
@@ -89,9 +89,9 @@ pub struct KeysCompared {
     pub written_since: u64,
     /// Bytes of the values to write.
     pub bytes: u64,
-    /// There are objects of Kubernetes among them.
+    /// Some of the keys are Kubernetes objects.
     pub kubernetes: bool,
-    /// Namespaces of Kubernetes that will have objects and do not exist.
+    /// The missing Kubernetes namespaces that restored objects belong to.
     pub without_namespace: Vec<String>,
     /// The BLAKE3 of the list, in hex.
     pub list: String,
@@ -113,7 +113,7 @@ pub struct ObjectFindings {
     pub warnings: Vec<String>,
 }
 
-/// The list of a comparison that is written.
+/// A request to apply the differences that a comparison found.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RestoreKeys {
     pub backup: String,
@@ -128,7 +128,7 @@ pub struct RestoreKeys {
     pub endpoint: String,
 }
 
-/// The result of writing a list.
+/// The result of [`RestoreKeys`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct KeysRestored {
@@ -136,7 +136,7 @@ pub struct KeysRestored {
     pub deleted: u64,
     /// Keys that another client has changed since the comparison: they were left as they are.
     pub changed_since: u64,
-    /// The first of them.
+    /// The names of the first few keys counted in `changed_since`.
     pub names: Vec<String>,
     /// Objects without data of their own, such as pods, that a controller created first.
     pub recreated: u64,

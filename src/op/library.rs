@@ -1,4 +1,4 @@
-//! Requests to the backup library on the bastion: one folder per cluster, one folder per backup in it.
+//! Requests to the backup store on the bastion. The store has a directory per cluster, with a subdirectory per backup.
 
 use jiff::Timestamp;
 
@@ -10,15 +10,16 @@ use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
 use crate::etcd_files::summary::WriteDigest;
 use crate::etcd_files::{Agreement, BackupSource, Form, Shelf, StoredBackup};
 
-/// An operation on the library of the transport's cluster.
+/// An operation on the backup store of the transport's cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub enum LibraryOp {
-    // ---- looks ----
+    // Queries.
     /// All backups.
     List,
-    /// One backup. A folder without a manifest is an incomplete backup, and not found.
+    /// Finds a backup by name. A directory without a manifest is incomplete and is ignored.
     Find { name: String },
-    /// The same, after its file was compared with its digest. Damage is recorded, so that nothing chooses the backup again.
+    /// Like `Find`, but also verifies the file's digest. Corruption is recorded, so that the backup is not selected
+    /// again.
     Check { name: String },
     /// The leased keys in the file of a backup.
     LeasedKeys(Box<StoredBackup>),
@@ -28,37 +29,38 @@ pub enum LibraryOp {
     Room,
     /// Compares keys of a backup with those of the cluster, and keeps the list of differences for a run.
     CompareKeys(CompareKeys),
-    /// One of etcd's programs on this machine, to be sent to hosts that lack it.
+    /// Finds an etcd binary on this machine, for upload to hosts that lack it.
     Tool { name: String },
     /// This machine's last record of the off-site copies.
     Sent,
-    /// The present copies in every off-site place.
+    /// Lists the current copies in every off-site location.
     Copies,
 
-    // ---- changes ----
-    /// Streams a snapshot from one endpoint into the library. The snapshot is at least as new as a linearizable read through the same
-    /// endpoint just before. It is hashed on the way, and gets its name once it is verified. The call's timeout is for each answer: the stream
-    /// may take any time as long as it makes progress.
+    // Changes.
+    /// Streams a snapshot from one endpoint into the store, and renames it into place once its hash is verified. The
+    /// snapshot is at least as new as a preceding linearizable read from that endpoint.
+    ///
+    /// The call's timeout applies to each response, so the stream can run as long as it makes progress.
     Take(TakeSnapshot),
     /// Like `Take`, for a history snapshot. It has the data of the member, and needs no quorum.
     SaveHistory(TakeSnapshot),
     /// Verifies the digests, pages and keys of a backup again, with `boot` also by starting a temporary etcd from it, and records the result.
     Verify { name: String, boot: bool, run: Option<RunId> },
-    /// Brings a file or folder of a host into the library.
+    /// Downloads a file or directory from a host into the store.
     Fetch(Fetch),
-    /// Adds a file or folder of the bastion that another tool made; the answer is the backup.
+    /// Imports a local file or directory created by another tool. Returns the backup.
     Add(Add),
-    /// Makes a backup from the readable parts of damaged data; the answer is the backup.
+    /// Creates and returns a backup of the readable parts of damaged data.
     Salvage(Salvage),
-    /// Extracts the database from the archive of a data directory, as a separate backup that can be restored; the answer is that backup.
+    /// Extracts the database from a data directory archive. Returns it as a new, restorable backup.
     Extract { from: String, name: String },
-    /// Writes the keys of a backup into a new database, as a separate backup that every version of etcd can restore; the answer is that backup.
+    /// Rewrites a backup's keys into a database that every etcd version can restore. Returns the new backup.
     Rewrite { from: String, name: String },
-    /// Copies a backup with authentication disabled, as a separate backup; the answer is that backup.
+    /// Copies a backup with authentication disabled. Returns the new backup.
     DisableAuth { from: String, name: String },
-    /// Copies a backup as of an earlier revision, as a separate backup; the answer is that backup.
+    /// Copies a backup as of an earlier revision. Returns the new backup.
     Rewind { from: String, revision: u64, name: String },
-    /// Copies the file of a backup, and its manifest, to a folder outside the library.
+    /// Copies a backup and its manifest to a directory outside the store.
     Copy { name: String, to: String },
     /// Removes backups that the retention rules no longer keep.
     Remove { names: Vec<String> },
@@ -67,7 +69,7 @@ pub enum LibraryOp {
         /// The copies that may be deleted. `None` sets no limit.
         only: Option<Deletions>,
     },
-    /// Fetches a backup from an off-site copy; the answer is the backup.
+    /// Downloads and returns a backup from off-site storage.
     Bring { name: String },
     /// Writes the differences that `CompareKeys` found into the cluster. After an interruption, the same call continues.
     RestoreKeys(RestoreKeys),
@@ -90,7 +92,7 @@ pub struct TakeSnapshot {
 pub struct Fetch {
     pub name: String,
     pub host: String,
-    /// A tar archive there.
+    /// The path of a tar archive on the host.
     pub path: String,
     pub sha256: String,
     pub form: Form,
@@ -103,40 +105,40 @@ pub struct Fetch {
     pub step: Option<String>,
 }
 
-/// Damaged copies of one cluster's data.
+/// A request to salvage a backup from a cluster's damaged data directories.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Salvage {
     pub name: String,
     pub from: Vec<Damaged>,
-    /// Use only the WAL of the first copy, and the newest intact database or backup that it continues.
+    /// Only replay the first source's WAL onto the newest intact database or backup that it continues.
     pub replay: bool,
     pub source: BackupSource,
     pub run: Option<RunId>,
     pub step: Option<String>,
 }
 
-/// A damaged copy.
+/// The location of damaged data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Damaged {
     /// `None`: on this machine.
     pub host: Option<String>,
     /// The data directory; on this machine also a database file or a backup.
     pub data: String,
-    /// The folder of its log, if it is not in the data directory.
+    /// The WAL directory, if separate.
     pub log: Option<String>,
 }
 
-/// A file or folder made by another tool.
+/// A request to import a file or directory created by another tool.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Add {
     pub name: String,
     /// A snapshot, a database or a data directory, also packed in gzip, zstd, zip or tar.
     pub from: String,
-    /// The log of that data directory, if it is separate.
+    /// The WAL directory, if separate.
     pub wal_dir: Option<String>,
     /// The directory is what `etcdctl backup` made.
     pub v2_backup: bool,
-    /// Use a backup with the same content if the library has one, and the next free name if this one is taken.
+    /// Reuse an existing backup with the same content. If the name is taken, use the next free one.
     pub reuse: bool,
 }
 
@@ -203,7 +205,7 @@ pub enum LibraryAnswer {
     Done,
 }
 
-/// A program of etcd on this machine.
+/// An etcd binary on this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalTool {
     pub path: String,

@@ -1,4 +1,4 @@
-//! Looks: the read-only queries of probes, conditions and facts. The module `look` answers each with one or more calls.
+//! Read-only queries made by probes, conditions and facts. The `observe` module executes each with one or more calls.
 
 use super::Query;
 use super::comparison::Comparison;
@@ -13,7 +13,7 @@ use crate::findings::Report;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Look {
-    /// Every member and endpoint, all at once.
+    /// The state of all members and endpoints.
     Cluster,
     /// One query to a host.
     Host {
@@ -41,24 +41,23 @@ pub enum Look {
     Health {
         hosts: Vec<String>,
     },
-    /// A read-only operation on the library.
+    /// A read-only operation on the backup store.
     Library(LibraryOp),
 }
 
-/// The result of a look.
+/// The result of a query.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Observation {
     Cluster(Box<Observed>),
     Etcd(Box<EtcdAnswer>),
     Host(HostAnswer),
     Http(HttpAnswer),
-    /// Host (endpoint, if the inventory has no host for it) → the summary of its store, or the reason why there is none.
+    /// Each member's store state or error, by host or endpoint.
     Hashes(StoresSeen),
     Comparison(Comparison),
     Health(Report),
     Library(LibraryAnswer),
     Ran(RunOutput),
-    /// The look failed.
     Blind(CallError),
 }
 
@@ -73,7 +72,7 @@ impl Look {
         Self::on_host(host, super::InspectService)
     }
 
-    /// One of etcd's programs on this machine.
+    /// Finds an etcd binary on this machine.
     pub fn tool(name: &str) -> Self {
         Self::Library(LibraryOp::Tool { name: name.to_owned() })
     }
@@ -98,5 +97,5 @@ pub struct StoreSeen {
     pub compacted: u64,
 }
 
-/// The default timeout of one look at a host.
+/// The default timeout of a host query.
 pub const HOST_LOOK_BOUND: Span = Span(std::time::Duration::from_secs(20));

@@ -1,4 +1,5 @@
-//! Operations on hosts, etcd and the backup library, and their answers. Nothing here does I/O: `transport` carries out each [`Call`].
+//! Operations on hosts, etcd and the backup store, and their responses. This module does no I/O. `transport` executes
+//! each [`Call`].
 
 pub mod answer;
 pub mod comparison;
@@ -25,14 +26,14 @@ pub use observations::{Answered, Observations};
 
 use crate::base::duration::Span;
 
-/// One query or change at one place.
+/// A single query or change, with its target and timeout.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Call {
     pub to: To,
     pub timeout: Span,
 }
 
-/// The place and the operation of a call.
+/// The destination of a call, and the operation to run there.
 #[derive(Clone, Debug, PartialEq)]
 pub enum To {
     /// A host's shell. A change with a `tag` runs detached from this process, and the tag finds it again.
@@ -41,7 +42,7 @@ pub enum To {
     Etcd { endpoint: String, op: EtcdOp },
     /// One HTTP request from the bastion.
     Http(HttpRequest),
-    /// The cluster's backup library, on the bastion.
+    /// The cluster's backup store on the bastion.
     Library(LibraryOp),
     /// A shell command of the inventory, on the bastion.
     Bastion { command: String, change: bool },

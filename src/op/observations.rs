@@ -1,7 +1,8 @@
-//! The one way in which plans, probes, guards and waits ask: they read answers here, and make no look themselves.
+//! The cache of query results that plans, probes, guards and waits read instead of doing I/O.
 //!
-//! What has not been seen yet is noted, and reads as an error. The caller makes the noted looks in parallel and asks again, until nothing is
-//! missing. So ask for everything before the first `?`: a look that is noted later costs another round.
+//! Reading a result that is not cached returns an error and records the query as missing. The caller executes the
+//! missing queries in parallel and evaluates again, until none is missing. Read everything before the first `?`,
+//! because each query that is discovered later costs another round.
 
 use std::cell::{Cell, RefCell};
 use std::sync::LazyLock;
@@ -17,34 +18,33 @@ use crate::etcd_files::leased::Leased;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::host::service::ServiceSeen;
 
-/// An answer, or why there is none.
+/// A borrowed response or error.
 pub type Answered<'a, T> = Result<&'a T, &'a CallError>;
 
 static NOT_SEEN_YET: LazyLock<CallError> =
     LazyLock::new(|| CallError::new(Fault::Missing, "read the answer", THIS_MACHINE, "not seen yet"));
 
-/// The looks that were made, each with its result.
+/// The executed queries and their results.
 #[derive(Debug, Default)]
 pub struct Observations {
     seen: Vec<(Look, Observation)>,
     missing: RefCell<Vec<Look>>,
-    /// Counts the questions that had no answer, also repeated ones.
+    /// The number of cache misses, including repeated ones.
     misses: Cell<usize>,
 }
 
-/// For those who ask.
+/// Methods for reading results.
 impl Observations {
-    /// The answer to any look.
+    /// Returns the result of a query. If it has not run yet, records it as missing and returns an error.
     pub fn read<T: Answer>(&self, look: &Look) -> Answered<'_, T> {
         self.outcome(look).unwrap_or(Err(&NOT_SEEN_YET))
     }
 
-    /// The answer of a host.
     pub fn ask<Q: Query>(&self, host: &str, query: Q) -> Answered<'_, Q::Answer> {
         self.read(&Look::on_host(host, query))
     }
 
-    /// The answers of several hosts to one query, each with its host.
+    /// Returns each host's result for the same query.
     pub fn ask_each<'h, Q: Query + Clone, H: AsRef<str> + ?Sized + 'h>(
         &self,
         hosts: impl IntoIterator<Item = &'h H>,
@@ -76,22 +76,22 @@ impl Observations {
         self.read(&Look::Http(request))
     }
 
-    /// The output of a command on this machine that changes nothing. `patient`: it reads large files.
+    /// The output of a read-only command on this machine. Set `long_running` if it reads large files.
     pub fn bastion(&self, command: String, patient: bool) -> Answered<'_, RunOutput> {
         self.read(&Look::Bastion { command, patient })
     }
 
-    /// All backups of the library.
+    /// All backups in the store.
     pub fn library(&self) -> Answered<'_, Shelf> {
         self.read(&Look::Library(LibraryOp::List))
     }
 
-    /// One backup; `None`: the library has none of this name.
+    /// The named backup, or `None` if it does not exist.
     pub fn backup(&self, name: &str) -> Result<Option<&StoredBackup>, &CallError> {
         self.stored(LibraryOp::Find { name: name.to_owned() })
     }
 
-    /// The same, after its file was compared with its digest.
+    /// Like [`Self::backup`], but also verifies the file's digest.
     pub fn checked_backup(&self, name: &str) -> Result<Option<&StoredBackup>, &CallError> {
         self.stored(LibraryOp::Check { name: name.to_owned() })
     }
@@ -105,12 +105,12 @@ impl Observations {
         self.read::<Option<Box<StoredBackup>>>(&Look::Library(op)).map(Option::as_deref)
     }
 
-    /// One of etcd's programs; `None`: this machine lacks it.
+    /// The named etcd binary, or `None` if this machine lacks it.
     pub fn tool(&self, name: &str) -> Result<Option<&LocalTool>, &CallError> {
         self.read::<Option<LocalTool>>(&Look::tool(name)).map(Option::as_ref)
     }
 
-    /// As `read`, but `None` if the look has not been made yet.
+    /// Like [`Self::read`], but returns `None` if the query has not run yet.
     pub fn outcome<T: Answer>(&self, look: &Look) -> Option<Answered<'_, T>> {
         let found = self.find(look);
         if found.is_none() {
@@ -123,7 +123,7 @@ impl Observations {
         found.map(Observation::read)
     }
 
-    /// The answer to a look that others have asked for. It is not noted as missing.
+    /// Returns a cached response, without recording the query as missing.
     pub fn peek<T: Answer>(&self, look: &Look) -> Option<&T> {
         T::of(self.find(look)?)
     }
@@ -133,27 +133,27 @@ impl Observations {
     }
 }
 
-/// For those who make the looks.
+/// Methods for the code that executes the queries.
 impl Observations {
-    /// The looks that `read` asks for while nothing is seen.
+    /// The queries that `read` requests from an empty cache.
     pub fn wanted<T>(read: impl FnOnce(&Self) -> T) -> Vec<Look> {
         let nothing = Self::default();
         read(&nothing);
         nothing.take_missing()
     }
 
-    /// The result of `read`, if all that it has asked for was seen.
+    /// Calls `read`, and returns its result only if there was no cache miss.
     pub fn decide<T>(&self, read: impl FnOnce(&Self) -> T) -> Option<T> {
         let before = self.misses.get();
         Some(read(self)).filter(|_| self.misses.get() == before)
     }
 
-    /// The looks that were asked for in vain since the last call.
+    /// Returns and clears the list of missing queries.
     pub fn take_missing(&self) -> Vec<Look> {
         self.missing.take()
     }
 
-    /// Adds an observation, which replaces an earlier one of the same look.
+    /// Adds an observation, replacing any earlier result of the same query.
     pub fn add(&mut self, look: Look, observation: Observation) {
         self.seen.retain(|(made, _)| *made != look);
         self.seen.push((look, observation));

@@ -1,4 +1,4 @@
-//! Closes a run that is abandoned: in its journal, and on its hosts.
+//! Abandons a run by closing its journal and clearing its markers.
 
 use futures_util::future::join_all;
 
@@ -36,7 +36,7 @@ pub(crate) async fn record(
     Ok(())
 }
 
-/// Clears the run's markers on all hosts. `from`: the flag that `runs abandon` needs to try it again.
+/// Clears the run's markers on all hosts. `from` is the `--from` flag, if any, for the retry hint.
 pub(crate) async fn clear_markers(
     cluster: &ClusterConfig,
     run: &RunId,

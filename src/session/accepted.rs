@@ -43,7 +43,7 @@ fn read(cluster: &ClusterConfig) -> Option<LastKnown> {
     LastKnown::parse(&shared_store(cluster)?.unless_hung(READ_TIMEOUT, Library::accepted_state).ok()??)
 }
 
-/// Passes the record on, if the backup store is shared.
+/// Publishes the record to other accounts, if the backup store is shared.
 pub(crate) fn share(context: &Context, cluster: &ClusterConfig, record: &LastKnown) {
     let Some(store) = shared_store(cluster) else { return };
     let text = serde_json::to_vec_pretty(record).unwrap_or_default();

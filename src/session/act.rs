@@ -1,4 +1,5 @@
-//! What all commands that change something have in common: look, plan, show, ask, run. Each provides only a runbook's name and its parameters.
+//! The flow shared by all commands that make changes: query, plan, show, confirm and run. Each command supplies only a
+//! runbook name and parameters.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -45,13 +46,13 @@ use crate::ui::prompt::Prompt;
 /// The largest width of a short plan, however wide the terminal is.
 const WIDEST: usize = 120;
 
-/// Those of these parameters that have a value. For nulls and empty lists the runbook has its defaults.
+/// Drops nulls and empty lists, so that the runbook's defaults apply.
 pub(crate) fn given<'n>(all: impl IntoIterator<Item = (&'n str, Value)>) -> Parameters {
     let is_given = |value: &Value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty());
     all.into_iter().filter(|(_, value)| is_given(value)).map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-/// Plans a runbook, asks for consent, and runs it.
+/// Plans a runbook, asks for confirmation, and runs it.
 pub async fn act(
     context: &Context,
     options: &ActOptions,
@@ -63,7 +64,7 @@ pub async fn act(
     Ok(Exit::Done)
 }
 
-/// The same for a known cluster. Returns the plan that was carried out, or only shown or saved if the options say so.
+/// Like [`plan_and_run`], with an existing connection. Returns the plan, even if it was only shown or saved.
 pub(crate) async fn act_on(
     context: &Context,
     options: &ActOptions,
@@ -73,7 +74,7 @@ pub(crate) async fn act_on(
 ) -> Result<Box<Plan>, Failure> {
     context.ui.status(Some("Checking the cluster and planning"));
     let plan = make_plan(context, options, settings, transport, what).await?;
-    // With `--yes`, the lock itself refuses at once.
+    // With `--yes` there is no prompt, so acquiring the lock fails soon enough.
     let is_asked = options.only_shows() || !options.yes && !options.is_confirmed;
     let lock =
         if is_asked { marked_runs::check_lock(context, &plan, options.takes_over, transport).await } else { Ok(()) };
@@ -124,12 +125,12 @@ async fn find_takeover(
     if options.takes_over { Box::pin(Takeover::find(context, plan, transport)).await } else { Ok(Takeover::default()) }
 }
 
-/// Asks the questions of a plan that is run later, in another form.
+/// Asks for confirmation of a plan without running it.
 pub(crate) async fn confirm(context: &Context, yes: bool, plan: &Plan) -> Result<(), Failure> {
     obtain_consent(context, Answer::of(yes), plan, &State::default()).await.map(drop)
 }
 
-/// Where the answers to a plan's questions come from.
+/// How a plan is confirmed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Answer {
     Prompt,
@@ -313,8 +314,8 @@ pub(crate) fn take_commands(plan: &mut Plan, settings: &Settings) -> Result<(), 
     })
 }
 
-/// Shows on stderr the plan that is about to be confirmed, or with `yes` carried out: in short, or with `-v` in full. Of a resumed run `done` has
-/// the paths of steps that are done already, and `now` the cluster as it was just seen.
+/// Prints a plan to stderr before it is confirmed or run. `-v` selects the full form. For a resumed run, `done` lists
+/// the completed steps and `now` is the current cluster state.
 pub(crate) fn show_before_consent(context: &Context, plan: &Plan, (done, now): (&[String], Option<&Model>), yes: bool) {
     let ui = &context.ui;
     if yes && ui.manner.quiet {
@@ -338,10 +339,9 @@ fn full_plan(context: &Context, plan: &Plan, done: &[String]) -> String {
     context.ui.with_cluster_flags(&plan_view::render(plan, &view))
 }
 
-/// Begins a run: [`begin`], or of a kept plan [`crate::run::begin::begin_kept`].
+/// The function that starts a run: [`begin`], or its counterpart for a saved plan.
 type Begin = for<'a> fn(&'a Consent<'a>, RunContext<'a>) -> LocalBoxFuture<'a, Ending>;
 
-/// Asks, then runs.
 pub(crate) async fn carry_out(
     context: &Context,
     answer: Answer,
@@ -354,7 +354,7 @@ pub(crate) async fn carry_out(
     secrets::load_for_plan(context, plan, false).await?;
     let consent = obtain_consent(context, answer, plan, &State::default()).await?;
     let store = context.runs();
-    // A kept plan that was refused may be tried again, with a new record.
+    // A saved plan that was refused can be retried with a fresh journal.
     let refused = store.load(&plan.run).ok().filter(|earlier| earlier.state.ended == Some(RunOutcome::Refused));
     let (known, record) = refused.map_or((0, None), |earlier| (earlier.bytes, Some("")));
     let journal = store.open(&plan.run, known, record).map_err(|error| Failure::of(Exit::Refused, &error))?;
@@ -378,13 +378,14 @@ fn check_store(plan: &Plan) -> Result<(), Failure> {
     store.check_access().map_err(|denied| Failure::refused(denied.why).cause("nothing was changed").hint(denied.hint))
 }
 
-/// Shows a run here, and to other sessions. `earlier`: events of a resumed run, not shown again.
+/// Creates the renderer that shows a run in this terminal and to other processes. `earlier` holds a resumed run's past
+/// events, which are not shown again.
 pub(crate) fn renderer(context: &Context, earlier: &[Event], run: &RunId) -> Box<dyn Renderer> {
     let folder = context.runs().folder_of(run);
     Box::new(Present::new(live::renderer(&context.ui, earlier), &folder))
 }
 
-/// Asks for consent to the remaining steps.
+/// Asks the operator to confirm the remaining steps.
 pub(crate) async fn obtain_consent<'p>(
     context: &Context,
     answer: Answer,

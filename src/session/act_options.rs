@@ -34,7 +34,7 @@ pub struct ActOptions {
     /// The operator has confirmed an earlier plan of the same command, which announced this one.
     #[arg(skip)]
     pub is_confirmed: bool,
-    /// The data on which an earlier confirmation or an automatic choice is based. The plan must not give up more.
+    /// The data loss that an earlier confirmation or an automatic choice assumed. The plan must not lose more.
     #[arg(skip)]
     pub agreed_loss: Option<LossLimit>,
     /// A preview of this plan has been shown.
@@ -57,7 +57,7 @@ impl ActOptions {
         Self { is_confirmed: true, ..self.clone() }
     }
 
-    /// The plan is shown or saved, not carried out.
+    /// Whether the plan is only shown or saved.
     pub fn only_shows(&self) -> bool {
         self.plan || self.manual || self.plan_out.is_some()
     }

@@ -1,4 +1,4 @@
-//! A run's record on this machine, and the copies of it on hosts: decides which one is used.
+//! Chooses between a run's local journal and its copies on the hosts.
 
 use super::{Context, Exit, Failure, adopt, folders};
 use crate::base::id::RunId;
@@ -12,23 +12,22 @@ use crate::op::look::HOST_LOOK_BOUND;
 use crate::op::{self};
 use crate::transport::{Transport, ask_host};
 
-/// A run that can be resumed here. Nothing is written before the operator agrees.
+/// A run that can be resumed here. Nothing is written until the operator confirms.
 pub(crate) struct AdoptedRun {
     pub(crate) stored: Stored,
-    /// A host's copy, if that becomes the record on this machine.
+    /// The host's copy that will replace the local journal, if any.
     copy: Option<String>,
-    /// The length of the present record on this machine.
+    /// The length of the local journal in bytes when it was read.
     known: u64,
 }
 
 impl AdoptedRun {
-    /// A run of this bastion.
     pub(crate) fn own(stored: Stored) -> Self {
         Self { known: stored.bytes, stored, copy: None }
     }
 
-    /// Makes the record this machine's own and locks it for this process. Fails if it has grown since it was read: the operator may have taken
-    /// minutes to answer.
+    /// Stores the journal locally and locks it. Fails if the local journal has grown since it was read, which can
+    /// happen during a prompt.
     pub(crate) fn open(&self) -> Result<FileJournal, Failure> {
         Store::new(folders::runs())
             .open(&self.stored.id, self.known, self.copy.as_deref())
@@ -36,7 +35,7 @@ impl AdoptedRun {
     }
 }
 
-/// A run of another bastion must be named in full: only its own bastion can complete the name.
+/// A run from another bastion needs its full ID, because only that bastion can resolve abbreviations.
 pub(crate) fn parse_full_name(name: &str) -> Result<RunId, Failure> {
     name.parse().map_err(|_| {
         Failure::usage(format!("`{name}` is not a full run ID"))
@@ -44,8 +43,8 @@ pub(crate) fn parse_full_name(name: &str) -> Result<RunId, Failure> {
     })
 }
 
-/// The record that a host has of a run, or a longer one of the same history: another host's, or this bastion's own. `None`: neither this
-/// bastion nor any host that answers has one, so that it was cut off before its first change.
+/// Loads a run's journal from `host`, or a longer version of it from another host or this machine. Returns `None` if no
+/// journal is found, which means that the run was interrupted before its first change.
 pub(crate) async fn find_run(
     context: &Context,
     (run, host): (&RunId, &str),
@@ -60,14 +59,15 @@ pub(crate) async fn find_run(
         refuse_if_running(&stored)?;
     }
     let wrong = |error| Failure::of(Exit::Refused, &error);
-    // The named host must answer. If it has no record, because it was out of reach when the run began, that of another host is used.
+    // The named host must respond. It has no journal if it was unreachable when the run began, so fall back to other
+    // hosts.
     let named = read_copy(host, run, transport).await?;
     let mut found = read_copies(cluster, run, Some(host), transport).await;
     if let Some(named) = named {
         found.insert(0, (host.to_owned(), named));
     }
     let Some((host, _)) = found.first() else {
-        // Its markers are set before the hosts have its record.
+        // A run sets its markers before it copies its journal to the hosts.
         return match local {
             Some(_) => Ok(Some(AdoptedRun::own(store.load(run).map_err(wrong)?))),
             None => Ok(None),
@@ -90,8 +90,8 @@ pub(crate) async fn find_run(
     }
 }
 
-/// Restricts a host's copy, which an administrator of that host may have written: its texts are made again by this program, all its hosts must
-/// be in the inventory, and only the inventory's own commands can run on this machine.
+/// Sanitizes a journal from a host, whose administrator could have edited it. Descriptions are regenerated, all hosts
+/// must be in the inventory, and only the inventory's commands can run on this machine.
 fn restrict_to_inventory(mut stored: Stored, own: &ClusterConfig) -> Result<Stored, Failure> {
     let run = &stored.id;
     stored.plan.cluster.clients.clone_from(&own.clients);
@@ -115,7 +115,7 @@ fn restrict_to_inventory(mut stored: Stored, own: &ClusterConfig) -> Result<Stor
     Ok(stored)
 }
 
-/// Refuses if a host's copy continues after this record's end, or differs from it: another process continues the run, or has done so.
+/// Fails if a host's journal is ahead of ours or has diverged, which means that another process resumed the run.
 pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &dyn Transport) -> Result<(), Failure> {
     let stored = &run.stored;
     let own = match &run.copy {
@@ -143,7 +143,8 @@ pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &
     Ok(())
 }
 
-/// The run's record from its hosts, if another bastion has brought it to its end. Refuses if one has only carried it on.
+/// Returns the hosts' record if another bastion has finished or abandoned the run. Fails if another bastion has resumed
+/// it without finishing.
 pub(crate) async fn ended_elsewhere(run: &AdoptedRun, transport: &dyn Transport) -> Result<Option<Stored>, Failure> {
     let Err(refused) = refuse_if_continued_elsewhere(run, transport).await else {
         return Ok(None);
@@ -174,7 +175,7 @@ fn diverged(run: &RunId, host: &str, common: usize) -> Failure {
     ))
 }
 
-/// Refuses if a process on this machine is still carrying out the run.
+/// Fails if a process on this machine is still executing the run.
 pub(crate) fn refuse_if_running(stored: &Stored) -> Result<(), Failure> {
     let Some(by) = &stored.state.operator else {
         return Ok(());
@@ -187,7 +188,7 @@ pub(crate) fn refuse_if_running(stored: &Stored) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The run's copy on each reachable host, except one.
+/// Reads the run's journal from all reachable hosts other than `except`.
 pub(super) async fn read_copies(
     cluster: &ClusterConfig,
     run: &RunId,

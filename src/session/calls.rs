@@ -5,13 +5,12 @@ use crate::etcd_files::Shelf;
 use crate::op::{Call, CallError, HostOp, LibraryAnswer, LibraryOp, Reply, To, Unwatched, Watch};
 use crate::transport::Transport;
 
-/// An operation on a host that ends with this process.
+/// Builds a host call that is not detached, so it stops when this process exits.
 pub(crate) fn on_host(host: &str, op: impl Into<HostOp>, timeout: Span) -> Call {
     let to = To::Host { host: host.to_owned(), op: op.into(), tag: None };
     Call { to, timeout }
 }
 
-/// All backups of the library.
 pub(crate) async fn shelf(transport: &dyn Transport, timeout: Span) -> Result<Shelf, CallError> {
     match library(transport, LibraryOp::List, timeout).await? {
         LibraryAnswer::Shelf(found) => Ok(found),
@@ -19,7 +18,6 @@ pub(crate) async fn shelf(transport: &dyn Transport, timeout: Span) -> Result<Sh
     }
 }
 
-/// Carries out an operation of the backup library.
 pub(crate) async fn library(
     transport: &dyn Transport,
     op: LibraryOp,
@@ -28,7 +26,6 @@ pub(crate) async fn library(
     watched_library(transport, op, timeout, &Unwatched).await
 }
 
-/// The same with progress reports.
 pub(crate) async fn watched_library(
     transport: &dyn Transport,
     op: LibraryOp,

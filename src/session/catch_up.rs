@@ -14,7 +14,7 @@ use crate::observe::{Depth, Evidence, observe_with_evidence};
 use crate::procedures::recovery::assess::Footprint;
 use crate::transport::Transport;
 
-/// The result of [`record`].
+/// The result of [`refresh_state`].
 pub(super) struct CaughtUp {
     is_changed: bool,
     evidence: Evidence,
@@ -22,7 +22,7 @@ pub(super) struct CaughtUp {
     pub(super) placement: Placement,
 }
 
-/// Takes in the runs of other accounts, and compares the members if that is cheap.
+/// Applies other accounts' runs to the last known state, and compares the members' hashes if that is cheap.
 pub(super) async fn record(
     context: &Context,
     settings: &Settings,

@@ -1,4 +1,4 @@
-//! Lets the operator choose what a command needs and was not given. Never asks with `--plan` or `--yes`, nor without a terminal.
+//! Prompts for missing arguments. Never prompts with `--plan` or `--yes`, or without a terminal.
 
 use super::act::catalogue;
 use super::act_options::ActOptions;
@@ -16,12 +16,12 @@ pub(crate) fn declined() -> Failure {
     Failure::new(Exit::Declined, "declined; nothing was changed")
 }
 
-/// No member gives the member list.
 pub(crate) fn unlisted() -> Failure {
     Failure::refused("cannot list the members; nothing was changed").hint("etcdops health")
 }
 
-/// Asks for one of these (name, description), and returns its index. `missing`: the error without a terminal.
+/// Prompts for one of the `(name, description)` choices, and returns its index. Fails with `missing` if prompting is
+/// not possible.
 pub(crate) async fn one(
     context: &Context,
     options: &ActOptions,
@@ -39,12 +39,12 @@ pub(crate) async fn one(
     }
 }
 
-/// The members as they answer now.
 pub(crate) async fn members(settings: &Settings, transport: &dyn Transport) -> Observed {
     observe(&settings.cluster, transport, settings.cluster.call_timeout, Depth::Brief).await
 }
 
-/// Asks for one of the wanted members, the unhealthy ones first. The only one is taken without a question.
+/// Prompts for a member that matches `wanted`, listing unhealthy members first. A single match is selected without a
+/// prompt.
 pub(crate) async fn member(
     context: &Context,
     options: &ActOptions,
@@ -97,7 +97,7 @@ pub(crate) async fn hosts(context: &Context, options: &ActOptions, verb: &str) -
     Ok(if place == names.len() { names } else { vec![shown[place].0.clone()] })
 }
 
-/// The named runbook, or one of all.
+/// Returns `given`, or prompts for a runbook.
 pub(crate) async fn runbook(context: &Context, options: &ActOptions, given: Option<&str>) -> Result<String, Failure> {
     if let Some(given) = given {
         return Ok(given.to_owned());
@@ -113,7 +113,7 @@ pub(crate) async fn runbook(context: &Context, options: &ActOptions, given: Opti
     Ok(shown[place].0.clone())
 }
 
-/// ID, name and state of each member; the unhealthy ones first, of which the first is proposed.
+/// The ID, name and state of each member. Unhealthy members come first, so that one of them is the default.
 fn rows(observed: &Observed, wanted: impl Fn(&MemberSeen) -> bool) -> Vec<(Id, (String, String))> {
     let mut members: Vec<&MemberSeen> =
         observed.members.iter().filter(|seen| seen.member.is_some() && wanted(seen)).collect();
@@ -124,7 +124,7 @@ fn rows(observed: &Observed, wanted: impl Fn(&MemberSeen) -> bool) -> Vec<(Id, (
         .collect()
 }
 
-/// Its host, otherwise its name; its ID if that is ambiguous.
+/// The member's host or name, or its ID if that would be ambiguous.
 fn word(observed: &Observed, seen: &MemberSeen) -> Option<String> {
     let member = seen.member.as_ref()?;
     let word = seen.host.as_ref().unwrap_or(&member.name);

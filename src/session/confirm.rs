@@ -1,4 +1,4 @@
-//! The question of a command that has no plan to agree to.
+//! Confirmation prompts for commands that have no plan.
 
 use super::{Context, Exit, Failure};
 use crate::engine::run::consent::{Ask, NoConsent, OperatorAnswer, Question, QuestionKind};
@@ -16,7 +16,8 @@ pub(crate) async fn confirm_yes_no(
     confirm(context, &Question { text, detail, kind }, yes, undone).await
 }
 
-/// Asks, unless `yes` was given. `undone`: the message after a refusal, such as "nothing was changed".
+/// Prompts unless `yes` is set. If the operator declines, the error includes `abort_note`, such as "nothing was
+/// changed".
 pub(crate) async fn confirm(context: &Context, question: &Question, yes: bool, undone: &str) -> Result<(), Failure> {
     if yes {
         return Ok(());

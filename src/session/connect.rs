@@ -1,4 +1,4 @@
-//! Makes the transport of a command: certificates, credentials, hosts.
+//! Builds a command's transport from its certificates, credentials and hosts.
 
 use std::time::Instant;
 
@@ -11,7 +11,7 @@ use crate::connect::RealTransport;
 use crate::transport::tls::TlsError;
 use crate::ui::prompt::Prompt;
 
-/// The passwords of etcd and of sudo, as far as they are needed.
+/// The etcd and sudo passwords, if needed.
 pub(crate) struct Secrets {
     pub(crate) credentials: Option<Credentials>,
     pub(crate) sudo_password: Option<Secret<String>>,
@@ -33,11 +33,12 @@ impl Context {
         Ok((settings, transport))
     }
 
-    /// The same for a command that only reads, and the time that it has left: finding the endpoints is part of its limit.
+    /// Like `load_and_connect`, but also returns what remains of a read-only command's timeout after endpoint
+    /// discovery.
     pub(crate) async fn connected_to_look(&self) -> Result<(Settings, RealTransport, Span), Failure> {
         let started = Instant::now();
         let settings = self.settings().await?;
-        // Before passwords are asked for: the members must not lose the time that it takes to type them.
+        // Measure before prompting, so that typing a password does not count toward the timeout.
         let left = Span(settings.look_timeout().0.saturating_sub(started.elapsed()));
         let transport = self.connect(&settings).await?;
         Ok((settings, transport, left))
@@ -91,7 +92,7 @@ impl Context {
         })
     }
 
-    /// The same question is asked only once.
+    /// Prompts for a secret, and caches it for later prompts with the same question.
     pub(super) async fn ask_secret(&self, question: &str) -> Option<Secret<String>> {
         let source = SecretSource::Asked(question.to_owned());
         if let Some(typed) = known(&source) {

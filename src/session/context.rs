@@ -1,4 +1,4 @@
-//! The common inputs of all commands. Values, not behaviour.
+//! The inputs shared by all commands.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What hosts know of a run beyond the record on this machine: another bastion has continued it, or its leftovers are gone.
+//! Refreshes a local run record from the hosts. Another bastion may have resumed the run, or its leftovers may be gone.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::step::Undone;
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};
 
-/// The longest that a list waits for hosts.
+/// How long listing runs waits for the hosts.
 const BRIEF: Span = Span::seconds(2);
 
 /// Connections to the clusters of the listed runs.
@@ -51,7 +51,7 @@ impl Connections {
         Self(ways)
     }
 
-    /// The row of a run, from its record and from what its hosts answer within `BRIEF`.
+    /// Builds a run's row from its record and any host responses that arrive within `HOST_TIMEOUT`.
     pub(crate) async fn row(&self, stored: &Stored) -> RunRow {
         let row = runs_view::row(stored);
         let Some(Some((cluster, transport))) = self.0.get(&stored.plan.cluster.name).filter(|_| is_open(&row)) else {
@@ -66,7 +66,7 @@ impl Connections {
     }
 }
 
-/// The run as its hosts know it: another bastion may have continued it. Waits for hosts no longer than a list does.
+/// Returns the hosts' record if another bastion has continued the run, or else `stored`. Waits at most `HOST_TIMEOUT`.
 pub(crate) async fn latest(context: &Context, stored: Stored) -> Stored {
     let connections = Connections::of(context, std::iter::once(&stored)).await;
     let Some((_, transport)) = connections.0.into_values().flatten().next() else {
@@ -77,7 +77,7 @@ pub(crate) async fn latest(context: &Context, stored: Stored) -> Stored {
     later.unwrap_or(stored)
 }
 
-/// What the run has left behind and is still there.
+/// Describes the run's leftovers that still exist.
 async fn remaining_leftovers(stored: &Stored, cluster: &ClusterConfig, transport: &dyn Transport) -> Vec<String> {
     let all = left::all(&stored.plan, &stored.state);
     let asked = all.iter().map(async |left| is_left(stored, left, cluster, transport).await.then(|| left.text()));

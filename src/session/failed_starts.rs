@@ -28,7 +28,7 @@ pub(crate) fn replace_advice(runs: &KnownRuns, now: Timestamp, health: &mut Heal
     }
 }
 
-/// The recent runs of a cluster, the newest first. `most`: the number of runs that are read.
+/// The cluster's recent runs, newest first. Reads at most `limit` records.
 pub(crate) fn recent_runs(context: &Context, cluster: &str, most: usize) -> impl Iterator<Item = Stored> {
     let store = context.runs();
     let runs = store.list().unwrap_or_default().into_iter().take(most);

@@ -1,4 +1,4 @@
-//! Why a command did not do what was asked, and the exit code that says whether the cluster was touched.
+//! Command errors, and the exit codes that tell whether the cluster was changed.
 
 use crate::base::machine::NeedsLinux;
 use crate::op::CallError;
@@ -19,13 +19,13 @@ pub enum Exit {
     Declined,
     /// Stopped after changes began; resumable.
     Stopped,
-    /// In doubt: look before acting.
+    /// The outcome of a change is unknown. Check the cluster before continuing.
     InDoubt,
     /// `converge --plan`: the cluster is not as the inventory declares it.
     Differs,
     Degraded,
     NoQuorum,
-    /// Nothing could be asked.
+    /// The cluster's state could not be determined.
     Unknown,
     /// A bug in etcdops.
     Bug,
@@ -52,13 +52,12 @@ impl Exit {
         }
     }
 
-    /// The more important one, if both happened.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         if other.weight() > self.weight() { other } else { self }
     }
 
-    /// 70 > 6 > 1 > 5 > 2, 3, 4 > what a look found.
+    /// Bugs rank highest, then unfinished changes, then refusals, then health results.
     const fn weight(self) -> u8 {
         match self {
             Self::Bug => 100,
@@ -89,13 +88,13 @@ pub enum NoCluster {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     pub exit: Exit,
-    /// The failed attempt with its host; or the refused request.
+    /// What failed and on which host, or which request was refused.
     pub what: String,
-    /// The answer and its meaning, outermost first; none repeats another.
+    /// The underlying causes, outermost first and without duplicates.
     pub causes: Vec<String>,
     /// The exact next command, or what to do.
     pub hint: Option<String>,
-    /// Printed as it is before the message: a mistake in a file with its line and a caret.
+    /// An annotated source excerpt, printed verbatim before the message.
     pub exhibit: Option<String>,
     /// Set if the command failed because it has no cluster to work on.
     pub no_cluster: Option<NoCluster>,
@@ -138,7 +137,7 @@ impl Failure {
         Self::new(Exit::Refused, what)
     }
 
-    /// Something that cannot be (70).
+    /// An internal error (70).
     pub fn bug(what: impl Into<String>) -> Self {
         Self::new(Exit::Bug, what)
     }

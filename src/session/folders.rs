@@ -1,4 +1,4 @@
-//! The folders for this user's files.
+//! The directories for this user's files.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ pub fn state() -> PathBuf {
     below(|user| user.state_dir().or_else(|| Some(user.data_dir())))
 }
 
-/// `$XDG_CACHE_HOME/etcdops`: what may be lost.
+/// `$XDG_CACHE_HOME/etcdops`: files that are safe to delete.
 pub fn cache() -> PathBuf {
     below(|user| Some(user.cache_dir()))
 }
@@ -25,7 +25,7 @@ pub fn rehearsals() -> PathBuf {
     state().join("rehearsals")
 }
 
-/// `$XDG_CONFIG_HOME/etcdops`: what the user writes.
+/// `$XDG_CONFIG_HOME/etcdops`: the user's inventory and runbooks.
 pub fn config() -> PathBuf {
     below(|user| Some(user.config_dir()))
 }
@@ -40,7 +40,7 @@ pub fn backups() -> PathBuf {
     state().join("backups")
 }
 
-/// The folder of runs.
+/// The journals of runs.
 pub fn runs() -> PathBuf {
     state().join("runs")
 }

@@ -24,19 +24,19 @@ use crate::transport::Transport;
 use crate::ui::can_ask;
 use crate::ui::prompt::Prompt;
 
-/// Short: the run has just found out that these hosts do not answer.
+/// The timeout is short because the run has just found these hosts unreachable.
 const BRIEF: Span = Span::seconds(2);
 
-/// What the inventory should say differently.
+/// The edits that bring the inventory up to date.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct InventoryChange {
     /// Client URLs that have left the cluster.
     gone: Vec<String>,
     /// Client URLs that have joined it.
     new: Vec<String>,
-    /// New voters that advertise no client URL that may be written.
+    /// New voters that are left out because they advertise no https:// client URL.
     without_tls: Vec<String>,
-    /// Hosts with another peer URL.
+    /// The hosts whose peer URL has changed, with the new URL.
     peers: Vec<(String, String)>,
     /// Hosts that are permanently lost.
     lost: Vec<String>,
@@ -216,7 +216,7 @@ fn by_hand(file: &str, write: bool, why: &str) -> Result<Option<NextStep>, Failu
     Ok(Some(NextStep { text, command: Some(members) }))
 }
 
-/// The hosts of the file that must stay known while one is still to be fenced: those hosts and the hosts of all members.
+/// The hosts to keep in the inventory while any host still needs fencing: the unfenced hosts and all members' hosts.
 fn kept_hosts(written: &ClusterConfig, planned: &ClusterConfig, after: &Model, unfenced: &[String]) -> Vec<Host> {
     let (waiting, others): (Vec<&Host>, Vec<&Host>) =
         written.hosts.iter().partition(|host| unfenced.contains(&host.name));
@@ -238,7 +238,7 @@ fn edited(text: &str, cluster: &str, change: &InventoryChange) -> Result<String,
     if change.kept.is_empty() { Ok(text) } else { edit::with_hosts(&text, cluster, &change.kept) }
 }
 
-/// Hosts that the operator declared dead, that carry no member, and that do not answer. Those that must still be fenced stay.
+/// The hosts that were declared dead, have no member and are unreachable, except those that still need fencing.
 async fn lost_hosts(plan: &Plan, after: &Model, unfenced: &[String], transport: &dyn Transport) -> Vec<String> {
     let idle = plan.dead.iter().filter(|host| after.on_host(host).is_none() && !unfenced.contains(host));
     let asked = idle.map(async |host| {
@@ -266,7 +266,7 @@ fn change(
     let all =
         |model: &Model| -> Vec<String> { model.members.iter().flat_map(|member| urls(cluster, member)).collect() };
     let (was, is) = (all(before), all(after));
-    // A learner serves no clients: it comes in when it votes.
+    // A learner serves no clients, so it is added only after its promotion.
     let voted: Vec<String> = before.voters().flat_map(|member| urls(cluster, member)).collect();
     let (mut new, mut without_tls) = (Vec::new(), Vec::new());
     let is_among = |member: &ModelMember, known: &[String]| urls(cluster, member).iter().any(|url| known.contains(url));

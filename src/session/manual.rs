@@ -13,10 +13,11 @@ use crate::procedures::health::next_start::ask as ask_for_units;
 use crate::step::Risk;
 use crate::transport::Transport;
 
-/// The units of hosts as they were seen.
+/// The service state by host name.
 pub(crate) type Units = BTreeMap<String, ServiceSeen>;
 
-/// The units with overridden settings: the commands to type depend on their places.
+/// Inspects the services whose settings the plan overrides. The manual commands depend on where those settings are
+/// defined.
 pub(super) async fn units(plan: &Plan, transport: &dyn Transport) -> Units {
     let calls = plan.steps.iter().flat_map(|step| &step.calls);
     let calls = calls.filter(|call| call.action.name == "service.override");
@@ -36,7 +37,7 @@ pub(crate) fn manual(plan: &Plan, step: &PlannedStep, call: &PlannedCall, units:
         return vec![line];
     }
     if typed.is_empty() && action.risk() > Risk::Look {
-        // The command depends on the result of an earlier step or a look.
+        // The command depends on the result of an earlier step or query.
         return vec![format!("# {}", plan.in_names(&action.describe(&site)))];
     }
     let lines = typed.iter();
@@ -46,8 +47,7 @@ pub(crate) fn manual(plan: &Plan, step: &PlannedStep, call: &PlannedCall, units:
         .collect()
 }
 
-/// The command that moves the leadership. It names the present leader, which may be another member by then: etcd refuses the request to a
-/// member that does not lead.
+/// The command that transfers leadership away from a member. etcd rejects it if that member is no longer the leader.
 fn leader_move(plan: &Plan, call: &PlannedCall) -> Option<String> {
     let away = call.action.with.get("away_from").filter(|_| call.action.name == "leader.move")?;
     let model = &plan.baseline.model;

@@ -1,4 +1,4 @@
-//! Runs whose markers are on hosts. While one of them is unfinished every change is refused, so it comes before all other cures.
+//! Runs that have a marker on a host. An unfinished one blocks all changes, so it is reported before other problems.
 
 use super::shared_runs::{self, OwnRuns};
 use super::{Context, Failure, takeover};
@@ -18,7 +18,7 @@ use crate::procedures::health::problems::and_list;
 use crate::procedures::health::verdict::Health;
 use crate::transport::Transport;
 
-/// Those of `changes` that are not made from a runbook's header.
+/// The locking commands that are not generated from a runbook header.
 const CHANGES: &[&str] = &[
     "add-member",
     "alarms disarm",
@@ -40,13 +40,13 @@ const CHANGES: &[&str] = &[
     "upgrade",
 ];
 
-/// Commands that are refused while another run has the hosts. A test compares them with the command line.
+/// The commands that are refused while another run locks the hosts. A test checks this list against the CLI.
 pub(crate) fn changes() -> impl Iterator<Item = &'static str> {
     let plain = COMMANDS.iter().map(|command| &command.header).filter(|header| !header.only_looks);
     CHANGES.iter().copied().chain(plain.map(|header| header.name.as_str()))
 }
 
-/// Whether the hint names one of these commands.
+/// Whether the hint suggests a command that needs the lock.
 fn is_blocked(hint: &Hint) -> bool {
     hint.commands().any(|command| changes().any(|name| name == command.name()))
 }
@@ -89,7 +89,7 @@ pub(crate) async fn find(
     found
 }
 
-/// Refuses a plan that could not lock the hosts now, so that the operator is not asked in vain.
+/// Fails before the confirmation prompt if another run locks the hosts.
 pub(super) async fn check_lock(
     context: &Context,
     plan: &Plan,
@@ -134,10 +134,10 @@ impl MarkedRun {
     }
 }
 
-/// Names unfinished runs before every other cure, and replaces advice that they would block.
+/// Lists unfinished runs before all other problems, and replaces the hints that they would block.
 pub(crate) fn put_first(health: &mut Health, evidence: &Evidence, runs: &[MarkedRun]) {
     let is_over = |marked: &&MarkedRun| marked.other.progress.blocks_nothing();
-    // The next run takes such a marker away.
+    // The next run removes stale markers.
     health.add(runs.iter().filter(is_over).map(|marked| marked.problem(Severity::Notice)).collect());
     let unfinished = |marked: &&MarkedRun| matches!(marked.other.progress, RunProgress::Unfinished(_));
     if let Some(first) = runs.iter().find(|marked| !is_over(marked)) {
@@ -174,7 +174,7 @@ fn is_missing(evidence: &Evidence, host: &str) -> bool {
         && matches!(evidence.services.get(host), Some(Err(error)) if error.is_unreachable())
 }
 
-/// Refuses what cannot begin before such a run has ended. `takes_over`: a failed recovery is no obstacle.
+/// Fails if an unfinished run locks the cluster. With `takes_over`, failed recoveries are ignored.
 pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun], takes_over: bool) -> Result<(), Failure> {
     let is_ignored = |marked: &MarkedRun| marked.other.is_over_here() || takes_over && marked.is_failed_recovery;
     let Some(MarkedRun { marker, other, .. }) = runs.iter().find(|marked| !is_ignored(marked)) else {

@@ -1,4 +1,5 @@
-//! Hosts that lead to the etcd of another one. A plan refuses them; commands without a new plan find them here.
+//! Detects inventory hosts that point to the wrong etcd. Planning has its own check, so this is for commands that make
+//! no new plan.
 
 use super::act_options::ActOptions;
 use super::manual::Units;
@@ -16,7 +17,7 @@ use crate::host::service::{Absence, ServiceSeen};
 use crate::procedures::health::next_start::ask as ask_for_units;
 use crate::transport::Transport;
 
-/// Those of these hosts, as far as they answer.
+/// Inspects `hosts` and returns the misplaced ones. Unreachable hosts are skipped.
 pub(crate) async fn find(
     settings: &Settings,
     hosts: &[Host],
@@ -26,13 +27,13 @@ pub(crate) async fn find(
     among(settings, hosts, observed, &units(settings, hosts, transport).await)
 }
 
-/// The units of these hosts, as far as they answer.
+/// Returns the service state of each reachable host.
 pub(crate) async fn units(settings: &Settings, hosts: &[Host], transport: &dyn Transport) -> Units {
     let asked: Vec<&Host> = hosts.iter().collect();
     ask_for_units(&asked, transport, settings.look_timeout().0).await.into_iter().collect()
 }
 
-/// Those of these hosts that lead to the etcd of another one, by their units.
+/// Like [`find_misplaced`], with services that were already inspected.
 pub(crate) fn among(settings: &Settings, hosts: &[Host], observed: &Observed, units: &Units) -> Vec<Misplaced> {
     let before = Remembered::default();
     let homes = Homes::new(&settings.cluster, observed, &before);
@@ -46,7 +47,7 @@ pub(crate) fn failure(cluster: &str, found: &Misplaced) -> Failure {
         .hint(found.advice(cluster))
 }
 
-/// Refuses to take a cluster that responds only on spare hosts for the one in the inventory.
+/// Fails if the cluster responds only on spare hosts, and so may not be the one in the inventory.
 pub(crate) fn refuse_other_cluster(
     settings: &Settings,
     options: &ActOptions,
@@ -70,7 +71,7 @@ pub(crate) fn refuse_other_cluster(
         )))
 }
 
-/// A host on which etcdops does not know what runs etcd.
+/// A host whose etcd service could not be identified.
 pub(crate) struct UnknownService {
     pub(crate) host: String,
     why: String,
@@ -89,8 +90,8 @@ impl UnknownService {
     }
 }
 
-/// Checks the hosts of a command that reads from their services. A host that leads to the etcd of another one only gets a warning.
-/// `are_named`: the operator has asked for exactly these hosts.
+/// Finds the hosts whose etcd service cannot be identified. A host that points to another host's etcd only causes a
+/// warning. `are_named` means that the operator selected these hosts explicitly.
 pub(crate) async fn unknown_services(
     context: &Context,
     settings: &Settings,

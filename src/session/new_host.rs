@@ -57,7 +57,7 @@ pub(crate) async fn offer(
     Ok(true)
 }
 
-/// The URL with another host.
+/// Returns `None` if `host` is not a valid host name or the URL is malformed.
 fn on_host(url: &str, host: &str) -> Option<String> {
     let (scheme, port) = (url.split_once("://")?.0, url.trim_end_matches('/').rsplit_once(':')?.1);
     let is_name = host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) && !host.starts_with('-');

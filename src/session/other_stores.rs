@@ -85,7 +85,8 @@ async fn list_backups(cluster: &ClusterConfig) -> (Shelf, Vec<String>) {
     (all, errors)
 }
 
-/// The newest backup that is newer than all that the selected inventory knows. Warns about what cannot be searched.
+/// Finds the newest backup in another store, if it is newer than all of the selected inventory's backups. Warns about
+/// stores that cannot be searched.
 async fn find_hidden(context: &Context, settings: &Settings) -> Option<(OtherStore, StoredBackup)> {
     let cluster = &settings.cluster;
     let warn = |why: &str| context.ui.warn(&format!("newer backups may exist elsewhere: {why}"));

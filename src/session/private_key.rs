@@ -1,4 +1,4 @@
-//! The private key for encrypted backups: tried before a plan is made, and asked for if the configured one does not fit.
+//! Tests the private key for encrypted backups before planning, and prompts for another if it does not work.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -23,7 +23,8 @@ use crate::ui::prompt::Prompt;
 const TRIES: usize = 3;
 
 impl Context {
-    /// Looks for the key that decrypts this backup. Without a terminal it does nothing: the plan is refused then, and says what is missing.
+    /// Prompts for a key if the backup cannot be decrypted. Does nothing without a terminal, because planning then
+    /// reports the missing key.
     pub(crate) async fn ensure_key(
         &self,
         settings: &Settings,
@@ -43,7 +44,7 @@ impl Context {
         self.find_key(settings, &format!("backup {}", kept.manifest.name), &missing).await
     }
 
-    /// The same for every backup that the rest of a plan sends to hosts.
+    /// Calls `ensure_key` for every backup that the remaining steps upload or restore keys from.
     pub(crate) async fn ensure_keys_for_plan(
         &self,
         settings: &Settings,
@@ -63,7 +64,7 @@ impl Context {
         Ok(())
     }
 
-    /// Looks for the key that will decrypt backups that are still to be taken, for commands that restore one in the end.
+    /// Ensures that future backups can be decrypted, for commands that take a backup and then restore it.
     pub(crate) async fn ensure_key_for_new_backups(&self, settings: &Settings) -> Result<(), Failure> {
         let encryption = &settings.cluster.backups.encrypt;
         if encryption.to.is_empty() {
@@ -88,7 +89,7 @@ impl Context {
         self.find_key(settings, "the backup that will be restored", &missing).await
     }
 
-    /// `missing`: why the backup cannot be decrypted, if it cannot.
+    /// Prompts for key files until `decrypt_error` returns `None`.
     async fn find_key(
         &self,
         settings: &Settings,
@@ -104,7 +105,7 @@ impl Context {
             }
         };
         let passphrase: Arc<AskPassphrase> = Arc::new(passphrase);
-        // The configured one may lack only its passphrase.
+        // Try the configured key first. It may only need its passphrase.
         let mut file = settings.cluster.backups.encrypt.identity.clone();
         for _ in 0..TRIES {
             if !can_ask() {

@@ -1,4 +1,4 @@
-//! Refusals before there is a plan, in the words of the command line.
+//! Turns planning refusals and invalid flags into command errors.
 
 use super::act_options::ActOptions;
 use super::{Exit, Failure};
@@ -68,7 +68,7 @@ fn causes_only(refusals: &[Refusal]) -> Vec<&Refusal> {
     refusals[..=outage].iter().filter(|one| !is_quorum_guard(one)).collect()
 }
 
-/// What cannot be done. Only the titles of built-in runbooks are known to start with a verb.
+/// The phrase that follows "cannot". Only built-in runbooks are known to have titles that start with a verb.
 fn goal(runbook: &str, title: &str) -> String {
     let mut letters = title.chars();
     match letters.next().filter(|_| is_built_in(runbook)) {

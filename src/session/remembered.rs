@@ -69,7 +69,6 @@ pub(crate) fn catch_up(context: &Context, settings: &Settings, seen: &LookResult
     record.inspect(|record| write(context, record)).is_some()
 }
 
-/// Saves the record, unless it says the same as the previous one.
 pub(crate) fn save(context: &Context, before: Option<&LastKnown>, record: &LastKnown) {
     if before.is_some_and(|before| record.says_the_same(before)) {
         return;

@@ -12,13 +12,12 @@ use crate::procedures::keys::command::{for_key, source_flags, with_arguments};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::step::Named;
 
-/// The step that writes, if this plan has one.
 pub(crate) fn write_action(plan: &Plan) -> Option<&Named> {
     let mut actions = plan.steps.iter().flat_map(|step| &step.calls).map(|call| &call.action);
     actions.find(|action| action.name == "keys.restore")
 }
 
-/// The error of a finished run whose keys were skipped or deleted again. The list of the run is removed.
+/// Deletes a finished run's list of differences. Returns an error if keys were skipped, or deleted again by Kubernetes.
 pub(super) fn skipped_keys(plan: &Plan) -> Option<Failure> {
     let action = write_action(plan)?;
     let library = Library::of(&plan.cluster)?;
@@ -32,7 +31,7 @@ pub(super) fn skipped_keys(plan: &Plan) -> Option<Failure> {
         _ => source_flags(backup, revision),
     };
     let again = command(plan, change, &source);
-    // An owner is not part of the change, so it is restored as it was before it.
+    // The undone change does not include the owners, so restore them from the revision before it.
     let source = change.map_or(source, |change| source_flags(backup, Some(change.saturating_sub(1))));
     let (failure, mut hints) = if restored.deleted_again.count > 0 {
         deleted_again(&restored, &source, &again)

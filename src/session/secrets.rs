@@ -14,7 +14,8 @@ use crate::engine::plan::types::Plan;
 use crate::engine::runbook::types::{ParameterType, Runbook};
 use crate::step::Named;
 
-/// The parameters, with an absolute path for every file of a secret. Loads the secrets that can be read: facts may need them.
+/// Returns the parameters with all secret file paths made absolute. Also loads the available secrets, because facts may
+/// need them.
 pub(super) async fn load_for_runbook(
     context: &Context,
     runbook: &Runbook,
@@ -50,8 +51,8 @@ pub(super) async fn load_for_runbook(
     Ok(parameters)
 }
 
-/// Reads or asks for everything that the steps of a plan need. `foreign`: the plan comes from a host, which must not choose what is read here:
-/// everything is asked for.
+/// Reads or prompts for the secrets that a plan needs. A plan from a host is untrusted and must not choose which local
+/// files or variables are read, so all its secrets are prompted for.
 pub(crate) async fn load_for_plan(context: &Context, plan: &Plan, foreign: bool) -> Result<(), Failure> {
     let calls = plan.steps.iter().flat_map(|step| &step.calls);
     let parts = calls.flat_map(|call| {
@@ -103,7 +104,7 @@ fn unknown_secret(source: &SecretSource, foreign: bool) -> Failure {
     }
 }
 
-/// `None`: it has to be asked for.
+/// Returns `None` if a prompt is needed.
 fn read(source: &SecretSource) -> Result<Option<Secret<String>>, Failure> {
     match source {
         SecretSource::Asked(_) => Ok(None),
@@ -121,7 +122,7 @@ fn read(source: &SecretSource) -> Result<Option<Secret<String>>, Failure> {
     }
 }
 
-/// A run may be resumed in another folder.
+/// Expands `~` and makes the path absolute, because a run may be resumed from another directory.
 fn absolute(path: &Path) -> Result<PathBuf, Failure> {
     let home = path.strip_prefix("~").ok().zip(std::env::home_dir());
     let path = home.map_or_else(|| path.to_owned(), |(rest, home)| home.join(rest));

@@ -1,5 +1,5 @@
-//! The settings of every command: flags win over `ETCDOPS_*`, these over `ETCDCTL_*`, these over the inventory, that over the defaults. The
-//! cluster is chosen first.
+//! Resolves a command's settings. The cluster is selected first. Values then come from flags, `ETCDOPS_*`, `ETCDCTL_*`,
+//! the inventory and the defaults, in that order of precedence.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -112,7 +112,7 @@ impl GlobalOptions {
         ClusterFlags { all: [config, cluster, credentials].concat(), access, subcommands: self.subcommands.clone() }
     }
 
-    /// The same as words: those of the inventory, of the cluster, and of its credentials.
+    /// The given flags as arguments, in three groups: inventory, cluster and credentials.
     pub fn words(&self) -> [Vec<String>; 3] {
         let path = |path: &PathBuf| path.to_string_lossy().into_owned();
         let endpoints = (!self.endpoints.is_empty()).then(|| self.endpoints.join(","));
@@ -156,13 +156,13 @@ pub use choose::{Loaded, load};
 pub use credentials::PasswordSource;
 pub use surroundings::{Environment, Surroundings};
 
-/// One cluster with everything that flags, environment, inventory and DNS say about it.
+/// The settings of one cluster, merged from flags, the environment, the inventory and DNS.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub cluster: ClusterConfig,
     /// The source of each value of the cluster.
     pub origins: Origins,
-    /// The inventory with the cluster; none: it comes from flags or variables.
+    /// The path of the inventory, or `None` if the cluster does not come from one.
     pub file: Option<String>,
     /// The hosts come from an inventory or from this control-plane node. Otherwise they are guessed from endpoints.
     pub knows_hosts: bool,
@@ -188,7 +188,7 @@ impl Settings {
     }
 }
 
-/// What the command line and the environment say about a cluster and the connection to it.
+/// The flags and environment variables that can override the inventory.
 struct Inputs<'a> {
     flags: &'a GlobalOptions,
     variables: &'a Environment,
@@ -199,7 +199,7 @@ pub async fn resolve(global: &GlobalOptions, surroundings: &Surroundings) -> Res
     resolve_in(global, surroundings, &load(global, surroundings)?).await
 }
 
-/// The same with an inventory that was read before.
+/// Like [`resolve`], with an inventory that is already loaded.
 pub(crate) async fn resolve_in(
     global: &GlobalOptions,
     surroundings: &Surroundings,
@@ -289,8 +289,8 @@ impl Context {
         Ok(settings)
     }
 
-    /// The settings for a run's cluster, from its plan: the cluster that the run names, unless the flags name another connection to it. The
-    /// connection (ssh, sudo, certificate and password files) and the place for backups come from this machine's present inventory.
+    /// The settings for the cluster in a run's plan, unless flags select another connection to it. SSH, sudo,
+    /// credentials and the backup store come from this machine's current inventory.
     pub async fn settings_of(&self, cluster: &ClusterConfig) -> Result<Settings, Failure> {
         let surroundings = self.surroundings();
         let loaded = load(&self.global, &surroundings)?;
@@ -322,7 +322,8 @@ impl Context {
     }
 }
 
-/// The cluster of a plan, with the connections of this machine's inventory: it may have been corrected since, or the plan was made elsewhere.
+/// Applies the local inventory's connection settings to a plan's cluster. The inventory may have been corrected since,
+/// or the plan may come from another machine.
 fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterConfig {
     let mut cluster = planned.clone();
     if planned.name != own.name {
@@ -336,7 +337,7 @@ fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterCon
     if cluster.endpoints.is_empty() {
         cluster.endpoints.clone_from(&own.endpoints);
     }
-    // Commands that need a missing one report it.
+    // A missing inventory command is reported later, if it is needed.
     let _gone = cluster.take_commands(own);
     cluster.tls = own.tls.clone();
     cluster.auth = own.auth.clone();

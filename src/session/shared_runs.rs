@@ -25,7 +25,8 @@ use crate::transport::{Transport, ask_host};
 /// The time limit of each host.
 const LIMIT: Span = Span::seconds(4);
 
-/// A run is recorded on all hosts that it could reach. After the first answer, the others get at least this long.
+/// After the first host responds, the others get at least this long. One response usually suffices, because a run is
+/// recorded on all reachable hosts.
 const AFTER_FIRST: Duration = Duration::from_millis(300);
 
 /// The runs in this account's records, of all clusters.
@@ -112,14 +113,15 @@ fn connect(context: &Context, settings: &Settings) -> Option<RealTransport> {
     Some(RealTransport::of_cluster(&settings.cluster, None, None).ok()?.or_simulated(context.simulation.clone()))
 }
 
-/// The run of another account with this ID, prefix or ending.
+/// Finds another account's run by its ID, or by a prefix or suffix of the ID.
 pub(crate) fn named<'r>(runs: &'r KnownRuns, name: &str) -> Option<&'r KnownRun> {
     let others = runs.all().iter().filter(|run| run.from.is_some());
     let ids: Vec<RunId> = others.map(|run| run.summary.run.clone()).collect();
     runs.find(id::resolve(name, &ids).ok()?)
 }
 
-/// The ID and a host of a run that this account may take over without `--from`.
+/// Fails if the run may still be active. Otherwise returns its ID and a host with its journal, so that `--from` is not
+/// needed.
 pub(crate) fn to_take_over(run: &KnownRun) -> Result<(String, Option<String>), Failure> {
     let other = OtherRun::summarized(&run.summary, run.from.clone());
     if !matches!(other.progress, RunProgress::Elsewhere | RunProgress::UnderWay) {
@@ -138,7 +140,8 @@ pub(crate) async fn copy_to_hosts(plan: &Plan, op: op::AppendJournal, skipped: &
     let _best_effort = join_all(copies).await;
 }
 
-/// Records a run on the hosts that has locked none of them, if it has confirmed that a host is gone.
+/// Copies the journal to the hosts if the run confirmed that a host is gone. Runs that lock hosts have already copied
+/// it.
 pub(super) async fn share_settled_hosts(context: &Context, plan: &Plan, transport: &dyn Transport) {
     let store = context.runs();
     if plan.locks_hosts() || !plan.parameters.contains_key("member") {

@@ -1,5 +1,5 @@
-//! Ctrl-C during a run: once, stop after this call; twice, stop now. A closed terminal counts as once. Ctrl-C ends commands that repeat a
-//! query.
+//! Signal handling. During a run, the first Ctrl-C or a hangup stops after the current call, and a second Ctrl-C stops
+//! immediately. Polling commands exit on the first signal.
 
 use std::sync::{Arc, OnceLock};
 
@@ -8,7 +8,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::engine::run::interrupt::Interrupt;
 use crate::ui::Ui;
 
-/// Resolves when an endless command is to end: Ctrl-C, a termination signal, a closed terminal.
+/// Resolves on SIGINT, SIGTERM or SIGHUP.
 pub(crate) async fn stop() {
     let wait = |kind: SignalKind| async move {
         match signal(kind) {

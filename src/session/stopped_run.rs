@@ -1,5 +1,5 @@
-//! A run that stopped in the middle and holds nothing. It blocks no other run, so no host has its marker, and only its
-//! summary shows that it can be resumed.
+//! Reports runs that stopped midway with no active holds. They leave no marker, so only their summary shows that they
+//! can be resumed.
 
 use super::marked_runs::MarkedRun;
 use crate::engine::run::other::{OtherRun, RunProgress};
@@ -7,13 +7,14 @@ use crate::findings::problem::{Code, Problem, notice};
 use crate::observe::known_runs::KnownRuns;
 use crate::procedures::health::notes::Note;
 
-/// The newest such run. `marked`: the runs that are reported because of their markers.
+/// Reports the newest stopped run, unless it is already in `marked`.
 pub(crate) fn problem(runs: &KnownRuns, marked: &[MarkedRun]) -> Option<Problem> {
     let (other, text) = newest(runs, true)?;
     (!marked.iter().any(|marked| *marked.run() == other.run)).then(|| notice(Code::RunUnfinished, text, other.hint()))
 }
 
-/// The same for a run that only fills the backup store. Other accounts cannot know it, so it is no problem of the cluster.
+/// Reports a stopped run that only writes to the backup store. Other accounts cannot see it, so it is a note rather
+/// than a cluster problem.
 pub(crate) fn note(runs: &KnownRuns) -> Option<Note> {
     newest(runs, false).map(|(other, text)| Note { text, hint: other.hint() })
 }

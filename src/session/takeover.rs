@@ -127,7 +127,7 @@ impl Takeover {
     }
 }
 
-/// The runs that have tried in vain to bring members back since the last success, the newest first.
+/// The unsuccessful attempts to start or recover members since the last success, newest first.
 pub(crate) struct Attempts(Vec<Stored>);
 
 impl Attempts {

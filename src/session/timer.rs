@@ -1,4 +1,5 @@
-//! `--install-timer TIME` and `--remove-timer` of `backup` and `rehearse`: this machine's systemd runs them at an interval.
+//! Implements `--install-timer` and `--remove-timer`, which schedule `backup` and `rehearse` with systemd on this
+//! machine.
 
 mod unattended;
 mod units;
@@ -20,7 +21,7 @@ use units::Job;
 use work::{UnitFile, Work};
 
 const BOUND: Duration = Duration::from_secs(60);
-/// The folder that exists if systemd runs this machine.
+/// This directory exists only if the machine was booted with systemd.
 const BOOTED: &str = "/run/systemd/system";
 const FOLDER: &str = "/etc/systemd/system";
 /// The variables with etcdops' own paths.
@@ -45,7 +46,7 @@ const AWS_VARIABLES: [&str; 11] = [
 const PROXY_VARIABLES: [&str; 8] =
     ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy", "NO_PROXY", "no_proxy"];
 
-/// What a timer can do. Each cluster has one for each.
+/// The command that a timer runs. A cluster can have one timer per task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimerTask {
     Backup,
@@ -68,7 +69,7 @@ impl TimerTask {
     }
 }
 
-/// `words`: the command and its flags.
+/// Installs a timer that runs `args`, a subcommand with its flags, at the interval `every`.
 pub async fn install(
     context: &Context,
     task: TimerTask,
@@ -162,7 +163,7 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
     Ok(Exit::Done)
 }
 
-/// An absolute path, as a unit can contain it.
+/// Converts a path for use in a unit file.
 pub(crate) fn absolute(path: &Path) -> Result<String, Failure> {
     let whole = std::path::absolute(path)
         .map_err(|error| Failure::usage(format!("cannot find {}", path.display())).cause(error.to_string()))?;
@@ -172,7 +173,7 @@ pub(crate) fn absolute(path: &Path) -> Result<String, Failure> {
         .ok_or_else(|| Failure::usage(format!("{} is not UTF-8, and units of systemd must be", whole.display())))
 }
 
-/// The command that the timer runs: this command line's global flags, and `words`.
+/// Builds the timer's command from the current global flags and `args`.
 fn job(
     context: &Context,
     settings: &Settings,
@@ -186,7 +187,7 @@ fn job(
     let path = |given: Option<&Path>| given.map(absolute).transpose().map(|path| path.map(PathBuf::from));
     let flags = GlobalOptions {
         config: path(settings.file.as_deref().map(Path::new))?,
-        // The library and the records are found by this name.
+        // The backup store and the records are keyed by this name.
         cluster: (settings.knows_hosts || global.cluster.is_some()).then(|| settings.cluster.name.clone()),
         cacert: path(global.cacert.as_deref())?,
         cert: path(global.cert.as_deref())?,
@@ -203,7 +204,7 @@ fn job(
     argv.extend(words);
     let surroundings = context.surroundings().environment;
     let mut kept = FOLDER_VARIABLES.to_vec();
-    // etcd's own programs are found there.
+    // These tasks search `PATH` for etcd binaries.
     if task == TimerTask::Rehearse || argv.iter().any(|word| word == "--boot") {
         kept.push("PATH");
     }
@@ -246,7 +247,7 @@ fn systemctl(of_user: bool, words: &[&str]) -> Vec<String> {
     [&["systemctl"], user, words].concat().into_iter().map(str::to_owned).collect()
 }
 
-/// Shows the changes and asks for consent. `false`: they were only to be shown.
+/// Shows the changes and asks for confirmation. Returns `false` for a dry run.
 async fn show_and_confirm(
     context: &Context,
     work: &Work,

@@ -8,7 +8,7 @@ fn cluster() -> ClusterConfig {
     cluster
 }
 
-/// These members of cluster `id`, at a revision that a read through the quorum gave.
+/// Cluster `id` with these members. A linearizable read returned `revision`.
 fn observed(id: u64, members: &[u64], revision: u64) -> Observed {
     let row = |number: &u64| MemberSeen {
         member: Some(member(*number)),
@@ -27,7 +27,7 @@ fn observed(id: u64, members: &[u64], revision: u64) -> Observed {
     }
 }
 
-/// The record after one more look, an hour later than the last.
+/// The record after another check, one hour after the previous one.
 fn after(before: Option<&LastKnown>, observed: &Observed, keys: u64, is_explained: bool) -> LastKnown {
     let cluster = cluster();
     let start = "2026-11-20T12:00:00Z".parse().unwrap();
@@ -49,7 +49,7 @@ fn data_that_is_gone_stays_missed_until_a_run_explains_it() {
     let missed = after(Some(&whole), &wiped, 0, false);
     assert_eq!(lost(&missed), [&Lost::Revision { to: 1 }]);
     assert_eq!(missed.findings[0].away, ["etcd-1"]);
-    // It runs, but takes no part in the cluster, because the log of the others is shorter.
+    // etcd runs but cannot join, because the other members' log is shorter.
     let mut mute = wiped.clone();
     mute.members[0].standing = Standing::Unhealthy;
     mute.members[0].revision = None;
@@ -72,7 +72,8 @@ fn equal_counters_do_not_close_a_loss() {
     assert_eq!(lost(&same_revision), [&Lost::Revision { to: 1 }]);
 }
 
-/// A member whose disk was not mounted founds the cluster again. Until the others answer, its member list is that of its settings.
+/// A member whose disk was not mounted bootstraps the cluster again. Until its peers respond, it reports the member
+/// list from its configuration.
 #[test]
 fn a_member_that_lost_its_data_does_not_erase_what_is_known() {
     let whole = after(None, &observed(7, &[1, 2, 3], 101), 100, false);
@@ -106,7 +107,7 @@ fn fewer_members_are_missed_until_they_are_back_also_under_new_ids() {
         seen.member.as_mut().unwrap().id.0 += 10;
     }
     assert_eq!(after(Some(&alone), &again, 100, false).findings, []);
-    // One that moves to another host is replaced, not lost.
+    // Moving a member to another host is not a loss.
     assert_eq!(after(Some(&whole), &observed(7, &[1, 2, 4], 110), 100, false).findings, []);
 }
 

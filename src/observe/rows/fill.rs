@@ -1,4 +1,4 @@
-//! Fills a row with the answers of one endpoint.
+//! Builds a member row from the responses of one endpoint.
 
 use std::collections::BTreeSet;
 
@@ -82,7 +82,7 @@ fn fill_status(row: &mut MemberSeen, status: &StatusAnswer, took_ms: f64) {
     }
 }
 
-/// The cause for a mute member whose certificate has expired, as its peer port shows: the other members refuse it too.
+/// Detects a member that is stalled because its peers reject its expired certificate.
 fn refused_by_others(endpoint: &EndpointAnswers) -> Option<Cause> {
     let error = endpoint.peer_version.as_ref()?.as_ref().err()?;
     let expired = error.symptom == Some(Symptom::CertificateExpired);
@@ -93,7 +93,8 @@ fn refused_by_others(endpoint: &EndpointAnswers) -> Option<Cause> {
     })
 }
 
-/// A status comes from memory and proves little: a member that answers no read through the quorum is unhealthy.
+/// Marks the member as unhealthy if a linearizable read timed out. A status response alone proves little, because it
+/// comes from memory.
 fn check_read(row: &mut MemberSeen, endpoint: &EndpointAnswers) {
     let Some(Err(error)) = &endpoint.read else { return };
     if row.standing == Standing::Healthy && matches!(error.fault, Fault::Timeout | Fault::Silent) {
@@ -103,14 +104,13 @@ fn check_read(row: &mut MemberSeen, endpoint: &EndpointAnswers) {
     }
 }
 
-/// etcd answers, but refuses the credentials: its health comes from requests that need none.
+/// If etcd rejects the credentials, derives the member's health from unauthenticated requests.
 fn fill_without_login(row: &mut MemberSeen, endpoint: &EndpointAnswers) {
     row.cause = endpoint.status_error().map(crate::op::CallError::cause);
     row.version = version_over_http(endpoint);
     row.standing = if endpoint.proves_quorum() { Standing::Healthy } else { Standing::Unhealthy };
 }
 
-/// Each kind of alarm once.
 pub(super) fn kinds<'a>(alarms: impl Iterator<Item = &'a Alarm>) -> Vec<String> {
     let kinds: BTreeSet<&String> = alarms.map(|alarm| &alarm.kind).collect();
     kinds.into_iter().cloned().collect()

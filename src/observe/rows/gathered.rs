@@ -1,4 +1,4 @@
-//! Turns everything that was collected into evidence.
+//! Builds `Evidence` from the responses of a survey.
 
 use super::{Reports, belongs, is_mute, is_not_ready, leader};
 use crate::cluster::host::ClusterConfig;
@@ -12,7 +12,7 @@ use crate::op::{EtcdAnswer, Fault, HttpAnswer};
 
 pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
     let Answers { endpoints, services, logs } = answers;
-    // The status from a proxy is that of any member behind it, and its keys may be those of one namespace.
+    // Exclude proxies. A proxy reports the status of an arbitrary member, and may expose only one namespace.
     let (proxies, endpoints): (Vec<_>, Vec<_>) = endpoints.into_iter().partition(EndpointAnswers::is_proxy);
     let proxies = proxies.into_iter().map(|proxy| Proxy { serves: proxy.proves_quorum(), url: proxy.url });
     let mut views = views(&endpoints).into_iter();
@@ -28,7 +28,8 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
     });
     let separate = separate::find(cluster, &endpoints, cluster_id, &members);
     if separate.values().any(|found| found.twin) {
-        // Twins have the same IDs and other names: those of the endpoints that count are taken.
+        // Separate clusters with the same IDs can have different member names, so use the list from this cluster's
+        // endpoints.
         let mut own = (0..endpoints.len()).filter(|place| !separate.contains_key(place));
         let list = own.find_map(|place| endpoints[place].member_list());
         members = list.map_or(members, <[_]>::to_vec);
@@ -142,7 +143,7 @@ impl Reports<'_> {
         ours.find_map(|(_, endpoint)| Some(endpoint.leased?.permanent(endpoint.keys?.keys)))
     }
 
-    /// The newest revision that a read through the quorum gave.
+    /// The highest revision returned by a linearizable read.
     fn read_revision(&self) -> Option<u64> {
         let of_ours = self.endpoints.iter().enumerate().filter(|(place, _)| !self.separate.contains_key(place));
         let read = of_ours.filter_map(|(_, endpoint)| match &endpoint.read {

@@ -4,7 +4,7 @@ use crate::observe::answers::Answers;
 use crate::observe::sample::assert_contains;
 use crate::op::{CallError, EtcdAnswer};
 
-/// A member that reports its status and follows a leader, with this answer to a read.
+/// The health and cause of a member that has a leader and returns `read` for a linearizable read.
 fn standing(read: Option<Result<EtcdAnswer, CallError>>) -> (Standing, Option<String>) {
     let status = StatusAnswer { leader: Some(Id(1)), ..StatusAnswer::default() };
     let endpoint = EndpointAnswers {
@@ -27,7 +27,7 @@ fn a_member_that_answers_no_read_through_the_quorum_is_not_healthy() {
             Some("etcd reports its status, but linearizable reads fail (no answer within 2 s)")
         );
     }
-    // A learner refuses reads, and a user may lack the permission for any: neither is a fault.
+    // These are not faults. A learner refuses reads, and a user may lack read permission.
     for read in [Some(failed(Fault::Refused)), Some(failed(Fault::Auth)), Some(Ok(EtcdAnswer::ReadDenied)), None] {
         assert_eq!(standing(read), (Standing::Healthy, None));
     }
@@ -50,7 +50,7 @@ fn a_member_that_waits_because_its_certificate_has_expired_says_so() {
     assert!(cause(failed(Fault::Tls, "it wants a client certificate")).ends_with("the peer port responds"));
 }
 
-/// A member that answers here, and lists members 1 to 3 with names that cannot be resolved here.
+/// An endpoint that lists members 1 to 3 with URLs that match no inventory host.
 fn answering(url: &str, member_id: u64) -> EndpointAnswers {
     let member = |number: u64| Member {
         id: Id(number),
@@ -72,7 +72,8 @@ fn answering(url: &str, member_id: u64) -> EndpointAnswers {
     }
 }
 
-/// The rows of members 1 to 3 with so many hosts `node-N`, at whose endpoints these members answer.
+/// The rows of members 1 to 3 in an inventory with `hosts` hosts. `responses` pairs a host number with the member that
+/// responds there.
 fn rows(answers: &[(u64, u64)], hosts: u64) -> Vec<MemberSeen> {
     let mut cluster = crate::cluster::inventory::ClusterEntry::empty("c").config;
     let url = |host: u64| format!("http://10.0.0.{host}:2379");
@@ -93,7 +94,7 @@ fn a_member_whose_urls_tell_no_host_is_on_the_one_at_whose_endpoint_it_answers()
     };
     let on = |host: u64| Some(format!("node-{host}"));
     assert_eq!(hosts(&[(1, 3), (2, 1)], 3), [on(2), None, on(1)]);
-    // Behind one endpoint there may be any of them.
+    // A single endpoint may be a load balancer.
     assert_eq!(hosts(&[(1, 3)], 1), [None, None, None]);
     assert_eq!(hosts(&[(1, 3), (2, 3), (3, 2)], 4), [None, on(3), None]);
 }

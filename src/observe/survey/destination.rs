@@ -1,4 +1,4 @@
-//! The destination of each question.
+//! Maps each survey query to its target and operation.
 
 use super::Survey;
 use crate::cluster::host::Host;
@@ -88,7 +88,8 @@ fn reachable(listener: &str, machine: &str) -> Option<String> {
     (!closed).then(|| url.as_str().trim_end_matches('/').to_owned())
 }
 
-/// The probable client URLs of one member, if all that it advertises are shared with other members, as those of a load balancer are.
+/// Guesses a member's direct client URLs from its peer URLs, if it advertises only shared URLs such as a load
+/// balancer's.
 pub(super) fn own_urls(member: &Member, all: &[Member]) -> Vec<String> {
     let others = all.iter().filter(|other| other.id != member.id);
     let others: Vec<&String> = others.flat_map(|other| &other.client_urls).collect();

@@ -1,4 +1,4 @@
-//! Decides which answers are still worth waiting for.
+//! Decides which responses a survey still has to wait for.
 
 use super::Survey;
 use crate::cluster::member::Id;
@@ -8,7 +8,7 @@ use crate::observe::{Depth, rows};
 use crate::op::Fault;
 
 impl Survey<'_> {
-    /// Whether the quorum is proved and only endpoints without any answer are outstanding.
+    /// Whether quorum is verified, and all pending queries are to endpoints that have not responded at all.
     pub(super) fn only_the_silent_remain(&self) -> bool {
         let is_silent =
             |place: &EndpointAnswers| place.status.is_none() && place.members.is_none() && place.read.is_none();
@@ -20,14 +20,14 @@ impl Survey<'_> {
         self.answers.endpoints.iter().any(EndpointAnswers::proves_quorum)
     }
 
-    /// Whether no outstanding answer is waited for any more.
+    /// Whether all pending queries can be skipped.
     pub(super) fn settled(&self) -> bool {
         let proved = self.quorum_proved();
         let mut outstanding = self.outstanding.iter();
         outstanding.all(|(endpoint, question)| self.is_needless(*endpoint, *question, proved))
     }
 
-    /// Whether the cluster that has answered has more members than there are hosts without one on which etcd may run: these could be a separate
+    /// Whether the known members outnumber the other hosts that may run etcd. Those hosts could form a separate
     /// cluster.
     fn outnumbers_others(&self) -> bool {
         let places = (0..self.answers.endpoints.len()).filter(|place| self.member(*place).is_none());
@@ -38,7 +38,7 @@ impl Survey<'_> {
         serving.count() < self.known.len()
     }
 
-    /// Whether the host of each member is known. If not, an answer may be the only clue to it.
+    /// Whether each member's host is known. If not, a pending response may be needed to identify it.
     fn hosts_are_known(&self) -> bool {
         let mut members = self.known.iter();
         members.all(|member| self.cluster.host_of_member(member).is_some())
@@ -59,14 +59,14 @@ impl Survey<'_> {
         })
     }
 
-    /// Whether the answer to a question is no longer waited for.
+    /// Whether the survey can finish without the response to this query.
     fn is_needless(&self, endpoint: usize, question: EndpointQuestion, proved: bool) -> bool {
         let place = &self.answers.endpoints[endpoint];
-        // Of a grpc-proxy only the read is used.
+        // For a grpc-proxy, only the read matters.
         if place.is_proxy() {
             return question != EndpointQuestion::Read;
         }
-        // The member has answered at another endpoint.
+        // The member has responded at another endpoint.
         let elsewhere = |has_answer: fn(&EndpointAnswers) -> bool| {
             let same =
                 |other: &EndpointAnswers, id: Id| other.status_ok().is_some_and(|status| status.member_id == id.0);
@@ -91,12 +91,12 @@ impl Survey<'_> {
             EndpointQuestion::Status => elsewhere(|_| true) || rows::is_mute(place) || rows::is_not_ready(place),
             EndpointQuestion::Members => {
                 let has_list = |other: &EndpointAnswers| other.member_list().is_some();
-                // The lists of healthy members are waited for: they answer soon, and all lists are compared.
+                // Wait for the lists of healthy members. They arrive quickly, and all lists are compared.
                 elsewhere(has_list) || place.status_error().is_some() && self.answers.endpoints.iter().any(has_list)
             }
             EndpointQuestion::Live | EndpointQuestion::Ready => rows::is_mute(place),
             EndpointQuestion::Quota => place.status_ok().is_none(),
-            // Newer versions have no old API.
+            // etcd 3.6 has removed the v2 API.
             EndpointQuestion::OldKeys => {
                 place.status_ok().and_then(|status| status.version) >= Some(Version::new(3, 6, 0))
             }

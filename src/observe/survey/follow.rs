@@ -1,4 +1,4 @@
-//! The queries that follow from an answer.
+//! The follow-up queries that each response triggers.
 
 use super::Survey;
 use super::destination::own_urls;
@@ -15,9 +15,9 @@ use crate::op::{CallError, Fault};
 
 /// Above this size in bytes, one member is asked for the quota, if its status does not report it.
 const ASK_QUOTA_ABOVE: u64 = 1 << 20;
-/// Above this size, every member is: a quota may be set on some hosts only.
+/// Above this size, every member's quota is queried, because quotas can differ between hosts.
 const ASK_EACH_QUOTA_ABOVE: u64 = 100 << 20;
-/// Up to this size, in bytes in use, every member counts its keys, which is fast; above, only the first one that answers.
+/// Up to this size in use, keys are counted on every member. Above it, only on the first member that responds.
 const COUNTED_EVERYWHERE: u64 = 64 << 20;
 
 impl Survey<'_> {
@@ -38,7 +38,7 @@ impl Survey<'_> {
                 }
                 self.ask(endpoint, EndpointQuestion::PeerVersion, self.bound);
                 self.ask(endpoint, EndpointQuestion::PeerMembers, self.bound);
-                // A login needs the quorum. Without one, etcd may not answer clients that must log in, but it answers this request.
+                // Authenticated requests may hang without quorum, but this one does not.
                 self.ask(endpoint, EndpointQuestion::Live, self.short_timeout());
             }
             Fault::Auth => {
@@ -52,7 +52,8 @@ impl Survey<'_> {
         self.ask_service(endpoint);
     }
 
-    /// A brief look asks for the quota only where a plan may depend on it: the database is full, or may reach etcd's default quota.
+    /// A brief survey queries the quota only if a plan may depend on it, that is, if the database is full or may reach
+    /// the default quota.
     fn ask_decisive_quota(&mut self, endpoint: usize) {
         let decides = |status: &StatusAnswer| {
             let is_full = status.errors.iter().flatten().any(|error| error.contains("NOSPACE"));
@@ -107,7 +108,7 @@ impl Survey<'_> {
         }
     }
 
-    /// Members elect a leader right after their start. One without a leader is asked again, if enough voters may run to elect one.
+    /// Retries the status query if enough voters may be running to elect a leader. They may have just started.
     fn await_leader(&mut self, endpoint: usize) {
         let dead = |place: &EndpointAnswers| {
             let failed = place.status_error().map(|error| error.fault);
@@ -140,7 +141,7 @@ impl Survey<'_> {
         }
     }
 
-    /// If the status needed a second attempt, the other questions that timed out get one too.
+    /// After a successful status query, retries the other queries that timed out.
     fn repeat_late_questions(&mut self, endpoint: usize) {
         let place = &self.answers.endpoints[endpoint];
         let read = place.read.as_ref().and_then(|read| read.as_ref().err());
@@ -154,8 +155,8 @@ impl Survey<'_> {
         }
     }
 
-    /// If no endpoint has answered, a brief look asks all of them once more, up to its time limit: this machine or its network may be slow,
-    /// and silent members would count as lost. Returns whether there is more to wait for.
+    /// Retries a brief survey once if every endpoint timed out. This machine or its network may be slow, and the
+    /// members would wrongly count as lost. Returns whether queries are pending.
     pub(super) fn repeat_if_all_are_silent(&mut self) -> bool {
         let silent = |place: &EndpointAnswers| place.status_error().is_some_and(is_timeout);
         if self.depth == Depth::Thorough || !self.answers.endpoints.iter().all(silent) {
@@ -176,13 +177,13 @@ impl Survey<'_> {
         !self.outstanding.is_empty()
     }
 
-    /// Asks for keys of the v2 API. The first endpoint is asked before its version is known: to wait for that would double the time.
+    /// Queries the v2 keys. The first endpoint is queried before its version is known, to save a round trip.
     pub(super) fn ask_old_keys(&mut self, endpoint: usize) {
         self.asks_old_keys = false;
         self.ask(endpoint, EndpointQuestion::OldKeys, self.short_timeout());
     }
 
-    /// Asks another endpoint if this one did not answer.
+    /// Tries another endpoint if the query failed.
     pub(super) fn after_old_keys(&mut self, endpoint: usize) {
         if !matches!(self.answers.endpoints[endpoint].old_keys, Some(Err(_))) {
             return;
@@ -194,8 +195,8 @@ impl Survey<'_> {
         }
     }
 
-    /// Asks the hosts of failed endpoints that may have no member, unless all members are healthy: then they are spare hosts. Returns whether
-    /// there is more to wait for.
+    /// Inspects the hosts of failed endpoints that may have no member. If all members are healthy, these hosts are
+    /// spares and are skipped. Returns whether queries are pending.
     pub(super) fn explain_strays(&mut self) -> bool {
         let strays = std::mem::take(&mut self.strays);
         let well = |member: &Member| {
@@ -211,7 +212,7 @@ impl Survey<'_> {
         !self.outstanding.is_empty() && !self.settled()
     }
 
-    /// Asks the endpoint's host for its unit, once.
+    /// Inspects the service on the endpoint's host once. This is postponed for a possible spare.
     pub(super) fn ask_service(&mut self, endpoint: usize) {
         let place = &self.answers.endpoints[endpoint];
         if !place.configured && place.expected.is_none() {
@@ -238,7 +239,7 @@ impl Survey<'_> {
         }
     }
 
-    /// Asks members that were not known before.
+    /// Adds and queries the endpoints of newly discovered members.
     pub(super) fn learn(&mut self, members: Vec<Member>) {
         let all: Vec<Member> = self.known.iter().chain(&members).cloned().collect();
         let policy = UrlPolicy::of(self.cluster);
@@ -302,7 +303,7 @@ pub(super) fn refused_writes(metrics: &str) -> bool {
     counters.any(|(method, rest)| matches!(method, "Put" | "Txn" | "LeaseGrant") && !rest.ends_with(" 0"))
 }
 
-/// The quota in bytes from the metrics. A negative one means none.
+/// Returns the quota in bytes, or `u64::MAX` if a negative value disables it.
 pub(super) fn quota(metrics: &str) -> Option<u64> {
     let bytes = metric(metrics, "etcd_server_quota_backend_bytes")?;
     if bytes < 0.0 {

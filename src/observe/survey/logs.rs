@@ -6,7 +6,7 @@ use crate::observe::answers::EndpointQuestion;
 use crate::op::{CallError, Reply, SearchLog, answer_in};
 
 impl Survey<'_> {
-    /// Asks each host that runs etcd, once.
+    /// Searches the log once on each host that runs etcd.
     pub(super) fn search_logs(&mut self) {
         if self.log_search().is_none() {
             return;

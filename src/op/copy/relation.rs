@@ -6,7 +6,7 @@
 use super::{CopySeen, MemberRole};
 use crate::etcd_files::summary::WriteDigest;
 
-/// The least amount by which a recovery raises the revision if it is given no number.
+/// The minimum revision bump of a recovery, unless the operator specifies one.
 pub const LEAST_BUMP: u64 = 1_000_000_000;
 
 /// How a data directory relates to the data that is kept.
@@ -71,7 +71,8 @@ impl CopySeen {
         self.cluster == other.cluster && other.member.is_some_and(|id| self.removed.contains(&id))
     }
 
-    /// Histories differ from their fork on. A single older difference is a damaged value.
+    /// Whether the histories have forked. A fork changes all later writes, so a single older mismatch is only a corrupt
+    /// value.
     fn contradicts(&self, other: &Self) -> bool {
         let common = self.recent_writes.iter().rev().filter_map(|own| Some(other.same_revision(own)? != own));
         let differs: Vec<bool> = common.collect();

@@ -13,7 +13,7 @@ use crate::cluster::runs::summary::RunSummary;
 pub struct AppendJournal {
     pub run: RunId,
     pub life: Option<Life>,
-    /// A change follows, so that the marker must still exist. The marker of another process always causes a refusal.
+    /// Fail if the marker is missing, because a change follows. Another process's marker is always an error.
     pub held: bool,
     pub from_seq: u64,
     /// Records without secrets.

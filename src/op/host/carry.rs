@@ -1,17 +1,18 @@
-//! Copies a file of another host through the bastion, which keeps nothing of it. The digest is checked before the file gets its name.
+//! Streams a file from another host through the bastion, without storing it there. The digest is verified before the
+//! file is renamed into place.
 
 use super::Op;
 use super::put_file;
 use super::script::Script;
 use crate::cluster::host::Host;
 
-/// The mode of files with the keys of a cluster.
+/// The file contains the cluster's data, so only its owner may read it.
 const PRIVATE: &str = "600";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Carry {
     pub from: String,
-    /// Its path there.
+    /// The path on the source host.
     pub file: String,
     pub path: String,
     pub sha256: String,

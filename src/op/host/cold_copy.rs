@@ -1,4 +1,4 @@
-//! Copies the data directory of a stopped member, with its log, into an archive on the host.
+//! Archives a stopped member's data directory and WAL on its host.
 
 use super::script::Script;
 use super::{HostPrompt, Op};
@@ -9,7 +9,7 @@ use crate::host::service::manager;
 #[derive(Clone, Debug, PartialEq)]
 pub struct ColdCopy {
     pub data_dir: String,
-    /// The log directory, if separate.
+    /// The WAL directory, if separate.
     pub wal_dir: Option<String>,
     pub to: String,
     /// The command for etcdctl, if the output of `etcdctl backup` is to be included for v2 data.

@@ -1,4 +1,4 @@
-//! A command on a host, and how it ended.
+//! A command to run on a host, and its output.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ impl Command {
         }
     }
 
-    /// The lines to type: those that ask for its secrets, then the command.
+    /// Shell lines that prompt for the secrets and then run the command.
     pub(super) fn by_hand(&self) -> Vec<String> {
         let Self::Secretly { secrets, .. } = self else { return vec![self.text()] };
         let asked = secrets.iter().map(|(name, source)| format!("read -rs {name}; export {name}  # {source}"));
@@ -53,7 +53,7 @@ pub struct RunOutput {
 }
 
 impl RunOutput {
-    /// How a command that failed has ended, with the last lines that it printed: the last one alone is often not the reason.
+    /// The exit status and the last lines of output. The very last line alone often does not show the cause.
     pub fn failure(&self) -> String {
         const LINES: usize = 20;
         let printed = self.stdout.lines().chain(self.stderr.lines());

@@ -1,5 +1,5 @@
-//! Deletes the content of a stopped and fenced member's data directory, but only if the archive on another host is complete, and equal byte
-//! for byte to a new one.
+//! Empties the data directory of a stopped and fenced member. Refuses unless its archive on another host is complete
+//! and identical to a fresh archive.
 
 use super::old_data::on_data;
 use super::script::Script;
@@ -10,11 +10,10 @@ use crate::cluster::host::Host;
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeleteData {
     pub data_dir: String,
-    /// The log directory, if separate.
+    /// The WAL directory, if separate.
     pub wal_dir: Option<String>,
-    /// The other host.
     pub kept_on: String,
-    /// The archive there, its SHA-256 (64 hex digits) and its size in bytes.
+    /// The archive, which must match `sha256` and `size`.
     pub kept: String,
     pub sha256: String,
     pub size: u64,

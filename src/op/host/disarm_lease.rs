@@ -1,4 +1,4 @@
-//! Removes the timer of a lease.
+//! Removes the revert timer of an override.
 
 use super::Op;
 use super::script::Script;

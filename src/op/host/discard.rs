@@ -1,4 +1,4 @@
-//! Removes a file from this run's own folder on the host, and nothing else.
+//! Removes a file. Only files in this run's directory on the host can be removed.
 
 use super::script::Script;
 use super::{HostPrompt, Op, Restore};

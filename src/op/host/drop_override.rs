@@ -1,4 +1,4 @@
-//! Takes an override away.
+//! Removes a temporary settings override.
 
 use super::script::Script;
 use super::{HostPrompt, Op};

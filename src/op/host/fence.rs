@@ -1,4 +1,4 @@
-//! Fences etcd with a drop-in and a marker file. A failing start proves the fence.
+//! Fences etcd with a drop-in and a marker file, and verifies that it no longer starts.
 
 use super::script::Script;
 use super::{HostPrompt, Op};

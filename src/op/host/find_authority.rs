@@ -15,12 +15,12 @@ impl Query for FindAuthority {
     type Answer = AuthoritySeen;
 }
 
-/// The key of an authority.
+/// The location of a CA's private key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuthorityKey {
-    /// A file of this machine, or `HOST:FILE`; `None`: on the host, next to the authorities that etcd trusts.
+    /// A local path or `HOST:FILE`. If `None`, the key is searched for next to the host's trusted CA files.
     pub key: Option<String>,
-    /// The authority's certificate as PEM, if the host does not trust it yet.
+    /// The CA certificate as PEM, if the host does not trust it yet.
     pub certificate: Option<String>,
 }
 
@@ -29,6 +29,6 @@ pub struct AuthorityKey {
 pub struct AuthoritySeen {
     /// Its certificate, as PEM.
     pub pem: String,
-    /// The place of its key: a file of this machine, or `HOST:FILE`.
+    /// The location of its key, as a local path or `HOST:FILE`.
     pub key: String,
 }

@@ -7,7 +7,8 @@ use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Freeze {
-    /// After this time a timer on the host reports the freeze, but never ends it: a fenced etcd could start.
+    /// After this time, a timer on the host reports the freeze. It never thaws the host, because a fenced etcd could
+    /// then start.
     pub at_most: Option<Span>,
 }
 

@@ -33,7 +33,7 @@ pub struct ControlPlaneSeen {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Readiness {
     Ready,
-    /// With the evidence.
+    /// Contains the reason.
     NotReady(String),
     /// Readiness cannot be determined on this host, for this reason.
     Unverified(&'static str),

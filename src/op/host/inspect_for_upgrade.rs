@@ -1,7 +1,7 @@
-//! Inspects the service, and also searches its log for requests that the next minor version refuses.
+//! Inspects the service, and searches the WAL for requests that the next minor version rejects.
 //!
-//! The search reads up to 128 MB. A run inspects a service many times while clients wait, so `InspectService` searches only for the sake of
-//! the next start.
+//! The search reads up to 128 MB. A run inspects a service many times while clients wait, so `InspectService` searches
+//! only if the next start depends on it.
 
 use super::{HostPrompt, InspectService, Op, Query};
 use crate::host::service::ServiceSeen;

@@ -1,4 +1,5 @@
-//! Inspects the unit, its settings, process and data directory, the proof that it is stopped, fence and overrides.
+//! Inspects the etcd service: its unit, settings, process, data directory, fence and overrides, and whether it is
+//! verifiably stopped.
 
 use super::{HostPrompt, Op, Query};
 use crate::host::service::{Intent, ServiceSeen};

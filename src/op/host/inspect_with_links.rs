@@ -38,7 +38,7 @@ impl Query for InspectWithLinks {
 }
 
 impl InspectWithLinks {
-    /// Adds the connection tests to the script of an inspection that has `left` until its timeout.
+    /// Adds the connection tests to an inspection script. `left` is the time until the inspection times out.
     pub fn extend(&self, mut inspect: Script, left: Duration) -> Script {
         if self.peer_urls.is_empty() {
             return inspect;

@@ -1,4 +1,4 @@
-//! Issues a certificate again, signed with the key of an authority. Nothing changes on the host.
+//! Reissues a certificate with a CA's key. Nothing changes on the host.
 
 use super::{AuthorityKey, AuthoritySeen, Op, Query};
 use crate::base::duration::Span;

@@ -1,4 +1,4 @@
-//! Copies files that a command is about to replace into the run's folder on the host.
+//! Backs up files to the run's directory on the host, before a command replaces them.
 
 use super::Op;
 use super::script::{FILE, Script};

@@ -1,4 +1,4 @@
-//! Reads what runs have left on the host: leases, fences, freezes, the marker and the summaries of runs.
+//! Reads what runs have left on the host: revert timers, fences, freezes, the marker and run summaries.
 
 use super::script::{COMMAND, Script};
 use super::{LeftoversSeen, Op, Query};
@@ -24,7 +24,7 @@ impl Leftovers {
         inspect.flag("with_leftovers", true).maybe("freeze_check", check_command(host))
     }
 
-    /// The answer inside the records of such an inspection.
+    /// Parses the response from the output of a script built by [`Self::extend`].
     pub fn within(records: &Frame) -> Result<LeftoversSeen, String> {
         let inner = [records.bytes("leftovers").unwrap_or_default(), b"\nend leftovers 0\n"].concat();
         let inner = Frame::parse(&inner, "leftovers").map_err(|error| error.to_string())?;

@@ -73,7 +73,7 @@ pub(super) fn seen(frame: &Frame) -> LogSeen {
         }
     }
     found.sort_by_key(|(at, _)| *at);
-    // If sources were cut off, the latest beginning of those counts.
+    // If any sources were truncated, the log is complete only from the latest of their start times.
     let (cut, from) = reach.into_iter().max().unwrap_or_default();
     LogSeen {
         lines: found.into_iter().map(|(_, line)| line).collect(),

@@ -5,9 +5,9 @@ use crate::base::duration::Span;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MakeCertificates {
-    /// The private key of the authority: a file of this machine, or `HOST:FILE`.
+    /// The CA's private key, as a local path or `HOST:FILE`.
     pub ca_key: String,
-    /// The authority, as PEM.
+    /// The CA certificate, as PEM.
     pub ca: String,
     /// DNS names and addresses that clients and peers use for etcd.
     pub names: Vec<String>,
@@ -15,7 +15,7 @@ pub struct MakeCertificates {
 }
 
 impl MakeCertificates {
-    /// The destinations of etcd's certificate, its private key and the authority.
+    /// The paths of etcd's certificate, its private key and the CA certificate.
     pub const CERTIFICATE: &str = "/etc/etcd/pki/server.crt";
     pub const KEY: &str = "/etc/etcd/pki/server.key";
     pub const AUTHORITY: &str = "/etc/etcd/pki/ca.crt";

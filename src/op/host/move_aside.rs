@@ -1,4 +1,4 @@
-//! Renames a path. The contents of a mount point are moved to a folder inside it instead.
+//! Renames a path. The contents of a mount point are moved to a subdirectory instead.
 
 use super::rename;
 use super::script::{FILE, Script, Values};

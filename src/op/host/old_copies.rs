@@ -1,4 +1,4 @@
-//! Lists the copies of data that runs have left on the host.
+//! Lists the old data directories that runs have left on the host.
 
 use super::inspect_service;
 use super::script::{COPIES, FILE, OWNER, Script, Values};
@@ -10,7 +10,7 @@ use crate::op::CopySeen;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct OldCopies {
-    /// With the content of each.
+    /// Also read the state of each data directory.
     pub whole: bool,
 }
 
@@ -41,7 +41,7 @@ impl Query for OldCopies {
     }
 }
 
-/// Copies of etcd's data, and programs, that runs left on a host.
+/// The old data and etcd binaries that runs have left on a host.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OldCopiesSeen {
     pub copies: Vec<OldCopy>,
@@ -49,7 +49,7 @@ pub struct OldCopiesSeen {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OldCopy {
-    /// A data directory, a log directory or a file.
+    /// A data directory, a WAL directory or a file.
     pub path: String,
     /// The run that left it.
     pub run: Option<String>,
@@ -59,18 +59,18 @@ pub struct OldCopy {
     pub size: u64,
     /// The last change of its data: seconds since the epoch, by the host's clock.
     pub changed: i64,
-    /// SHA-256 of the backup that it is or was restored from.
+    /// The SHA-256 of the backup file, or of the backup that this data was restored from.
     pub backup: Option<String>,
-    /// It has programs instead of data: sent ones, or a folder of those that an upgrade replaced.
+    /// The entry holds etcd binaries that were uploaded, or replaced by an upgrade.
     pub program: bool,
-    /// Another history has taken its place: no member continued from this one.
+    /// The cluster continued from other data, so no member shares this history.
     pub dead_end: bool,
     /// Its content, if requested and if it has a database.
     pub holds: Option<CopySeen>,
 }
 
 impl OldCopy {
-    /// An archive with the data of another host, as opposed to one in a run's own folder.
+    /// Whether this is an archive of another host's data, rather than a file in a run's directory.
     pub fn is_archive(&self) -> bool {
         let is_tar = std::path::Path::new(&self.path).extension() == Some("tar".as_ref());
         is_tar && !self.path.contains("/files/")
@@ -94,12 +94,12 @@ fn copy(text: &str) -> Option<OldCopy> {
     })
 }
 
-/// A script that visits every copy.
+/// Builds a script that visits every old data directory.
 pub(super) fn on_copies(host: &Host, functions: &'static str, call: &'static str) -> Script {
     Script::new(&[FILE, manager(host).script(), inspect_service::FUNCTIONS, OWNER, COPIES, functions], call)
 }
 
-/// The directories next to which copies are searched, and etcd's user.
+/// The script variables for etcd's user and directories. Old data is searched for next to these directories.
 pub(super) fn folders(seen: &ServiceSeen) -> Values {
     vec![
         ("data", seen.data_dir.clone().unwrap_or_default()),

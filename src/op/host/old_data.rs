@@ -1,4 +1,4 @@
-//! Measures the data that is to leave the host, or finds the reason why it must stay.
+//! Measures a data directory before it is moved off the host, and checks that it can be moved.
 
 use super::inspect_service;
 use super::script::{DATA, FILE, Script};
@@ -11,7 +11,7 @@ use crate::host::service::manager;
 #[derive(Clone, Debug, PartialEq)]
 pub struct OldData {
     pub data_dir: String,
-    /// The log directory, if separate.
+    /// The WAL directory, if separate.
     pub wal_dir: Option<String>,
 }
 
@@ -43,21 +43,20 @@ impl Query for OldData {
     }
 }
 
-/// The data, including its log, that is to leave the host. Files of etcdops stay.
+/// The size of the data and WAL to move off the host, excluding etcdops' own files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OldDataSeen {
-    /// There is any data.
     pub holds: bool,
     /// The size of its archive in bytes.
     pub packed: u64,
-    /// Bytes that become free on the file systems of the data, and of a separate log.
+    /// The bytes that would be freed on the data file system. `wal_used` is the equivalent for a separate WAL.
     pub data_used: u64,
     pub log_used: u64,
-    /// Why it must stay.
+    /// Why the data cannot be moved.
     pub refused: Option<String>,
 }
 
-/// A script with these functions and this call, which works on a data directory and its separate log.
+/// Builds a script that operates on a data directory and its separate WAL.
 pub(super) fn on_data(
     host: &Host,
     (functions, call): (&'static str, &'static str),

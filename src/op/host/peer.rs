@@ -1,4 +1,4 @@
-//! What both sides of the proof of a connection between members have in common.
+//! Code shared by the listening and connecting sides of a peer port test.
 
 use super::peer_probe::Probe;
 use super::script::Values;
@@ -6,14 +6,14 @@ use crate::base::frame::Frame;
 use crate::host::service::{LinkFault, PeerReply, ServiceSeen};
 use crate::host::settings::tls::{tls_file, tls_switch};
 
-/// How far a connection between two peers was proved.
+/// The level to which a peer connection was verified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerProof {
-    /// The host has no tool that can prove more than a refusal.
+    /// The host's tools can detect only a refused connection.
     #[default]
     None,
     Tcp,
-    /// With the certificates, authorities and names that etcd uses.
+    /// Verified with the certificates, CAs and names that etcd uses.
     Tls,
     /// Something listens on the port already.
     There,
@@ -36,7 +36,7 @@ impl PeerSeen {
         self.fault == Some(LinkFault::Refused)
     }
 
-    /// Adds the reply to a probe that tried to verify as much as `self.proof`.
+    /// Applies the result of a probe at the level of `self.verification`.
     fn with_reply(self, reply: PeerReply) -> Self {
         match reply {
             // A test listener responds too, and is not etcd.
@@ -72,7 +72,7 @@ pub(super) fn read(records: &Frame) -> PeerSeen {
     }
 }
 
-/// The shell variables with which a script proves a connection as the host's etcd would make it.
+/// The script variables for testing a connection with the same user and TLS settings as the host's etcd.
 pub(super) fn values(seen: &ServiceSeen, tls: bool, end: End) -> Values {
     let settings = &seen.config.settings;
     let set = |name: &str| tls_file(settings, "peer-", name).unwrap_or_default().to_owned();
@@ -89,7 +89,7 @@ pub(super) fn values(seen: &ServiceSeen, tls: bool, end: End) -> Values {
     variables.push(("cert", file(cert)));
     variables.push(("key", file(set(&format!("{prefix}key-file")))));
     let ca = file(set("trusted-ca-file"));
-    // With an authority etcd requires a client certificate, whatever else is set.
+    // If a CA is set, etcd always requires a client certificate.
     let asks = !ca.is_empty() || tls_switch(settings, "peer-", "client-cert-auth");
     variables.push(("ca", ca));
     variables.push(("ask", if asks { "yes" } else { "no" }.to_owned()));

@@ -1,5 +1,5 @@
-//! Listens on the peer port for a moment, with the host's own peer certificate if peers use TLS. The listener ends automatically: after the given
-//! number of connections, after some seconds, or with our connection.
+//! Listens briefly on the peer port, with the host's peer certificate if peers use TLS. The listener exits after the
+//! expected number of connections, after a few seconds, or when etcdops disconnects.
 
 use super::script::{PEER, Script, Values};
 use super::{Inspection, Op, PeerSeen, Query, peer};
@@ -48,7 +48,7 @@ impl Query for PeerListen {
     }
 }
 
-/// The address of the host, with the port, on which a temporary listener can listen although etcd has the port on others.
+/// The address and port for the test listener, if the host has that address and etcd does not listen on it.
 fn free_address(PeerListen { address, port, .. }: &PeerListen, seen: &ServiceSeen) -> Option<String> {
     let called = address.parse().ok()?;
     let wanted = Address { is_https: false, host: address.clone(), port: *port };

@@ -11,7 +11,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::host::service::ServiceSeen;
 use crate::host::settings::called::FOR_PEERS;
 
-/// Debian gives it to the host's own name.
+/// The address to which Debian resolves the host's own name.
 const OWN_NAME: &str = "127.0.1.1";
 
 #[derive(Clone, Debug, PartialEq)]
@@ -54,7 +54,8 @@ impl Query for PeerReach {
     }
 }
 
-/// The addresses at which the host's own etcd answers on the port of a new peer URL: one that leads there is not that of another member.
+/// The addresses on which this host's etcd listens on the tested port. A new peer URL that resolves to one of them
+/// would not reach the other member.
 fn own_addresses(op: &PeerReach, seen: &ServiceSeen) -> String {
     let PeerReach { port, patient: true, .. } = op else { return String::new() };
     let listeners = seen.setting(FOR_PEERS).unwrap_or_default().split(',').filter_map(|url| parse_url(url.trim()));

@@ -1,4 +1,4 @@
-//! Streams a file of the bastion to the host, which checks the digest before the file gets its name.
+//! Uploads a file from the bastion. The host verifies the digest before it renames the file into place.
 
 use super::Op;
 use super::script::{FILE, Script};
@@ -23,7 +23,7 @@ impl Op for PutFile {
     }
 }
 
-/// The script that gives a file its name after the transport has sent its content.
+/// The script that verifies an uploaded file and renames it into place.
 pub(super) fn finish(path: &str, sha256: &str, mode: Option<&str>, owner: Option<&str>) -> Script {
     Script::new(&[FILE, include_str!("put_file.sh")], "op_put")
         .with("path", path)

@@ -1,4 +1,4 @@
-//! Reads the log, the raft snapshots and some pages of the database, even while etcd is running.
+//! Reads the WAL, the Raft snapshots and some database pages, even while etcd is running.
 
 use super::{Op, Query};
 use crate::op::CopySeen;
@@ -18,7 +18,7 @@ impl Query for ReadCopy {
     type Answer = CopySeen;
 }
 
-/// Like [`ReadCopy`], but verifies every page. If the reader cannot run on the host, the database is downloaded.
+/// Like [`ReadDataDir`], but verifies every page. If the reader cannot run on the host, the database is downloaded.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReadWholeCopy;
 

@@ -1,4 +1,4 @@
-//! Reads a part of a file, which is shorter at the end of the file.
+//! Reads a byte range of a file. The result is shorter if the file ends within the range.
 
 use super::{Op, Query};
 
@@ -23,6 +23,6 @@ impl Query for ReadPart {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FilePart {
     pub bytes: Vec<u8>,
-    /// Of the whole file.
+    /// The size of the entire file.
     pub size: u64,
 }

@@ -1,4 +1,4 @@
-//! Reboots the host, unless it has rebooted since the look.
+//! Reboots the host, unless its boot ID has already changed.
 
 use super::script::Script;
 use super::{HostPrompt, Op};

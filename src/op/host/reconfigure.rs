@@ -17,7 +17,7 @@ pub struct Reconfigure {
 pub enum Reconfiguration {
     /// Writes the files and restarts etcd. If etcd exits, the host continues as for `Restore`.
     Apply(Vec<SettingsEdit>),
-    /// Restores the files and restarts etcd. The operation then fails with `why` and the outcome.
+    /// Restores the files and restarts etcd. The operation then fails with `reason` and the outcome.
     Restore { why: String },
 }
 

@@ -1,4 +1,4 @@
-//! Deletes copies that `OldCopies` reported, and nothing else.
+//! Deletes old data directories. Only paths that `ListOldDataDirs` reports can be deleted.
 
 use super::old_copies::{folders, on_copies};
 use super::script::{Script, Values};

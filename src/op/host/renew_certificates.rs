@@ -1,4 +1,4 @@
-//! Renews certificates. If new connections do not prove them, the old ones are restored.
+//! Renews certificates, and restores the old ones if new connections fail verification.
 
 use serde::{Deserialize, Serialize};
 
@@ -32,7 +32,7 @@ pub struct Renewed {
     pub names: Vec<String>,
 }
 
-/// The way to make new certificates.
+/// How new certificates are issued.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Issuer {
     Authority(AuthorityKey),

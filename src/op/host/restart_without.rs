@@ -1,4 +1,4 @@
-//! Takes away the override of a name, if there is one, and restarts etcd.
+//! Removes the named override, if it exists, and restarts etcd.
 
 use super::script::Script;
 use super::{HostPrompt, Op};

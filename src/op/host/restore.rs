@@ -1,4 +1,5 @@
-//! Restores a data directory from a snapshot with etcd's own tool or without it. It gets its name only when it is complete.
+//! Restores a data directory from a snapshot, with or without etcd's own tool. The directory is renamed into place once
+//! it is complete.
 
 use super::rename;
 use super::script::{FILE, RUNNABLE, Script};
@@ -21,7 +22,7 @@ pub struct Restore {
     pub sha256: String,
     /// The new directory, next to the old one on the same file system; or the archive.
     pub into: String,
-    /// The log's directory, if separate.
+    /// The WAL directory, if separate.
     pub wal_into: Option<String>,
     /// The old data directory and the unit's user, which determine owner and mode.
     pub data_dir: String,
@@ -36,13 +37,13 @@ pub struct Restore {
     pub bump: u64,
     /// Pack the result into an archive, for a host that lacks the tool.
     pub pack: bool,
-    /// The folder with the data inside an archive.
+    /// The directory within the archive that holds the data.
     pub inside: Option<String>,
     /// etcdops builds the data directory, and no tool runs.
     pub build: Option<Box<Build>>,
 }
 
-/// What turns the snapshot into a data directory.
+/// The inputs for building a data directory without etcd's tools.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Build {
     /// The backup of which the file on the host is a copy.
@@ -52,22 +53,24 @@ pub struct Build {
 }
 
 impl Restore {
-    /// The file that proves a complete restore, under the host's state root, where only root can write.
+    /// The path of the stamp file that marks a restore as complete. It is under the host's state root, where only root
+    /// can write.
     pub fn proof(root: &str, into: &str) -> String {
         format!("{root}/restored/{}", &sha256_hex(into.as_bytes())[..32])
     }
 
-    /// The proof file of version 1, next to `into`. It proves nothing, because etcd's account could have written it.
+    /// The path of version 1's stamp file, next to `into`. It is not trusted, because etcd's account could have written
+    /// it.
     pub fn old_proof(into: &str) -> String {
         format!("{into}.restored")
     }
 
-    /// The new name of a directory that has only the old proof.
+    /// The path to which a directory is moved if it has only a legacy stamp.
     pub fn unproved(into: &str) -> String {
         format!("{into}.unproved")
     }
 
-    /// The content of the proof: everything that determines the result.
+    /// The content of the stamp file, which lists every input that determines the result.
     pub fn stamp(&self) -> String {
         format!("{} {} {} {} {}", self.sha256, self.token, self.name, self.initial_cluster, self.bump)
     }
@@ -146,7 +149,7 @@ fn typed(restore: &Restore) -> Vec<String> {
     if restore.bump > 0 {
         words.extend([format!("--bump-revision={}", restore.bump), "--mark-compacted".to_owned()]);
     }
-    // Not for a snapshot: the digest at its end is the only check of a typed restore.
+    // Never skip the hash check for a snapshot. It is the only integrity check in a manual restore.
     let restored = format!("{}  # of a bare database also --skip-hash-check", join(words));
     if restore.pack {
         let packed = join(["tar", "-C", &made, "-cf", &restore.into, "./member"]);

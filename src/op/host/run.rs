@@ -1,4 +1,4 @@
-//! Runs a command of the runbook's author. Its output is the answer, whatever its exit status.
+//! Runs a command from a runbook, and returns its output regardless of the exit status.
 
 use super::script::{COMMAND, Script};
 use super::{Command, HostPrompt, Op};

@@ -39,7 +39,8 @@ impl Script {
         Self::new(&[manager(host).script()], call)
     }
 
-    /// The same for an override or a lease, whose name becomes a part of file and unit names.
+    /// Like `for_service`, for an override or a revert timer. `name` is validated because it becomes part of file and
+    /// unit names.
     pub(super) fn of_override(host: &Host, call: &'static str, name: &str) -> Result<Self, String> {
         if name.is_empty() || name.len() > 60 || !name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
             return Err(format!("`{name}` cannot name an override: only letters, digits and dashes"));
@@ -58,7 +59,7 @@ impl Script {
         self.with(name, if value { "yes" } else { "no" })
     }
 
-    /// An empty value if there is none.
+    /// Sets a variable, using the empty string for `None`.
     pub(crate) fn maybe(self, name: &'static str, value: Option<impl Display>) -> Self {
         self.with(name, value.map_or_else(String::new, |value| value.to_string()))
     }

@@ -14,7 +14,7 @@ pub(super) const FUNCTIONS: &str = include_str!("log_search.sh");
 /// The age in seconds of the oldest line that counts. etcd repeats the message about a lasting fault at least every 30 seconds.
 pub const RECENT: u64 = 40;
 
-/// The same for a member that has exited because it could not join. Its peers logged their side only once.
+/// The search window for a member that exited because it could not join. Its peers logged the failure only once.
 const SINCE_FAILED_JOIN: u64 = 3600;
 
 /// The words in every message about the Raft stream that a member opens to a peer, in all log formats.
@@ -33,7 +33,7 @@ pub struct SearchLog {
 impl SearchLog {
     pub const PEER_STREAMS: Self = Self { within: 900, streams: true };
 
-    /// The search that can explain an unhealthy member with this service. `None`: the inspection has all that the logs tell.
+    /// The search that can diagnose an unhealthy member. `None` if the logs would add nothing to the inspection.
     pub fn about(service: &ServiceSeen) -> Option<Self> {
         if service.could_not_join() {
             return Some(Self { within: SINCE_FAILED_JOIN, streams: false });

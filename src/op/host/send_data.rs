@@ -1,5 +1,5 @@
-//! Sends the data directory of a stopped and fenced member to another host as one archive, through the bastion, which keeps nothing of it.
-//! The archive gets its name when its digest equals that of the sent data.
+//! Streams an archive of a stopped and fenced member's data directory to another host, without storing it on the
+//! bastion. The archive is renamed into place once its digest is verified.
 
 use super::Op;
 use super::old_data::on_data;
@@ -11,11 +11,11 @@ const FUNCTIONS: &str = include_str!("send_data.sh");
 #[derive(Clone, Debug, PartialEq)]
 pub struct SendData {
     pub data_dir: String,
-    /// The log directory, if separate.
+    /// The WAL directory, if separate.
     pub wal_dir: Option<String>,
-    /// The other host.
+    /// The destination host.
     pub to: String,
-    /// The archive there.
+    /// The archive's path on the destination host.
     pub path: String,
 }
 
@@ -31,7 +31,7 @@ impl SendData {
         on_data(host, (FUNCTIONS, "op_pack_data"), &self.data_dir, self.wal_dir.as_deref())
     }
 
-    /// A step on the other host: the archive is next to its destination until it gets its name.
+    /// A script for the destination host, which stages the archive next to its final path.
     pub fn receive(&self, call: &'static str) -> Script {
         Script::new(&[FILE, FUNCTIONS], call).with("path", &self.path)
     }

@@ -1,4 +1,4 @@
-//! Asks the host's own resolver for the SRV records of a name. The answer has `host:port` of each.
+//! Looks up SRV records with the host's resolver, and returns each as `host:port`.
 
 use super::{Op, Query};
 

@@ -1,4 +1,5 @@
-//! Gives etcd settings that are in force until `DropOverride`. They are written under /run, in the form in which the host sets them.
+//! Overrides etcd settings until `DropOverride`. The override is written under /run, in the format of the host's own
+//! configuration.
 
 use std::collections::BTreeMap;
 

@@ -28,7 +28,7 @@ pub struct ShownSeen {
     pub trouble: Option<String>,
 }
 
-/// A message about the first port that clients cannot use, or that presents another certificate than that of its file.
+/// Describes the first port that is unusable, or whose certificate differs from the configured file.
 pub fn certificate_mismatch(files: &[CertificateSeen], shown: &[ShownSeen]) -> Option<String> {
     shown.iter().find_map(|port| {
         let file = files.iter().find(|file| file.setting == port.setting)?;

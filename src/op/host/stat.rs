@@ -1,4 +1,4 @@
-//! Looks at a path: kind, size, mode, owner; the content of a small file.
+//! Reads a path's type, size, mode and owner, and the content of a small file.
 
 use super::script::{FILE, Script};
 use super::{HostPrompt, Op, Query};
@@ -39,7 +39,7 @@ impl Query for Stat {
             empty: records.yes("empty"),
             modified: records.text("modified").and_then(|at| at.trim().parse().ok()),
             sha256: records.filled("sha256"),
-            // Of content that is not text only the digest is reported.
+            // For binary files, only the digest is reported.
             content: content.and_then(|bytes| String::from_utf8(bytes).ok()),
         })
     }
@@ -49,7 +49,7 @@ impl Query for Stat {
 pub struct StatSeen {
     /// `file`, `dir`, `link`, `other`; `None`: not there.
     pub kind: Option<String>,
-    /// Bytes; of a directory: the sum of its files.
+    /// The size in bytes. For a directory, the total size of its files.
     pub size: u64,
     pub mode: String,
     pub owner: String,

@@ -1,4 +1,4 @@
-//! Stops the static pods of the Kubernetes control plane, and arms their return.
+//! Stops the static pods of the Kubernetes control plane, and arms a timer that starts them again.
 
 use super::script::{CONTROL_PLANE, Script};
 use super::{HostPrompt, Op};

@@ -13,14 +13,15 @@ use crate::host::settings::writer::Edit;
 pub const FUNCTIONS: &str = include_str!("upgrade.sh");
 pub const SETTINGS: &str = include_str!("upgrade_settings.sh");
 
-/// The name of the override that makes etcd write raft snapshots often. The upgrade removes it, or the next restart if there is none.
+/// The override that makes etcd write Raft snapshots frequently. The upgrade removes it. Without an upgrade, the next
+/// restart does.
 pub const OFTEN: &str = "raft-snapshot";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Upgrade {
-    /// `3.6.16`, or `3.6` for any of these.
+    /// An exact version such as `3.6.16`, or a series such as `3.6`.
     pub version: String,
-    /// `Install::Binaries` names the folder on the host that contains `etcd-3.6.16` and the other programs.
+    /// For `Install::Binaries`, the directory on the host that contains `etcd-3.6.16` and the other binaries.
     pub from: Install,
     /// The changes of the settings that this version needs.
     pub edits: Vec<SettingsEdit>,
@@ -33,7 +34,7 @@ pub struct Upgrade {
 pub struct SettingsEdit {
     pub path: String,
     pub content: String,
-    /// The upgrade is refused if the file has changed since.
+    /// The upgrade is refused if the file no longer has this state.
     pub was: FileState,
 }
 

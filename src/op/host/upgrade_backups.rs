@@ -29,7 +29,7 @@ impl Op for UpgradeBackups {
     }
 }
 
-/// The copies from the newest to the first with an intact database.
+/// Returns the backups newest first, up to the first one with an intact database.
 impl Query for UpgradeBackups {
     type Answer = Vec<UpgradeBackup>;
 }

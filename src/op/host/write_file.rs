@@ -1,4 +1,4 @@
-//! Replaces a whole file atomically. The old one is kept in the run's folder on the host.
+//! Replaces a file atomically. The old file is kept in the run's directory on the host.
 
 use super::script::{FILE, Script};
 use super::{HostPrompt, Op};
@@ -15,7 +15,7 @@ pub struct WriteFile {
     pub content: String,
     pub mode: Option<String>,
     pub owner: Option<String>,
-    /// The expected present file: the write is refused if another one is there by now.
+    /// If set, the write is refused unless the file still has this state.
     pub was: Option<FileState>,
 }
 
@@ -50,7 +50,7 @@ impl Op for WriteFile {
     }
 }
 
-/// The state of a path at the time of a look.
+/// The state of a file when it was read, for detecting concurrent changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FileState {
     Nothing,

@@ -1,4 +1,4 @@
-//! Which inventory, and which of its clusters.
+//! Finds the inventory and selects a cluster from it.
 
 use std::fs;
 use std::io;
@@ -25,8 +25,8 @@ pub struct Loaded {
     pub notes: Vec<String>,
 }
 
-/// Finds and reads the inventory: `--config`, `$ETCDOPS_CONFIG`, the usual places; then the playground's as one more
-/// cluster.
+/// Loads the inventory from `--config`, `$ETCDOPS_CONFIG` or the default paths, and adds the playground cluster if
+/// there is one.
 pub fn load(global: &GlobalOptions, surroundings: &Surroundings) -> Result<Loaded, Failure> {
     let named = global
         .config
@@ -47,7 +47,7 @@ pub fn load(global: &GlobalOptions, surroundings: &Surroundings) -> Result<Loade
 
 fn first_place(surroundings: &Surroundings) -> Result<Loaded, Failure> {
     for path in &surroundings.places {
-        // Only the current folder may be another user's: the other places belong to this user or to root.
+        // Only the current directory can belong to another user. The other paths belong to this user or root.
         if path.is_relative()
             && let Some(why) = Trusted::of_process(&surroundings.environment).reason_for_distrust(path)
         {
@@ -136,7 +136,8 @@ fn add_playground(loaded: &mut Loaded, surroundings: &Surroundings) {
     }
 }
 
-/// The cluster that is meant: the named one; the one that the given endpoints belong to; the only one; that of this control-plane node.
+/// Selects the cluster by name, or else by the given endpoints. Falls back to the inventory's only cluster, and then to
+/// this control-plane node.
 pub(super) fn cluster(
     global: &GlobalOptions,
     surroundings: &Surroundings,
@@ -184,7 +185,7 @@ fn owner<'a>(given: &GivenEndpoints, inventory: &'a Inventory) -> Option<&'a Clu
     })
 }
 
-/// Whether all that is given belongs to this cluster.
+/// Whether all given endpoints belong to this cluster.
 pub(super) fn leads_to(given: &GivenEndpoints, entry: &ClusterEntry) -> bool {
     match given {
         GivenEndpoints::Urls(urls, _) => urls.iter().all(|url| has_endpoint(entry, url)),

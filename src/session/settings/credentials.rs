@@ -1,4 +1,4 @@
-//! The identity for etcd. A password comes from a file, a variable or a question: never from the command line.
+//! The etcd user and password. A password comes from a file, a variable or a prompt, never from the command line.
 
 use std::path::PathBuf;
 
@@ -15,14 +15,14 @@ pub enum PasswordSource {
     NotNeeded,
     File(PathBuf, Origin),
     Known(Secret<String>, Origin),
-    /// It was not given: a person is asked.
+    /// No password was given, so prompt for it.
     Ask,
 }
 
 impl Settings {
-    /// The user with the password; reads the file or asks. `None`: there is no user.
+    /// Returns the credentials, reading or prompting for the password. Returns `None` if no user is configured.
     ///
-    /// `ask` puts the question to a person; its `None` means that there is no terminal, or no answer.
+    /// `ask` shows the prompt, and returns `None` if there is no terminal or no input.
     pub async fn credentials(
         &self,
         ask: impl AsyncFnOnce(&str) -> Option<Secret<String>>,

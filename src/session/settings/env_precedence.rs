@@ -1,4 +1,5 @@
-//! A named cluster takes precedence over variables that select another one: a shell may export those of production.
+//! A named cluster takes precedence over variables that select another one, because a shell may still export production
+//! endpoints.
 
 use super::choose::{Loaded, leads_to};
 use super::{ClusterEntry, Environment, Failure, Inputs, overrides};
@@ -62,7 +63,7 @@ clusters:
   found: {discovery_srv: {domain: example.test, name: found}}
 ";
 
-    /// Name, endpoints and authority of the selected cluster, and the notes.
+    /// The selected cluster's name, endpoints and CA, and the notes.
     fn meant(variables: &[(&str, &str)], words: &[&str]) -> (String, Vec<String>, Option<String>, Vec<String>) {
         let settings = World::new(INVENTORY).with(variables).resolve(words).unwrap();
         let authority = settings.cluster.tls.ca.map(|path| path.display().to_string());

@@ -1,4 +1,4 @@
-//! An inventory names commands that run as the user of `etcdops`: one in the current folder may be a trap.
+//! Checks who can write an inventory found in the current directory, because its commands run as the current user.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -19,7 +19,8 @@ pub(super) struct Trusted {
 }
 
 impl Trusted {
-    /// Root, this user and its groups: a checkout is often writable by its group. Under sudo also the user who ran it.
+    /// Trusts root, this user, and the invoking user under sudo. Their groups are trusted too, because checkouts are
+    /// often group-writable.
     pub(super) fn of_process(environment: &Environment) -> Self {
         let user = geteuid();
         let typed = |name: &str| environment.get(name).filter(|_| user.is_root())?.parse().ok();

@@ -28,7 +28,7 @@ impl GivenEndpoints {
         matches!(self.origin(), Origin::Flag(_))
     }
 
-    /// The name of a cluster of which only this is known.
+    /// A name for a cluster that is not in the inventory.
     pub(super) fn name(&self) -> String {
         match self {
             Self::Urls(urls, _) => {
@@ -69,7 +69,7 @@ fn malformed(origin: &Origin, error: AddressError) -> Failure {
     Failure::usage(format!("invalid {origin}: {}", error.message)).maybe_hint(error.hint)
 }
 
-/// The highest level that gives endpoints or a discovery domain.
+/// The endpoints or discovery domain from the source with the highest precedence.
 pub(super) fn endpoints(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
     if let Some(given) = endpoints_of_flags(inputs)? {
         return Ok(Some(given));
@@ -88,7 +88,7 @@ pub(super) fn endpoints_of_flags(inputs: &Inputs<'_>) -> Result<Option<GivenEndp
     either(urls, domain, origins, || discovery_srv_name(inputs))
 }
 
-/// Those of the variables that begin with `prefix`.
+/// Reads `PREFIX_ENDPOINTS` or `PREFIX_DISCOVERY_SRV`.
 pub(super) fn endpoints_of_variables(prefix: &str, inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
     let (of_urls, of_domain) = (format!("{prefix}_ENDPOINTS"), format!("{prefix}_DISCOVERY_SRV"));
     let split = |text: &str| address::etcdctl_endpoints(text.split(','));
@@ -112,7 +112,7 @@ fn either(
             Err(Failure::usage(message).hint("remove one of them"))
         }
         (Some(urls), None) => {
-            // A malformed one is reported before it selects a cluster.
+            // Report a malformed URL before it is used to select a cluster.
             for url in &urls {
                 address::address(url, true).map_err(|error| malformed(&of_urls, error))?;
             }
@@ -151,7 +151,7 @@ pub(super) fn discovery_name(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> R
     }
 }
 
-/// Certificate files of flags and variables, for the cluster and every host.
+/// Applies TLS files from flags and variables to the cluster and all its hosts.
 pub(super) fn tls(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<(), Failure> {
     let given = |flag: &Option<PathBuf>, name: &'static str, variables: [&str; 2]| {
         if let Some(path) = flag {
@@ -193,7 +193,7 @@ fn incomplete_pair(what: &str, path: &std::path::Path, missing: &str, flag: &str
         .hint(format!("add `{flag} FILE`"))
 }
 
-/// The private key that opens backups.
+/// The private key that decrypts backups.
 pub(super) fn identity(inputs: &Inputs<'_>) -> Option<(PathBuf, Origin)> {
     let variable = "ETCDOPS_AGE_IDENTITY";
     match &inputs.flags.identity {

@@ -1,4 +1,4 @@
-//! The environment of a command: variables and folders. A value, so that tests have their own.
+//! A command's environment variables and directories, held in a struct so that tests can supply their own.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,7 +16,6 @@ use crate::session::{Failure, folders};
 pub struct Environment(BTreeMap<String, String>);
 
 impl Environment {
-    /// Those of this process.
     pub fn of_process() -> Self {
         Self::from_pairs(
             std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?))),
@@ -51,7 +50,7 @@ impl Environment {
 pub struct Surroundings {
     pub environment: Environment,
     pub home: Option<PathBuf>,
-    /// The default places of an inventory, in order.
+    /// The default inventory paths, in search order.
     pub places: Vec<PathBuf>,
     /// The inventory of the playground, if there is one.
     pub playground: Option<PathBuf>,
@@ -61,14 +60,14 @@ pub struct Surroundings {
     pub records: PathBuf,
     /// The default place for backups.
     pub backups: PathBuf,
-    /// Mistakes in files are shown in colour.
+    /// Whether diagnostics use color.
     pub colour: bool,
-    /// The number of columns for them.
+    /// The terminal width for diagnostics.
     pub columns: Option<usize>,
 }
 
 impl Surroundings {
-    /// Those of this process.
+    /// Reads the environment of this process.
     pub fn detect(colour: bool, columns: Option<usize>) -> Self {
         let folders = etcetera::choose_base_strategy().ok();
         let user = folders.as_ref().map(|folders| folders.config_dir().join("etcdops").join("etcdops.yaml"));

@@ -13,7 +13,7 @@ struct Words {
     global: GlobalOptions,
 }
 
-/// A folder with an inventory, variables and no user files.
+/// A temporary directory and environment, isolated from the user's files.
 pub(super) struct World {
     folder: tempfile::TempDir,
     pub(super) surroundings: Surroundings,

@@ -1,4 +1,4 @@
-//! Whether a timer's command can run without questions, and without anything that only this shell has.
+//! Checks that a timer's command can run without prompts and without this shell's environment.
 
 use super::BOUND;
 use crate::base::files;
@@ -7,7 +7,6 @@ use crate::session::settings::{PasswordSource, Settings};
 use crate::session::{Context, Exit, Failure};
 use crate::transport::process;
 
-/// The variable with ssh's agent.
 const AGENT: &str = "SSH_AUTH_SOCK";
 
 fn refused(what: String) -> Failure {
@@ -55,7 +54,7 @@ pub(super) fn check_copy_credentials(context: &Context, settings: &Settings) -> 
         .hint(format!("put them into ~/.aws/credentials (`aws configure` does), then: unset {KEY}")))
 }
 
-/// Refuses if the members are reached through ssh, and none answers without this shell's agent. `backup`: the timer's command.
+/// Fails if the members are reachable only with this shell's SSH agent. `backup` is the timer's command line.
 pub(super) async fn check_without_agent(
     context: &Context,
     settings: &Settings,

@@ -1,10 +1,10 @@
-//! The service and the timer, as text.
+//! Renders the systemd service and timer units.
 
 use super::TimerTask;
 use crate::base::duration::Span;
 use crate::host::systemd::write::{argument, assignment, name_part, prose};
 
-/// The shortest interval, in seconds: more would only be a load.
+/// Shorter intervals would only add load.
 const SHORTEST: u64 = 300;
 const HOUR: u64 = 3600;
 const DAY: u64 = 24 * HOUR;
@@ -18,15 +18,14 @@ pub(super) struct Job {
     pub(super) task: TimerTask,
     pub(super) cluster: String,
     pub(super) every: Span,
-    /// The program and its words.
     pub(super) argv: Vec<String>,
     /// The timer's environment.
     pub(super) environment: Vec<(String, String)>,
-    /// For the user's own systemd, not that of the machine.
+    /// Whether the units are for `systemd --user`.
     pub(super) of_user: bool,
 }
 
-/// The units' name, without its ending.
+/// The unit name without `.service` or `.timer`.
 pub(super) fn name(task: TimerTask, cluster: &str) -> String {
     format!("etcdops-{}-{}", task.command(), name_part(cluster))
 }
@@ -34,8 +33,7 @@ pub(super) fn name(task: TimerTask, cluster: &str) -> String {
 impl Job {
     /// The files of the service and of the timer.
     ///
-    /// # Errors
-    /// What cannot be said in them, and what to do.
+    /// Fails if the interval is too short, or a value cannot be written in a unit file.
     pub(super) fn units(&self) -> Result<[String; 2], String> {
         let command = self.task.command();
         let about = match self.task {
@@ -73,7 +71,7 @@ impl Job {
         Ok(said.join(" "))
     }
 
-    /// At fixed times if the interval divides a day: then systemd catches up on a backup that was missed while the machine was off.
+    /// Uses calendar times where possible, so that systemd catches up on runs missed while the machine was off.
     fn when(&self) -> Result<String, String> {
         let seconds = self.every.0.as_secs();
         if seconds < SHORTEST || self.every.0.subsec_nanos() != 0 {

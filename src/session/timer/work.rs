@@ -1,4 +1,4 @@
-//! The units of a timer on this machine: shown, written, removed.
+//! Shows, writes and removes a timer's unit files.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ use crate::transport::process;
 /// The planned changes on this machine.
 pub(super) struct Work {
     pub(super) task: TimerTask,
-    /// The units' name, without its ending.
+    /// The unit name without `.service` or `.timer`.
     pub(super) name: String,
     pub(super) of_user: bool,
     pub(super) files: Vec<UnitFile>,
@@ -25,7 +25,7 @@ pub(super) struct Work {
 pub(super) struct UnitFile {
     pub(super) path: PathBuf,
     pub(super) now: Option<String>,
-    /// `None`: it goes.
+    /// The new content, or `None` to remove the file.
     pub(super) wanted: Option<String>,
 }
 
