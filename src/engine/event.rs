@@ -1,4 +1,4 @@
-//! The events of a run. The journal has one JSON line for each, and renderers show nothing else.
+//! The events of a run. They are stored in the journal as JSON lines, and are the only input of renderers.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -14,7 +14,7 @@ pub const SCHEMA: &str = "etcdops/journal/v3";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// From 1, without gaps, within one journal.
+    /// The sequence number in the journal. It starts at 1 and has no gaps.
     pub seq: u64,
     pub at: jiff::Timestamp,
     pub kind: EventKind,
@@ -31,7 +31,7 @@ pub enum EventKind {
         hash: String,
         operator: Operator,
     },
-    /// The operator agreed to the plan with this hash, starting at step `from`.
+    /// The operator confirmed the plan with this hash, starting at step `from`.
     Consented {
         hash: String,
         how: String,
@@ -86,7 +86,7 @@ pub enum EventKind {
         operator: Operator,
         adopted_from: Option<String>,
     },
-    /// A hold was lost, with the results of the steps inside it: these steps are repeated.
+    /// A resume found that the effect of a finished call, such as a hold, was undone. The call is repeated.
     HoldLost {
         step: String,
         host: Option<String>,
@@ -128,7 +128,7 @@ pub enum EventKind {
 }
 
 impl EventKind {
-    /// The messages for the operator. A promise that fails the run is part of its ending instead.
+    /// The warnings to show for this event. Broken promises that fail the run are reported with its error instead.
     pub fn warnings(&self) -> Vec<String> {
         match self {
             Self::Said { text } | Self::HoldLost { text, .. } | Self::Reverting { text, .. } => vec![text.clone()],
@@ -150,7 +150,7 @@ impl EventKind {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CallEnd {
-    /// `already`: no call was necessary.
+    /// `already` is true if the desired state existed without a call.
     Done {
         output: Value,
         already: bool,
@@ -159,13 +159,13 @@ pub enum CallEnd {
         why: String,
         hint: Option<String>,
     },
-    /// The outcome is unknown: the call may have been carried out.
+    /// The call may or may not have taken effect.
     InDoubt {
         why: String,
     },
 }
 
-/// From the best to the worst.
+/// The outcome of a step, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {

@@ -14,7 +14,7 @@ use crate::step::deferred::{LATE, Slot};
 
 use super::scope::ExpressionCache;
 
-/// The earlier steps that expressions may name: by ID, the step's path and its hosts.
+/// The steps whose output expressions can read. Maps a step ID to the step's path and hosts.
 #[derive(Clone, Debug, Default)]
 pub struct Earlier {
     steps: Arc<BTreeMap<String, (String, Vec<String>)>>,
@@ -44,23 +44,23 @@ impl Earlier {
     }
 }
 
-/// The values behind the first names of dotted paths.
+/// Top-level variables by name, such as `cluster` in `cluster.members`.
 pub type Roots = BTreeMap<String, EngineValue>;
 
-/// The names that expressions can use at one place of a plan. A plan has many similar scopes, so clones share their data.
+/// The variables that are visible at one point of a plan. Clones share their data, because a plan has many similar
+/// scopes.
 #[derive(Clone)]
 pub struct Scope<'a> {
     /// Values that change with the model.
     cache: Rc<ExpressionCache<'a>>,
-    /// Parameters, facts, items, the host.
+    /// Parameters, facts, loop items and `host`.
     roots: Roots,
     names: Rc<LetNames>,
     pub earlier: Earlier,
-    /// By host: `facts` as its scope shows them.
+    /// Caches the value of `facts` for each host.
     facts_on: Rc<RefCell<BTreeMap<String, EngineValue>>>,
-    /// The host, if this is the scope of one host.
     here: Option<String>,
-    /// By host (`None`: the cluster): the values of `let` names. Replaced when another name changes.
+    /// Caches the `let` variables for each host (`None` outside a host). Reset whenever another variable changes.
     values: Rc<RefCell<BTreeMap<Option<String>, Roots>>>,
 }
 
@@ -81,7 +81,6 @@ impl<'a> Scope<'a> {
         self.roots.get(name).map(EngineValue::value)
     }
 
-    /// Sets the value of a name.
     pub fn set(&mut self, name: &str, value: EngineValue) {
         self.roots.insert(name.to_owned(), value);
         self.values = Rc::default();
@@ -95,7 +94,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The value of an expression that must be known now.
+    /// Evaluates an expression, which must not depend on step output.
     pub fn decide(&self, text: &str) -> Result<Value, String> {
         let wrong = |why: String| format!("`{text}`: {why}");
         let expression = Expr::parse(unwrapped(text).0).map_err(|error| wrong(error.to_string()))?;
@@ -106,7 +105,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The scope of one host: `host` is that host, and `facts` contain what was found there.
+    /// Returns a scope in which `host` and `facts` refer to the given host.
     #[must_use]
     pub fn on_host(&self, name: &str, host: Option<&Host>) -> Self {
         let mut here = self.clone();
@@ -122,12 +121,11 @@ impl<'a> Scope<'a> {
         here
     }
 
-    /// The host, if this is the scope of one.
     pub fn host(&self) -> Option<&str> {
         self.here.as_deref()
     }
 
-    /// The value of a text that must be known now.
+    /// Renders a template, which must not depend on step output.
     pub fn text(&self, text: &str) -> Result<String, String> {
         match self.value(&Value::from(text))? {
             Value::String(text) => Ok(text),
@@ -174,7 +172,7 @@ impl<'a> Scope<'a> {
         Ok(if is_late { json!({ LATE: whole }) } else { Value::String(whole) })
     }
 
-    /// The value of one expression of a text. Hosts and members become their names, outputs of earlier steps become slots.
+    /// Evaluates one `${{ … }}` of a template. Hosts and members become their names, and step outputs become slots.
     fn part(&self, expression: &Expr, depth: u8) -> Result<Value, String> {
         let written = expression.as_str().trim();
         if written.starts_with("steps.") {
@@ -194,7 +192,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The roots and the `let` names that an expression uses.
+    /// Resolves the variables that an expression reads.
     fn context<'e>(&self, expression: &'e Expr, depth: u8) -> Result<Vec<(&'e str, EngineValue)>, String> {
         let mut context: Vec<(&str, EngineValue)> = Vec::new();
         for root in expression.roots() {
@@ -210,7 +208,6 @@ impl<'a> Scope<'a> {
         Ok(context)
     }
 
-    /// The value of a `let` name.
     fn named(&self, name: &str, depth: u8) -> Result<Option<EngineValue>, String> {
         let Some(text) = self.names.texts.get(name) else {
             return Ok(None);
@@ -223,7 +220,7 @@ impl<'a> Scope<'a> {
             return Err(format!("`let` names refer to each other in a circle: {name}"));
         }
         let value = EngineValue::from(self.template(text, depth + 1)?);
-        // The value of a slot depends on the steps so far, so it is not kept.
+        // Deferred values are not cached, because their slots depend on the steps planned so far.
         if !self.names.late.contains(name) {
             let mut values = self.values.borrow_mut();
             let here = values.entry(self.here.clone()).or_default();
@@ -243,7 +240,7 @@ struct LetNames {
 impl LetNames {
     fn new(texts: &BTreeMap<String, String>) -> Self {
         let mut names = Self { texts: texts.clone(), late: BTreeSet::new() };
-        // Names may refer to each other, so this is repeated until no other one is found.
+        // Iterate to a fixed point, because variables can refer to each other.
         while let Some(late) = names.another_late() {
             names.late.insert(late);
         }
@@ -264,12 +261,11 @@ impl LetNames {
     }
 }
 
-/// The first name of a dotted path.
 fn first(path: &str) -> &str {
     path.split('.').next().unwrap_or(path)
 }
 
-/// All facts; those that were looked up on this host have its answer.
+/// Returns `facts` with this host's entry of each `all` list merged into the top level of its fact.
 fn facts_of(facts: &Value, host: &str) -> Value {
     let mut facts = facts.clone();
     for fact in facts.as_object_mut().into_iter().flat_map(|facts| facts.values_mut()) {
@@ -285,10 +281,9 @@ fn facts_of(facts: &Value, host: &str) -> Value {
     facts
 }
 
-/// The maximum nesting of `let` names.
 const MOST_NAMES: u8 = 16;
 
-/// The names in a value that is a name or a list of names.
+/// Accepts a single name or a list of names.
 pub fn names(value: Value) -> Result<Vec<String>, String> {
     match plain(value) {
         Value::String(word) => Ok(vec![word]),

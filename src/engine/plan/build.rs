@@ -1,4 +1,5 @@
-//! Builds a plan from a runbook, its parameters and observations. It makes no looks: the result names those that are missing.
+//! Builds a plan from a runbook, its parameters and observations. The builder does no I/O. If observations are missing,
+//! it returns the queries for them.
 
 mod api_servers;
 mod backup_names;
@@ -48,7 +49,7 @@ use crate::op::{Answered, LibraryOp, Observations};
 #[derive(Debug)]
 pub enum Built {
     Plan(Box<Plan>),
-    /// These looks must be made before the plan can be built.
+    /// These queries must run before the plan can be built.
     Missing(Vec<Look>),
     Refused(Vec<Refusal>),
 }
@@ -105,7 +106,7 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
     Built::Plan(Box::new(builder.finish().with_lasting_losses()))
 }
 
-/// The looks for the runbook's facts that can be made before the cluster has answered.
+/// The queries for the runbook's facts that can start before the cluster responds.
 pub fn looks_ahead(request: &Request<'_>) -> Vec<Look> {
     let (known, observed) = (Observations::default(), Observed::default());
     let _scope = Builder::new(request, &known, &observed).enter(request.runbook, request.parameters);
@@ -126,15 +127,15 @@ struct Builder<'a> {
     notes: Vec<String>,
     accepted: BTreeSet<String>,
     refusals: Vec<Refusal>,
-    /// By reason: the index of its refusal, and the hosts on which it prevents a step.
+    /// Maps the reason why a step is unsupported to its index in `refusals` and the affected hosts.
     unsupported: BTreeMap<String, (usize, Vec<String>)>,
-    /// By host that cannot be accessed: the index of its refusal.
+    /// Maps each inaccessible host to its index in `refusals`.
     inaccessible: BTreeMap<String, usize>,
     /// Hosts whose service a fact requires. They are checked like hosts that are changed.
     required_services: BTreeSet<String>,
     /// The first host that caused a refusal because its peer URL is not known.
     without_peer_url: Option<String>,
-    /// A step was refused, so the model no longer matches a real cluster, and refusals that follow from it are not reported.
+    /// Set once a step is refused. Later simulation errors would only be consequences, so they are not reported.
     impossible: bool,
     /// The member that leadership was last moved away from.
     moved_from: Option<String>,
@@ -142,7 +143,7 @@ struct Builder<'a> {
     including: Vec<String>,
     /// The number of steps that were visited, counting each round of a loop.
     expanded: usize,
-    /// The actions that will give back the holds around the current step, with their hosts.
+    /// The host and release action of each hold around the current step.
     held: Vec<(Option<String>, Named)>,
     /// The `if_stuck` of the current step, or of the innermost group that has one.
     stuck: Option<String>,
@@ -150,14 +151,14 @@ struct Builder<'a> {
     loss: LossLimit,
     summary: Summary,
     markers: Vec<Marker>,
-    /// Markers inside a marked step are ignored.
+    /// Whether an enclosing step has a `phase` marker, in which case nested markers are ignored.
     in_marked_step: bool,
     /// The path of the outermost loop around the current step.
     outer_loop: Option<String>,
 }
 
 impl<'a> Builder<'a> {
-    /// The unit of a host; `None`: not seen yet, `Some(Err)`: the host could not be asked.
+    /// The state of etcd's service on a host, or `None` if it has not been queried yet.
     fn service(&self, host: &str) -> Option<Answered<'a, ServiceSeen>> {
         self.known.outcome(&Look::service(host))
     }
@@ -222,7 +223,7 @@ impl<'a> Builder<'a> {
         self.walk(&request.runbook.steps, "", &[], &mut scope);
     }
 
-    /// The scope of a runbook's steps, with its parameters and facts. `None`: some are refused or not known yet.
+    /// Binds a runbook's parameters and facts. Returns `None` if any of them is refused or still needs a query.
     fn enter(&mut self, runbook: &Runbook, given: &BTreeMap<String, Value>) -> Option<Scope<'a>> {
         let cache = self.expression_cache();
         let mut roots = Roots::new();
@@ -244,7 +245,7 @@ impl<'a> Builder<'a> {
         Some(scope)
     }
 
-    /// The values of `cluster`, `inventory` and the other roots at this place of the plan.
+    /// The values of `cluster`, `inventory` and the other built-in variables for the current model.
     fn expression_cache(&mut self) -> Rc<ExpressionCache<'a>> {
         if let Some(cache) = self.expression_cache.as_ref().filter(|cache| cache.model == self.model) {
             return Rc::clone(cache);
@@ -275,7 +276,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// A text for people, with the names of members instead of their IDs.
+    /// Replaces member IDs with names for display.
     fn in_names(&self, text: &str) -> String {
         member_lookup::in_names(&self.observed.members, text)
     }
@@ -286,8 +287,8 @@ impl<'a> Builder<'a> {
         calls.filter_map(|call| call.host.clone()).collect()
     }
 
-    /// Requires a look at the unit of every host that is changed: it must be the same when the run begins, and the changes that the host will
-    /// revert itself are reported.
+    /// If the plan changes anything, requests the service state of its hosts. It is needed to detect drift and to
+    /// report revert timers.
     fn look_at_hosts(&self) {
         if self.steps.iter().any(|step| step.risk > Risk::Look) {
             for host in self.hosts() {
@@ -296,7 +297,6 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The changes that hosts will revert themselves.
     fn leases(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for Host { name: host, .. } in &self.request.cluster.hosts {

@@ -7,7 +7,7 @@ use crate::host::service::ServiceSeen;
 use super::types::Baseline;
 use crate::op::Observations;
 
-/// The identity of a host's service: the unit's files, except those of etcdops, and its data directory.
+/// Identifies a service by its unit file, drop-ins and data directory. Drop-ins written by etcdops are ignored.
 pub fn identity(service: &ServiceSeen) -> String {
     let ours = |path: &&String| !path.contains("etcdops");
     let drop_ins: Vec<&str> = service.drop_ins.iter().filter(ours).map(String::as_str).collect();
@@ -40,7 +40,7 @@ pub fn differences(then: &Baseline, now: &Baseline) -> Vec<String> {
         found.push("the cluster ID is another".to_owned());
     }
     found.extend(membership(&then.model, &now.model));
-    // The alarms of a member that did not answer, then or now, are not known.
+    // Only compare the alarms of members that responded both times.
     if then.alarms.iter().any(|(member, were)| now.alarms.get(member).is_some_and(|are| are != were)) {
         found.push("the alarms are others".to_owned());
     }
@@ -107,7 +107,6 @@ mod tests {
         }
     }
 
-    /// The texts shown after this change.
     fn after(change: impl FnOnce(&mut Baseline)) -> String {
         let mut now = before();
         change(&mut now);

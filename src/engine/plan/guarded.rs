@@ -11,12 +11,12 @@ use crate::findings::problem::{Code, Problem};
 use crate::findings::{Change, Check, CheckResult, Effect, Gap, Links, Outcome, Override, Report};
 use crate::step::checks::next_start::prepares;
 
-/// A finding, or a check without a result, that matters to a change.
+/// A health finding or an inconclusive check that affects a planned change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Concern {
     pub text: String,
     pub hint: Hint,
-    /// The change is refused unless the operator overrides this. `None`: it is only a warning.
+    /// The override without which the change is refused, or `None` for a warning.
     pub forbids: Option<Override>,
 }
 
@@ -25,7 +25,7 @@ impl Concern {
         Self { text: problem.text.clone(), hint: problem.hint.clone(), forbids }
     }
 
-    /// A check that was attempted forbids the change. One that this setup can never run is a warning.
+    /// A check that failed to run blocks the change. A check that this setup does not support is only a warning.
     fn not_checked(subject: &str, gap: &Gap, forbids: Option<Override>) -> Option<Self> {
         let forbids = match gap {
             Gap::NotRequested(_) => return None,
@@ -208,8 +208,8 @@ impl<'p> Guarded<'p> {
         }
     }
 
-    /// The voters on whose links the quorum depends, and how many of them it needs. `None`: no healthy voter leaves,
-    /// or the outcome does not depend on links.
+    /// The healthy voters that remain during the change, and the quorum size. Returns `None` if no healthy voter
+    /// leaves, or if the outcome does not depend on peer links.
     fn remaining_voters<'m>(&self, model: &'m Model) -> Option<(Vec<&'m ModelMember>, usize)> {
         let leaving = self.leaving(model);
         if !leaving.iter().any(|member| member.up && !member.learner) || self.is_outage_agreed() {
@@ -240,8 +240,8 @@ impl<'p> Guarded<'p> {
         (!calls_on(self.earlier, host).chain(while_stopped).any(rewrites)).then_some(())
     }
 
-    /// The operator has agreed to an outage that lasts until they start the member themselves. The only member of a
-    /// cluster needs no peers, and the planner checks its own start separately.
+    /// Whether a failing next start is only a warning. That requires a confirmed outage, and that the plan leaves the
+    /// member stopped or the cluster has a single member, whose start the planner checks separately.
     fn may_stay_down(&self, model: &Model) -> bool {
         let mut later = calls_on(self.later, self.call.host.as_deref().unwrap_or_default());
         let is_started = self.call.starts_member() || later.any(PlannedCall::starts_member);
@@ -262,7 +262,7 @@ fn rewrites(call: &PlannedCall) -> bool {
     }
 }
 
-/// Whether the step puts another cluster in the place of the present one, or fences all members for that purpose.
+/// Whether the step replaces the cluster, or fences all members in preparation.
 fn replaces_cluster(step: &PlannedStep) -> bool {
     step.calls.iter().any(|call| match call.action.name.as_str() {
         "etcd.swap" | "etcd.force_new_cluster" => true,

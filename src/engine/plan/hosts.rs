@@ -1,4 +1,4 @@
-//! The hosts of a plan: URLs that the inventory lacks are added, and hosts that no longer exist are left out.
+//! Resolves the hosts of a plan. Fills in URLs that the inventory lacks, and drops hosts that no longer exist.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::host::service::ServiceSeen;
 use crate::op::{self, CopySeen, Fault, Look, Observation, Observations};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History};
 
-/// The cluster as a plan needs it, and the hosts that are left out.
+/// Returns the cluster configuration to plan with, and the names of the dropped hosts.
 pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Observations) -> (ClusterConfig, Vec<String>) {
     let mut cluster = request.cluster.clone();
     let listed = observed.members.iter().filter_map(|seen| seen.member.as_ref());
@@ -30,7 +30,8 @@ pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Observat
     (cluster, gone)
 }
 
-/// Hosts that carry no member and do not answer, for example because they were replaced long ago. Hosts that the request names are kept.
+/// Unreachable hosts without a member, such as hosts that were replaced long ago. Hosts that the request names do not
+/// count.
 fn gone(request: &Request<'_>, observed: &Observed, members: &[&Member], known: &Observations) -> Vec<String> {
     let config = request.cluster;
     let carriers: Vec<Option<&str>> = members.iter().map(|member| host_of(config, member, observed)).collect();
@@ -54,7 +55,7 @@ pub(super) fn taken(request: &Request<'_>, observed: &Observed, known: &Observat
     request.cluster.hosts.iter().filter(is_taken).map(|host| host.name.clone()).collect()
 }
 
-/// Whether a look at the host failed because nothing answered there.
+/// Whether a query failed because the host could not be reached.
 fn is_away(known: &Observations, host: &str) -> bool {
     known.all().any(|made| match made {
         (Look::Host { host: asked, .. }, Observation::Blind(error)) => {
@@ -64,7 +65,7 @@ fn is_away(known: &Observations, host: &str) -> bool {
     })
 }
 
-/// Assesses the data directories that were read for the plan. It asks for no further ones.
+/// Assesses the data directories that were already read, without requesting more.
 fn assess_copies_read<'a>(request: &Request<'a>, observed: &Observed, known: &'a Observations) -> Assessment<'a> {
     let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
     let read = hosts.filter_map(|host| Some((host, Ok(known.peek::<CopySeen>(&Look::on_host(host, op::ReadCopy))?))));
@@ -113,8 +114,8 @@ fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member
     }
 }
 
-/// A URL of a setting. Loopback addresses are ignored: they come from a package's sample settings, unless the whole cluster runs on
-/// one machine.
+/// Rejects loopback URLs. They come from a package's sample configuration, unless the whole cluster runs on one
+/// machine.
 fn usable_from_settings(url: &str) -> Option<&str> {
     let url = url.trim().trim_end_matches('/');
     (!parse_url(url)?.is_loopback()).then_some(url)
@@ -149,7 +150,7 @@ mod tests {
         }
     }
 
-    /// Four hosts, of which only the client URLs are written down.
+    /// Resolves an inventory of four hosts that have only client URLs.
     fn of(
         observed: &Observed,
         members: Vec<Member>,
@@ -176,7 +177,6 @@ mod tests {
         hosts(&request, observed, known)
     }
 
-    /// The peer URL in a host's own settings.
     fn set(known: &mut Observations, host: &str, peer: &str) {
         let setting = Setting { value: peer.to_owned(), from: SettingFrom::EnvFile("/etc/default/etcd".to_owned()) };
         let service = ServiceSeen {
@@ -204,7 +204,7 @@ mod tests {
         };
         let url = |number: u8| Some(format!("http://10.0.0.{number}:2380"));
         assert_eq!(peers(&observed, &known), [url(1), None, url(3), None]);
-        // No member answers: the last known list.
+        // If no member responds, the last known member list is used.
         assert_eq!(peers(&Observed::default(), &known), [url(1), url(2), url(3), None]);
         assert!(known.take_missing().is_empty(), "nothing is looked at only for this");
         for useless in ["http://localhost:2380", "http://10.0.0.1:2380"] {

@@ -19,10 +19,10 @@ use super::bind::Roots;
 use super::request::Refusal;
 use super::scope::{self, ExpressionCache};
 
-/// Binds every declared parameter. A `default:` sees the roots and the other parameters.
+/// Binds every declared parameter. A `default:` can read the built-in variables and the other parameters.
 ///
 /// # Errors
-/// All problems.
+/// Returns a refusal for each invalid parameter.
 pub fn bind(
     declared: &BTreeMap<String, Parameter>,
     given: &BTreeMap<String, Value>,
@@ -35,9 +35,9 @@ pub fn bind(
         let known = declared.keys().map(String::as_str);
         problems.push(no_such(format!("unknown parameter `{name}`"), nearest(name, known), "").into());
     }
-    // Parameters without a value, because of a mistake.
+    // Parameters that failed to bind.
     let mut missing = BTreeSet::new();
-    // A default may read other parameters, so each round binds those that read no open one.
+    // A default can read other parameters, so each round binds those whose dependencies are bound.
     let mut open: Vec<(&String, &Parameter)> = declared.iter().collect();
     while !open.is_empty() {
         let waits = |(name, parameter): &(&String, &Parameter)| {
@@ -46,11 +46,11 @@ pub fn bind(
         };
         let (mut later, mut now): (Vec<_>, Vec<_>) = open.iter().copied().partition(waits);
         if now.is_empty() {
-            // They depend on each other. Each is evaluated, and its message names what it lacks.
+            // The defaults form a cycle. Evaluate them anyway, so that each error names the missing variable.
             now = std::mem::take(&mut later);
         }
         for (name, parameter) in now {
-            // Not a mistake of its own: its default reads a parameter that has one.
+            // A dependency failed to bind, and that error is already reported.
             if !given.contains_key(name) && reads(parameter, declared).iter().any(|read| missing.contains(read)) {
                 missing.insert(name.clone());
                 continue;
@@ -72,7 +72,7 @@ pub fn bind(
     if problems.is_empty() { Ok(bound) } else { Err(problems) }
 }
 
-/// What is missing, with the name that was probably meant, or else with `other`.
+/// Appends "did you mean" to an error, or `fallback` if there is no suggestion.
 fn no_such(what: String, meant: Option<&str>, other: &str) -> String {
     match meant {
         Some(close) => format!("{what}; did you mean `{close}`?"),
@@ -80,7 +80,7 @@ fn no_such(what: String, meant: Option<&str>, other: &str) -> String {
     }
 }
 
-/// The parameters (and roots) that a default reads.
+/// The variables that the parameter's default reads.
 fn reads(parameter: &Parameter, declared: &BTreeMap<String, Parameter>) -> Vec<String> {
     let Some(DefaultValue::Expression(text)) = parameter.default_value(declared) else {
         return Vec::new();
@@ -134,7 +134,7 @@ fn bind_one(
     }
 }
 
-/// The list in a text such as `a,b`, or a list of one value.
+/// Splits a comma-separated string, or wraps a single value in a list.
 fn as_list(value: Value) -> Value {
     match value {
         Value::String(text) => {
@@ -238,7 +238,7 @@ fn known_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusa
     Err(Refusal { hint: Some("etcdops backups list".to_owned()), ..Refusal::usage(why) })
 }
 
-/// Finds a host by its name, or by that of its member.
+/// Accepts a host name or a member name.
 fn known_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
     let config = cache.sources.config;
     if config.host(text).is_some() {
@@ -266,7 +266,7 @@ fn known_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Val
     Err(Refusal { hint: Some(hint).filter(|_| !text.is_empty()), ..Refusal::usage(why) })
 }
 
-/// Whether the text can name a removed member: a host, or an ID. IDs are longer than common words that consist of hex digits.
+/// Accepts a host name or a member ID. The minimum length rules out ordinary words that happen to be valid hex.
 fn may_be_gone(text: &str, config: &ClusterConfig) -> bool {
     const SHORTEST_ID: usize = 10;
     config.host(text).is_some() || (text.len() >= SHORTEST_ID && text.parse::<Id>().is_ok())
@@ -298,7 +298,7 @@ mod tests {
     use crate::cluster::observed::{Observed, Remembered};
     use crate::engine::plan::scope::{NO_LIBRARY, ValueSources};
 
-    /// Without an inventory, hosts are called by their addresses, and `health` shows the names of members.
+    /// Without an inventory, hosts are named by address, but `health` shows member names.
     #[test]
     fn a_host_is_found_by_the_name_of_its_member() {
         let config = ClusterConfig { hosts: vec![Host::named("10.0.0.2")], ..ClusterEntry::empty("c").config };

@@ -1,4 +1,4 @@
-//! Turns the `phase` markers that the planner met into at most seven phases that cover every step.
+//! Turns the `phase` markers of a plan into at most seven phases that cover every step.
 
 use std::ops::Range;
 
@@ -6,7 +6,7 @@ use super::summary::Phase;
 use super::types::{HoldRole, PlannedStep};
 use crate::engine::runbook::types::MOST_PHASES;
 
-/// The number of names that a folded title lists in full.
+/// The maximum number of names in a merged title.
 const MOST_NAMES: usize = 4;
 
 /// A `phase` marker of a step that yielded at least one planned step.
@@ -41,7 +41,7 @@ pub(super) fn phases(mut markers: Vec<Marker>, steps: &[PlannedStep]) -> Vec<Pha
         match phases.last_mut() {
             None => start = 0,
             Some(before) => {
-                // A hold that is taken right before a marker is taken for the sake of the marked step.
+                // Holds that are acquired right before a marked step belong to its phase.
                 while start > before.steps.start + 1 && matches!(steps[start - 1].hold, Some(HoldRole::Take { .. })) {
                     start -= 1;
                 }
@@ -53,7 +53,7 @@ pub(super) fn phases(mut markers: Vec<Marker>, steps: &[PlannedStep]) -> Vec<Pha
     phases
 }
 
-/// The markers of the loop that has the most, if it has several.
+/// The marker range of the loop with the most markers. Loops with a single marker are ignored.
 fn longest_loop(markers: &[Marker]) -> Option<Range<usize>> {
     let mut start = 0;
     let loops = markers.chunk_by(|one, next| one.in_loop.is_some() && one.in_loop == next.in_loop).map(|chunk| {
@@ -63,7 +63,7 @@ fn longest_loop(markers: &[Marker]) -> Option<Range<usize>> {
     loops.filter(|range| range.len() > 1).max_by_key(ExactSizeIterator::len)
 }
 
-/// One marker in place of several. The rounds of each marked step become one clause.
+/// The iterations of each marked step become one clause of the merged title.
 fn fold(markers: &[Marker]) -> Marker {
     let mut ids: Vec<&str> = Vec::new();
     for marker in markers {
@@ -82,7 +82,7 @@ fn fold(markers: &[Marker]) -> Marker {
     Marker { texts, in_loop: None, ..markers[0].clone() }
 }
 
-/// The words that the texts share, around a list of the words that differ: "Restart a, b and c".
+/// Keeps the common prefix and suffix, and lists the parts that differ, as in "Restart a, b and c".
 fn merged(texts: &[&str]) -> String {
     let mut all: Vec<Vec<&str>> = texts.iter().map(|text| text.split_whitespace().collect()).collect();
     all.dedup();

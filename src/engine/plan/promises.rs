@@ -43,7 +43,7 @@ pub struct Before {
     pub revision: Option<u64>,
     /// Recorded if the plan has an outage, after which no other member can vouch for the data.
     pub content: Option<Content>,
-    /// Why that content or its hash could not be read.
+    /// The error if `content` or its hash could not be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content_error: Option<String>,
     /// The voters through which a test write failed.
@@ -70,7 +70,7 @@ pub enum FailedWrites {
     #[default]
     None,
     Through(Vec<String>),
-    /// All healthy voters, so no more is expected of a member that joins them.
+    /// Writes failed through every healthy voter, so a joining member is not expected to accept them either.
     All,
 }
 
@@ -126,7 +126,7 @@ pub enum Data {
 pub struct Checkpoint {
     /// The index of the step after which it is due.
     pub after: usize,
-    /// The index of the step that has changed a member. `None`: no member has changed since the last checkpoint.
+    /// The index of the step that changed a member since the last checkpoint, if any.
     pub change: Option<usize>,
 }
 
@@ -140,7 +140,8 @@ pub struct Promises {
     pub checkpoints: Vec<Checkpoint>,
     /// The index of the last step that replaces the data.
     pub replacement: Option<usize>,
-    /// The index of the step that starts data which neither a running cluster nor a backup's manifest describes.
+    /// The index of the step that starts etcd on data whose state is not known from a running cluster or a backup
+    /// manifest.
     pub cold_start: Option<usize>,
 }
 
@@ -160,7 +161,7 @@ impl Promises {
             Data::Swapped => false,
         };
         let starts = |at: &usize| plan.steps[*at].calls.iter().any(PlannedCall::starts_member);
-        // What was seen before such a plan may be the side that it fences, so there is nothing to compare with.
+        // If the plan fences one side of a split cluster, the baseline may describe that side and cannot be compared.
         let is_comparable = plan.locks_hosts() && !plan.calls().any(|(_, call)| call.fences_side());
         Self {
             data,
@@ -176,7 +177,7 @@ impl Promises {
     }
 }
 
-/// One checkpoint for each changed member from the step `first` on, and one at the end.
+/// Places a checkpoint after each member change from step `first` on, and one at the end.
 fn checkpoints(plan: &Plan, first: usize) -> Vec<Checkpoint> {
     let steps = &plan.steps;
     let changes: Vec<usize> = (first..steps.len()).filter(|at| plan.changes_member(&steps[*at])).collect();

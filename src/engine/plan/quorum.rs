@@ -10,7 +10,7 @@ use crate::step::{Action, Site};
 #[derive(Debug)]
 pub struct Simulated {
     pub after: Model,
-    /// The quorum is lost during or after the step, and this is allowed. The operator is asked about this text.
+    /// Describes an allowed loss of quorum during or after the step, which the operator must confirm.
     pub outage: Option<String>,
 }
 
@@ -59,7 +59,7 @@ pub fn simulate(
 /// The model while the calls run. The members of all calls that run in parallel are down together.
 fn worst_moment(before: &Model, after: &Model, calls: &[(&dyn Action, Site<'_>)], at_once: Option<u32>) -> Model {
     let mut moment = if after.healthy_voters() < before.healthy_voters() { after.clone() } else { before.clone() };
-    // Any of the hosts may be first, so the voters that are up count before all others.
+    // The order of the hosts is unspecified, so assume that healthy voters go down first.
     let votes = |host: &&str| before.on_host(host).is_some_and(|member| member.up && !member.learner);
     let going = calls.iter().filter(|(action, _)| action.takes_member_down());
     let limit = at_once.map_or(usize::MAX, |limit| limit as usize);

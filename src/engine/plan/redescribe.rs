@@ -1,4 +1,4 @@
-//! Replaces the texts of a plan that comes from a file or a host: the operator must read this program's own descriptions.
+//! Regenerates the descriptions in a plan that was read from a file or a host, because they cannot be trusted.
 
 use super::quorum::{self, Impossible};
 use super::types::Plan;
@@ -7,12 +7,14 @@ use crate::engine::runbook::types::Allow;
 use crate::step::Risk;
 
 impl Plan {
-    /// The plan with all texts that the operator agrees to, made again from its calls: a file, or a host's copy of a journal, can contain any
-    /// text. Titles come from the runbook, and are removed. So are the phases and the declared downtime, which could hide what the steps do.
-    /// Warnings and declared data loss stay, because they can only add caution.
+    /// Derives everything that the operator confirms from the plan's calls, because a plan file or a host's journal can
+    /// contain any text.
+    ///
+    /// Step titles, phases and the declared downtime are removed, because they could hide what the steps do. Warnings
+    /// and declared data loss stay, because they can only add caution.
     ///
     /// # Errors
-    /// An action that this program does not know, or that is impossible in such a cluster.
+    /// Fails if an action is unknown or cannot be applied to the model.
     pub fn redescribed(&self) -> Result<Self, String> {
         let mut redescribed = self.clone();
         redescribed.summary.phases.clear();

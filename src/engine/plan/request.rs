@@ -27,7 +27,7 @@ pub struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// All texts among the parameters, lists such as `etcd-1,etcd-2` word by word.
+    /// All string values of the parameters. Lists such as `etcd-1,etcd-2` are split into their items.
     pub fn words(&self) -> impl Iterator<Item = &str> {
         let values = self.parameters.values().flat_map(|value| match value {
             Value::Array(list) => list.as_slice(),
@@ -41,7 +41,7 @@ impl Request<'_> {
     }
 }
 
-/// Why there is no plan.
+/// A reason why the planner rejects a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Refusal {
     /// The step or `requires` that is refused; empty for parameters.
@@ -50,18 +50,18 @@ pub struct Refusal {
     pub hint: Option<String>,
     /// The name with which `--accept` overrides this.
     pub accept: Option<String>,
-    /// The mistake is in the request, not in the state of the cluster.
+    /// The error is in the request, not in the state of the cluster.
     pub usage: bool,
-    /// Boxed, because a refusal is the error of many results.
+    /// Boxed to keep the error variant of results small.
     pub detail: Box<Detail>,
 }
 
 /// What the error message needs besides the reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Detail {
-    /// The error is in the runbook, so its author needs to see `at`.
+    /// The error is in the runbook, so its author needs to see the location.
     pub in_runbook: bool,
-    /// The two halves of `why`, if a condition does not hold.
+    /// The required and the actual state, if a condition failed.
     pub check: Option<FailedCheck>,
     /// The step would cost the quorum. The planner skips it, so later refusals may only be its consequences.
     pub loses_quorum: bool,
@@ -71,7 +71,7 @@ pub struct Detail {
     pub lacks_backup: bool,
     /// A condition was not checked because these hosts did not respond.
     pub silent_hosts: Vec<String>,
-    /// The hosts that fail the condition on their own, if it is about their fitness for etcd.
+    /// The hosts that individually fail a condition about their ability to run etcd.
     pub unfit_hosts: Vec<HostFault>,
     /// The title that the plan would have had. It is empty if the parameters are invalid.
     pub title: String,

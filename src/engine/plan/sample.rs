@@ -73,7 +73,7 @@ pub(crate) fn step(path: &str, risk: Risk, calls: Vec<PlannedCall>) -> PlannedSt
     }
 }
 
-/// Four steps: look, destroy, change, and what is given back.
+/// Restarts etcd-2 in four steps: move leadership, stop, start, and release the hold.
 pub(crate) fn plan() -> Plan {
     let leader = step(
         "restart[etcd-2]/leader",

@@ -20,7 +20,7 @@ use crate::etcd_files::Lineage;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::CallError;
 
-/// The sources of values, for the whole plan.
+/// The inputs of expressions that stay the same for the whole plan.
 #[derive(Clone, Copy)]
 pub struct ValueSources<'a> {
     pub config: &'a ClusterConfig,
@@ -32,7 +32,7 @@ pub struct ValueSources<'a> {
     pub remembered: &'a Remembered,
 }
 
-/// The place of a library that cannot be read, or is not needed.
+/// Stands in for a backup store that is unreadable or not needed.
 pub(super) static NO_LIBRARY: Shelf = Shelf { backups: Vec::new(), broken: Vec::new() };
 
 impl ValueSources<'_> {
@@ -46,7 +46,7 @@ impl ValueSources<'_> {
 pub struct ExpressionCache<'a> {
     pub(super) sources: ValueSources<'a>,
     pub(super) model: Model,
-    /// The cluster as it is, or else as it was seen last.
+    /// The current state of the cluster, falling back to the last recorded state.
     known: Remembered,
     roots: RefCell<BTreeMap<String, Option<EngineValue>>>,
     hosts: RefCell<BTreeMap<String, EngineValue>>,
@@ -88,7 +88,7 @@ pub fn word(member: &ModelMember) -> String {
 }
 
 impl ExpressionCache<'_> {
-    /// One of the names that every expression sees.
+    /// Computes a built-in variable.
     fn root_value(&self, name: &str) -> Option<Value> {
         Some(match name {
             "cluster" => self.cluster(),
@@ -137,7 +137,8 @@ impl ExpressionCache<'_> {
         })
     }
 
-    /// All members as `name=url`, for the settings of a joining member. A member without a unique name gets that of its host.
+    /// All members as `name=url`, for the settings of a joining member. An empty or duplicate name is replaced by the
+    /// host name.
     fn named_peers(&self) -> Vec<String> {
         let bearers = |name: &str| self.model.members.iter().filter(|member| member.name == name).count();
         let called = |member: &ModelMember| match member.name.as_str() {
@@ -292,7 +293,7 @@ impl ExpressionCache<'_> {
         self.sources.observed.leader.is_some() && member.id == self.sources.observed.leader
     }
 
-    /// A bound parameter as expressions see it: hosts, members and backups with their fields.
+    /// Expands the name of a host, member or backup into an object with its fields.
     pub fn parameter(&self, kind: ParameterType, value: &Value) -> Value {
         match (kind, value) {
             (_, Value::Array(items)) => Value::Array(items.iter().map(|item| self.parameter(kind, item)).collect()),

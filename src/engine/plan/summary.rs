@@ -11,7 +11,7 @@ use super::types::Plan;
 #[serde(default)]
 pub struct Summary {
     pub phases: Vec<Phase>,
-    /// Shown before the question.
+    /// Shown before the confirmation prompt.
     pub warnings: Vec<String>,
     /// The lines of `plan.diff`. Omitted if empty, so that plans without it keep their hash.
     #[serde(skip_serializing_if = "Vec::is_empty")]

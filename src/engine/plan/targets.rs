@@ -1,4 +1,4 @@
-//! The etcd that a plan means on each host, and the calls that can change it.
+//! Identifies the etcd that a plan targets on each host, and classifies the calls that change it.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::types::PlannedCall;
 use crate::cluster::member::MemberIds;
 use crate::host::service::{ServiceSeen, inside};
 
-/// What was found on each host whose etcd the plan changes.
+/// The etcd that was found on each changed host, by host name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Targets(pub BTreeMap<String, Target>);
 
@@ -20,7 +20,7 @@ pub struct Target {
     pub directories: Vec<String>,
 }
 
-/// The most that a change does to the etcd on its host.
+/// How deeply a call changes the etcd on its host, from least to most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Touch {
     Nothing,
@@ -28,7 +28,7 @@ pub enum Touch {
     Service,
     /// It moves, edits or deletes the data of one member.
     Data,
-    /// It gives the cluster another history.
+    /// It replaces the cluster's history, as a restore does.
     History,
 }
 

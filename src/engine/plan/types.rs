@@ -1,4 +1,4 @@
-//! The plan as data: everything decided except the outputs of earlier steps.
+//! The serializable plan. Everything in it is resolved except the outputs of earlier steps.
 
 use std::collections::BTreeMap;
 
@@ -18,12 +18,13 @@ use crate::engine::runbook::types::Allow;
 use crate::procedures::recovery::assess::LossLimit;
 use crate::step::{Named, ReleaseWhen, Risk, Site};
 
-/// Format of plan files and of the plan inside journals. 2: without the commands of the inventory, and with secrets by their source.
+/// The format version of plans in files and journals. Version 2 omits the inventory's commands, and refers to secrets
+/// by their source.
 pub const FORMAT: u32 = 2;
 pub const SCHEMA: &str = "etcdops/plan/v2";
-/// The end of the note of a plan for a step without hosts.
+/// Ends the note about a step without hosts.
 pub const NO_HOST: &str = "is left out: it has no host";
-/// The end of the note of a plan for a host that `--dead` names.
+/// Ends the note about a host that `--dead` names.
 pub const DECLARED_DEAD: &str = "is declared dead, so its steps are skipped.";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -46,13 +47,13 @@ pub struct Plan {
     pub dead: Vec<String>,
     /// Notes shown with the plan and at the end of the run: what is left out, and what others must do.
     pub notes: Vec<String>,
-    /// What the operator reads. It is empty in plans of 0.2.0, which therefore keep their hash.
+    /// Omitted if empty, so that plans written by 0.2.0 keep their hash.
     #[serde(default, skip_serializing_if = "Summary::is_empty")]
     pub summary: Summary,
     /// Empty in plans before 0.5.0, like `loss`.
     #[serde(default, skip_serializing_if = "Targets::is_empty")]
     pub targets: Targets,
-    /// The most that the run may give up.
+    /// The maximum data loss that the run may cause.
     #[serde(default, skip_serializing_if = "LossLimit::is_empty")]
     pub loss: LossLimit,
 }
@@ -68,34 +69,34 @@ pub struct Baseline {
     pub services: BTreeMap<String, String>,
 }
 
-/// A `requires` and what was found.
+/// The result of checking one entry of `requires`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Checked {
     pub condition: Named,
     pub text: String,
     pub saw: String,
-    /// Refused, but `--accept` named it.
+    /// The condition failed, and `--accept` overrode it.
     pub accepted: bool,
 }
 
 /// One step of the plan; groups and includes are flattened into the path.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PlannedStep {
-    /// Identity: `grow[etcd-2]/joined/add`.
+    /// Identifies the step, for example `grow[etcd-2]/joined/add`.
     pub path: String,
     pub title: Option<String>,
     pub risk: Risk,
     pub calls: Vec<PlannedCall>,
     /// The maximum number of parallel calls; `None`: all.
     pub at_once: Option<u32>,
-    /// The time limit for the end and the expectations.
+    /// How long to wait for the action to take effect, and for its `expect` conditions.
     pub within: Option<Span>,
     pub timeout: Option<Span>,
     pub hold: Option<HoldRole>,
     pub allow: Vec<Allow>,
-    /// The quorum is lost during or after this step, and this is allowed. The operator must agree to this text.
+    /// Describes an allowed loss of quorum during or after this step, which the operator must confirm.
     pub outage: Option<String>,
-    /// What else can be done if it fails and its cause cannot be removed.
+    /// Advice to show if the step fails and the cause cannot be fixed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub if_stuck: Option<String>,
     /// The model before this step, for steps that change something.
@@ -108,11 +109,11 @@ pub struct PlannedStep {
 pub struct PlannedCall {
     pub host: Option<String>,
     pub action: Named,
-    /// What the call does, in words.
+    /// A description for the operator.
     pub describe: String,
     /// The member on the host is down during the call.
     pub takes_member_down: bool,
-    /// The losses (destroy steps).
+    /// What a destructive call loses.
     pub loses: Option<String>,
     pub guard: Vec<Named>,
     pub done_when: Vec<Named>,
@@ -122,7 +123,7 @@ pub struct PlannedCall {
 /// A call, with its step.
 pub type StepCall<'p> = (&'p PlannedStep, &'p PlannedCall);
 
-/// A step that takes or gives back a hold.
+/// Marks a step that acquires or releases a hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HoldRole {
@@ -137,7 +138,7 @@ pub enum HoldRole {
     },
 }
 
-/// A hold: the places of the steps that take it and that give it back.
+/// The indexes of the steps that acquire and release a hold.
 #[derive(Clone, Copy, Debug)]
 pub struct Hold {
     pub take: usize,
@@ -146,7 +147,7 @@ pub struct Hold {
 }
 
 impl Plan {
-    /// The plan without losses that do not last: a stop loses nothing if etcd runs again at the end.
+    /// Clears `loses` for each stop whose etcd is running again at the end of the plan.
     #[must_use]
     pub(super) fn with_lasting_losses(mut self) -> Self {
         let last = self.steps.iter().rev().find_map(|step| step.model_after.as_ref());
@@ -158,7 +159,7 @@ impl Plan {
         self
     }
 
-    /// The holds, in the order in which they are given back: inner ones first.
+    /// The holds in release order, innermost first.
     pub fn holds(&self) -> impl Iterator<Item = Hold> {
         self.steps.iter().enumerate().filter_map(|(give, step)| {
             let Some(HoldRole::Give { hold, give_back }) = &step.hold else {
@@ -185,13 +186,12 @@ impl Plan {
         self.steps.iter().flat_map(PlannedStep::with_calls)
     }
 
-    /// Whether any step does more than look.
     pub fn changes_anything(&self) -> bool {
         self.steps.iter().any(|step| step.risk > Risk::Look)
     }
 
-    /// Whether the cluster or a host is changed, so that no other run may be active. A plan that only fills the library needs no lock: a
-    /// backup that failed in the night must not block the next one, nor anything else.
+    /// Whether the plan changes the cluster or a host, and therefore excludes other runs. A plan that only writes to
+    /// the backup store takes no lock, so that a failed nightly backup blocks nothing.
     pub fn locks_hosts(&self) -> bool {
         let in_library =
             |call: &PlannedCall| registry::action_kind(&call.action.name).is_some_and(|kind| kind.in_library);
@@ -213,7 +213,7 @@ impl Plan {
         }
     }
 
-    /// A text for people: members as they were called when the plan was made.
+    /// Replaces member IDs with the names that the members had during planning.
     pub fn in_names(&self, text: &str) -> String {
         member_lookup::in_names(&self.baseline.model.members, text)
     }
@@ -236,12 +236,10 @@ impl PlannedCall {
 }
 
 impl PlannedStep {
-    /// Whether this step takes the hold of that group.
     fn takes(&self, group: &str) -> bool {
         matches!(&self.hold, Some(HoldRole::Take { hold, .. }) if hold == group)
     }
 
-    /// Whether this step gives a hold back.
     pub fn gives_back(&self) -> bool {
         matches!(self.hold, Some(HoldRole::Give { .. }))
     }
@@ -253,7 +251,6 @@ impl PlannedStep {
 }
 
 impl PlannedCall {
-    /// Whether etcd is started by it.
     pub fn starts_member(&self) -> bool {
         registry::action_kind(&self.action.name).is_some_and(|kind| kind.starts_member)
     }

@@ -32,7 +32,7 @@ pub fn action(named: &Named) -> Result<Box<dyn Action>, String> {
     (kind.build)(&named.with).map_err(|why| format!("{}: {why}", named.name))
 }
 
-/// The risk of an action if all its parameters are known; `None` if they cannot be read.
+/// Returns `None` if the action cannot be built from these parameters.
 pub fn risk(name: &str, with: &Value) -> Option<Risk> {
     let named = Named { name: name.to_owned(), with: with.clone() };
     action(&named).ok().map(|action| action.risk())
@@ -76,7 +76,7 @@ pub fn host_fields(name: &str) -> &'static [String] {
     FIELDS.get(name).map_or(&[], Vec::as_slice)
 }
 
-/// Marks in a schema a parameter that counts bytes.
+/// The schema keyword that marks a parameter as a size in bytes.
 pub const BYTES_MARK: &str = "x-bytes";
 
 /// Replaces sizes such as `1GiB` with numbers in the parameters that count bytes.
@@ -102,7 +102,7 @@ fn marked_fields(schema: &Schema, mark: &str) -> Vec<String> {
     named.filter(|(_, of)| of.get(mark) == Some(&Value::Bool(true))).map(|(name, _)| name.clone()).collect()
 }
 
-/// The parameter that would name the host that this condition asks, if it names none.
+/// The name of the condition's host parameter if it is unset, in which case it defaults to the step's host.
 pub fn asks_steps_host(name: &str, with: &Value) -> Option<&'static str> {
     unset_host_parameter(name, with).map(HostParameter::name)
 }
@@ -114,7 +114,7 @@ fn unset_host_parameter(name: &str, with: &Value) -> Option<HostParameter> {
     with.get(parameter.name()).is_none_or(Value::is_null).then_some(parameter)
 }
 
-/// Names the host in a condition that would ask that of its step.
+/// Sets the condition's host parameter if it is unset.
 pub fn name_steps_host(named: &mut Named, host: &str) {
     match unset_host_parameter(&named.name, &named.with) {
         Some(HostParameter::One(name)) => named.with[name] = json!(host),
@@ -123,7 +123,7 @@ pub fn name_steps_host(named: &mut Named, host: &str) {
     }
 }
 
-/// Marks in a schema a parameter that names hosts.
+/// The schema keyword that marks a parameter as one or more host names.
 const HOST_MARK: &str = "x-host";
 
 /// Builds a condition from its name and bound parameters.
@@ -136,7 +136,6 @@ pub fn condition(named: &Named) -> Result<Box<dyn Condition>, String> {
 mod tests {
     use super::*;
 
-    /// The condition's reference says which of its parameters the step's host replaces.
     #[test]
     fn every_condition_that_asks_the_steps_host_is_known() {
         let asks = |kind: &ConditionKind| {
@@ -153,7 +152,7 @@ mod tests {
         assert_eq!(found, known.collect::<Vec<_>>());
     }
 
-    /// Scripts name them after `--accept`, and each one is a safeguard that an operator can turn off.
+    /// Users' scripts depend on these names, and each new name lets operators turn off another safeguard.
     #[test]
     fn only_these_conditions_can_be_accepted() {
         let mut names: Vec<&str> = acceptable().map(|(name, _)| name).collect();

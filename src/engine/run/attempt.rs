@@ -1,5 +1,7 @@
-//! One call of a step, from the first look to its end. The first run, a retry and a resume use the same loop: wait for an earlier call that
-//! still runs → probe → done? otherwise guards → record "started" → call → probe until done or out of time → record "ended".
+//! Executes one call of a step. First runs, retries and resumes all use the same loop.
+//!
+//! The loop waits for any earlier attempt that is still running, and then probes. Unless the action is already done, it
+//! checks the guards, records the start and makes the call. It then probes until the action is done or times out.
 
 mod doubt;
 mod findings;
@@ -32,11 +34,9 @@ use super::driver::{Driver, Halt};
 use super::state::CallState;
 use super::watchdog::{DeadEnd, Needs, Watchdog};
 
-/// The first pause between two looks, and the longest.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// One call being carried out.
 pub(super) struct Attempt<'d, 'a, 'r> {
     driver: &'d Driver<'a, 'r>,
     step: &'d PlannedStep,
@@ -48,23 +48,21 @@ pub(super) struct Attempt<'d, 'a, 'r> {
     failure: Option<CallError>,
     /// The last call was refused: it cannot take effect later.
     refused: bool,
-    /// The last call, possibly of an earlier process, was not answered: it may still run on the host.
+    /// The last call got no reply and may still be running on the host. An earlier process may have made it.
     unanswered: bool,
-    /// The pause before the next look.
     pause: Duration,
     deadline: jiff::Timestamp,
     /// All calls made by this process, without tags.
     made: Vec<Call>,
-    /// The time of the last progress message.
     progress_shown: Mutex<Option<jiff::Timestamp>>,
-    /// When the probe began to see nothing.
+    /// Since when the probe has been unable to determine the state.
     blind_since: Option<jiff::Timestamp>,
-    /// What the call has given, for its own expectations: it is recorded only when they hold.
+    /// The call's output. Its `expect` conditions read it from here, because it is recorded only after they hold.
     output: Value,
     watchdog: Watchdog<'d, 'a, 'r>,
 }
 
-/// The result of one turn of the loop.
+/// The result of one iteration of the loop.
 enum Turn {
     Again,
     End(CallEnd),
@@ -105,7 +103,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
     /// Makes the call, and waits for its end and the step's expectations.
     pub(super) async fn carry_out(mut self) -> Result<CallEnd, Halt> {
         let mut end = self.run_to_end().await?;
-        // A guard refuses, and a new member exits, if other members have died.
+        // Lost quorum may be the root cause, because it makes guards fail and new members exit.
         if let CallEnd::Failed { why, hint } = &mut end
             && let Some(lost) = self.watchdog.explain_lost_quorum().await
         {
@@ -153,7 +151,8 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         })
     }
 
-    /// The probe. Unless the goal is reached, it also asks for all that the next call needs: the call is made from the same observations.
+    /// Runs the probe. If the action is not done, also requests the queries for the next call, so that both use the
+    /// same observations.
     fn ask(&self, before: Option<&Value>, seen: &Observations) -> Probe {
         let site = self.site();
         let probe = self.action.probe(&site, before, seen);
@@ -188,7 +187,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         Ok(turn)
     }
 
-    /// The end of the call if its host has died, or if its probe reads a cluster that has lost quorum.
+    /// Ends the call if its host has died, or if its probe depends on a cluster that has lost quorum.
     async fn check_dead_end(&mut self, seen: &Observations) -> Option<CallEnd> {
         let quorum = seen.has(&Look::Cluster) && self.step.keeps_quorum() && !self.step.gives_back();
         let host = self.call.host.clone().filter(|_| seen.all().any(|(look, _)| seen.has_failed(look)));
@@ -198,7 +197,8 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         Some(if is_in_doubt { CallEnd::InDoubt { why } } else { CallEnd::Failed { why, hint: Some(hint) } })
     }
 
-    /// The probe cannot see the state: waits for at most [`SILENCE`]. After that a started call is in doubt, and any other has failed.
+    /// Retries an inconclusive probe for up to [`STALL_TIMEOUT`]. After that, the call is in doubt if it was started,
+    /// and fails otherwise.
     fn unknown(&mut self, mut why: String, so_far: &CallState, seen: &Observations) -> Turn {
         let now = self.driver.transport.now();
         let since = *self.blind_since.get_or_insert(now);
@@ -286,8 +286,8 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
             return Ok(Turn::End(end));
         }
         let tagged = self.tagged(call.clone(), attempt);
-        // Only a new call sets a new deadline: otherwise repeated calls could continue without end. It is set again after the call, so that the
-        // call's own duration, which has its own time limit, does not shorten the wait that follows.
+        // Retries do not extend the deadline, or they could go on forever. The deadline is reset after a new call
+        // returns, because the call has its own timeout and must not shorten the wait for its effect.
         let is_new = !self.made.contains(&call);
         if is_new {
             self.made.push(call.clone());
@@ -312,12 +312,12 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
                 self.failure = Some(error);
             }
         }
-        // The probe decides how the call ended, not the reply: look again at once.
+        // Probe again immediately, because the probe decides the outcome, not the reply.
         self.pause = Duration::ZERO;
         Ok(Turn::Again)
     }
 
-    /// Changes on hosts carry a tag, by which `drain` finds them while they run.
+    /// Tags a change on a host, so that `wait_for_detached_call` can find it while it runs.
     fn tagged(&self, mut call: Call, attempt: u32) -> Call {
         if let To::Host { op, tag, .. } = &mut call.to
             && op.is_change()
@@ -339,7 +339,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         self.driver.transport.now() < self.deadline
     }
 
-    /// After the first Ctrl-C a call that has not started is dropped, unless it gives a hold back.
+    /// After the first Ctrl-C, calls that have not started are skipped unless they release a hold.
     fn stops_here(&self) -> bool {
         self.driver.interrupt.stop_after_this() && !self.step.gives_back() && self.so_far().attempts == 0
     }
@@ -349,7 +349,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
             return Err(Halt::Stop);
         }
         let pause = self.pause;
-        // Pauses grow with the wait: a change is noticed late by at most a fifth of the time that it took.
+        // Back off slowly, so that polling adds at most about a fifth to the wait.
         self.pause = (pause * 5 / 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
         self.driver.transport.pause(pause).await;
         Ok(())

@@ -1,4 +1,4 @@
-//! A run from consent to its end: its first process, and every resume.
+//! The entry points that start and resume a confirmed run.
 //!
 //! The futures are boxed: otherwise the whole engine would be compiled again in each crate that awaits one, such as the tests.
 
@@ -33,17 +33,17 @@ pub struct RunContext<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PlanOrigin {
     Made,
-    /// A file: another operator may have it too.
+    /// Read from a file, which another operator may also have.
     Kept,
     Resumed,
 }
 
-/// Carries out a plan that was agreed to. If the cluster has changed since the plan was made, this is refused before any change.
+/// Runs a confirmed plan. Refuses before the first change if the cluster has drifted since planning.
 pub fn begin<'a>(consent: &'a Consent<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
     begin_from(PlanOrigin::Made, consent, means)
 }
 
-/// The same for a plan from a file. It is refused if it was carried out before, from any machine.
+/// Like [`begin_run`], for a plan from a file. Also refuses if any machine has already run the plan.
 pub fn begin_kept<'a>(consent: &'a Consent<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
     begin_from(PlanOrigin::Kept, consent, means)
 }
@@ -129,7 +129,8 @@ async fn lock_and_drive(
         };
         locked.add_earlier_markers(&earlier);
         if origin == PlanOrigin::Kept {
-            // Asked again under the lock: what hosts know of that run would be taken for results of this one.
+            // Check again under the lock. The hosts would mistake the results of an earlier run for results of this
+            // one.
             let hosts: Vec<&str> = locked.hosts.iter().map(String::as_str).collect();
             if let Some(run) = other::EarlierRun::on_hosts(&plan.run, &hosts, transport).await {
                 let left = lock::clear(&plan.run, transport, &locked.to_clear(&operator.life())).await;
@@ -146,8 +147,10 @@ async fn lock_and_drive(
     Driver::new(consent, recorder, (operator, interrupt), locked).run().await
 }
 
-/// Locks the hosts. A marker of a run that holds nothing, by its record on this machine, is taken away: its host was out of reach when the run
-/// ended. `earlier`: the hosts that may have a marker of this run; an attempt that fails can add some.
+/// Locks the hosts, and removes the stale markers of runs that hold nothing according to their local journal. Such a
+/// marker remains if its host was unreachable when the run ended.
+///
+/// `earlier` lists the hosts that may have a marker of this run. A failed try can add to it.
 async fn take(
     recorder: &Recorder<'_>,
     operator: &Operator,
@@ -161,7 +164,7 @@ async fn take(
         let Err((LockError::Taken { host, marker }, left)) = &taken else {
             return taken;
         };
-        // Only the marker that was seen: if the run is resumed right now, it has a new one.
+        // Remove only this exact marker, because a concurrent resume writes a new one.
         let seen = [(host.clone(), Some(marker.life()))];
         let is_free = marker.run != plan.run
             && freed.insert(host.clone())
@@ -176,8 +179,8 @@ async fn take(
     }
 }
 
-/// Continues a run after any finished step as the same process, without a resume: what the driver knew is rebuilt from the records. Only
-/// for simulations that try many continuations of one run.
+/// Continues a run from its records as if the process had never stopped. Only for simulations, which branch one run
+/// many times.
 pub fn go_on<'a>(consent: &'a Consent<'a>, records: &'a [Record], means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
     Box::pin(async move {
         let plan = consent.plan();

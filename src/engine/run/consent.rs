@@ -1,4 +1,4 @@
-//! Consent: a value that exists only after the operator has answered all questions, or has given `--yes`. It is bound to the hash of one plan.
+//! Asks the operator to confirm a plan. A confirmation is valid only for the plan with the same hash.
 
 use futures_util::future::BoxFuture;
 
@@ -10,7 +10,8 @@ use crate::step::actions::messages::Confirm;
 
 use super::state::State;
 
-/// Proof that the operator has agreed to this plan. Only this module can make it, and it borrows the plan, which cannot change meanwhile.
+/// Shows that the operator confirmed this plan. Only this module can create it, and the borrow keeps the plan from
+/// changing.
 #[derive(Clone, Debug)]
 pub struct Consent<'p> {
     plan: &'p Plan,
@@ -27,7 +28,7 @@ impl<'p> Consent<'p> {
         &self.hash
     }
 
-    /// `asked`, `--yes`, or that there was nothing to ask.
+    /// How the plan was confirmed: `asked`, `--yes` or `nothing is changed`.
     pub fn how(&self) -> &str {
         &self.how
     }
@@ -48,9 +49,9 @@ pub enum QuestionKind {
     YesNo,
     /// Yes or no to the whole plan, which can be shown in full.
     Plan,
-    /// Like `Plan`, but this name of the cluster must be typed.
+    /// Like `Plan`, but the operator must type this cluster name.
     TypedPlan(String),
-    /// This must be typed.
+    /// The operator must type this text.
     Typed(String),
 }
 
@@ -58,9 +59,9 @@ pub enum QuestionKind {
 pub enum OperatorAnswer {
     Yes,
     No,
-    /// Ten minutes passed.
+    /// There was no answer within ten minutes.
     Unanswered,
-    /// There is no terminal to ask on.
+    /// Standard input is not a terminal.
     NoTerminal,
 }
 
@@ -69,7 +70,6 @@ pub trait Ask: Sync {
     fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, OperatorAnswer>;
 }
 
-/// The reason why there is no consent.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoConsent {
     #[error("declined at: {0}")]
@@ -95,7 +95,7 @@ pub fn questions(plan: &Plan, state: &State) -> Vec<Question> {
     std::iter::once(Question { text: text.to_owned(), detail: Vec::new(), kind }).chain(confirms).collect()
 }
 
-/// Whether writes are lost, the whole cluster stops serving, or the plan relies on the operator's word.
+/// Whether the plan loses writes, causes an outage, or relies on `--dead` or `--accept`.
 fn needs_cluster_name(plan: &Plan, open: &[OpenStep<'_>]) -> bool {
     matches!(plan.data_loss(open), DataLoss::Lost(_))
         || open.iter().any(|(_, step)| step.outage.is_some())
@@ -119,10 +119,10 @@ fn confirm(call: &PlannedCall) -> Option<Question> {
     })
 }
 
-/// Asks all questions; `yes`: none, because `--yes` answers them.
+/// Asks all questions, unless `yes` is set.
 ///
 /// # Errors
-/// The question that was not agreed to.
+/// Fails if the operator declines, does not answer, or cannot be prompted.
 pub async fn obtain<'p>(plan: &'p Plan, state: &State, ask: &dyn Ask, yes: bool) -> Result<Consent<'p>, NoConsent> {
     let questions = questions(plan, state);
     let how = match (questions.is_empty(), yes) {

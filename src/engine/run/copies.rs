@@ -8,7 +8,7 @@ pub enum Relation {
     Lags,
     /// This copy has the same records and more.
     Leads,
-    /// After this many common records both continue differently.
+    /// The copies diverge after this many common records.
     Forks(usize),
 }
 
@@ -29,7 +29,7 @@ pub fn whole(text: &str) -> &str {
     text.rfind('\n').map_or("", |end| &text[..=end])
 }
 
-/// The longest copy that begins with all records of `host`'s, and the hosts whose copies differ from it.
+/// Returns the longest copy that extends the copy on `host`, and the hosts whose copies diverge from it.
 pub fn longest<'t>(host: &str, copies: &'t [(String, String)]) -> Option<(&'t str, Vec<&'t str>)> {
     let named = copies.iter().find(|(name, _)| name == host)?;
     let mut best: &str = &named.1;

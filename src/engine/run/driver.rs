@@ -1,4 +1,4 @@
-//! The driver: asks `next` for a step, carries it out and records it, until nothing is left to do.
+//! The main loop of a run, which executes and records one step after another.
 
 mod gate;
 mod halt;
@@ -30,21 +30,21 @@ use super::verify::Outage;
 use super::watchdog::FailedHosts;
 use super::{left, summary};
 
-/// Carries out one consented plan.
+/// Executes a confirmed plan.
 pub struct Driver<'a, 'r> {
     pub(super) plan: &'a Plan,
     pub(super) transport: &'a dyn Transport,
     pub(super) recorder: &'a Recorder<'r>,
     pub(super) interrupt: &'a Interrupt,
-    /// This process, as its markers name it.
+    /// Identifies this process in the lock markers.
     life: Life,
     operator: Operator,
     pub(super) locked: Locked,
     pub(super) promises: Promises,
     pub(super) outage: Outage,
     pub(super) failed_hosts: FailedHosts,
-    /// By host: the part of the journal that its copy still lacks, as first sequence number and lines. The mutex is held while copies are
-    /// sent, so that they arrive in order.
+    /// The first sequence number and the lines that each host's journal copy still lacks. The mutex is held while
+    /// sending, so that records arrive in order.
     missing_copies: tokio::sync::Mutex<BTreeMap<String, (u64, String)>>,
     recent: recent::Recent,
 }
@@ -72,9 +72,9 @@ impl<'a, 'r> Driver<'a, 'r> {
         }
     }
 
-    /// Carries out all steps that are left.
+    /// Runs the remaining steps.
     pub async fn run(&self) -> Ending {
-        // Before the first change, so that another bastion can continue the run from here on.
+        // Copy the journal before the first change, so that another bastion can resume the run.
         self.copy_journal(false).await;
         let end = self.unless_stopped(async {
             self.prove_holds().await?;
@@ -86,13 +86,13 @@ impl<'a, 'r> Driver<'a, 'r> {
         self.ended(end.await).await
     }
 
-    /// Continues in the process that wrote the records: results of earlier processes need no second check.
+    /// Runs the remaining steps without the rechecks of a resume.
     pub(super) async fn go_on(&self) -> Ending {
         let end = self.unless_stopped(self.all_steps()).await;
         self.ended(end).await
     }
 
-    /// The second Ctrl-C cancels everything at once, looks included.
+    /// The second Ctrl-C cancels `work` immediately, including its queries.
     async fn unless_stopped(&self, work: impl Future<Output = Result<RunOutcome, Halt>>) -> Result<RunOutcome, Halt> {
         tokio::select! {
             biased;
@@ -127,15 +127,15 @@ impl<'a, 'r> Driver<'a, 'r> {
             let _resume_would_stop_again =
                 self.recorder.record(EventKind::Abandoned { operator: self.operator.clone() });
         }
-        // If another process continues the run, the copies on the hosts are its own.
+        // After a takeover, the journal copies on the hosts belong to the other process.
         if !taken && !matches!(lost, Some(LockLost::Gone(_))) {
             self.copy_journal(false).await;
         }
         ending
     }
 
-    /// A run that has failed and holds nothing must not block its own cure: `resume` locks the hosts again. Otherwise the markers stay, and
-    /// the operator learns why.
+    /// Unlocks the hosts if the failed run holds nothing, so that it does not block a repair. `resume` locks them
+    /// again. Otherwise keeps the lock and explains why.
     async fn unlock_unless_unfinished(&self, ending: Ending) -> Ending {
         let unfinished = self.recorder.with_state(|state| left::unfinished(self.plan, state));
         if unfinished.is_empty() && ending.outcome != RunOutcome::InDoubt {
@@ -144,15 +144,15 @@ impl<'a, 'r> Driver<'a, 'r> {
         if self.locked.hosts.is_empty() {
             return ending;
         }
-        // A call in doubt is named by the ending itself, and what was given back without a record as well.
+        // An in-doubt result already lists its calls and any unrecorded cleanup.
         let held = unfinished.into_iter().filter(|_| ending.outcome != RunOutcome::InDoubt);
         let held: Vec<String> = held.collect();
         let ending = ending.causes(held).causes(["The hosts stay locked until this run is resumed or abandoned."]);
         ending.with_abandon_hint(&self.plan.run)
     }
 
-    /// Removes the markers, before the end is recorded: a finished run must not block the next one. `taken`: another process continues the
-    /// run, and only markers that certainly belong to this process are removed.
+    /// Removes the markers. This happens before the end is recorded, so that a finished run never blocks the next one.
+    /// After a takeover, only markers that certainly belong to this process are removed.
     async fn unlock(&self, ending: Ending, taken: bool) -> Ending {
         let mut markers = self.locked.to_clear(&self.life);
         markers.retain(|(_, life)| life.is_some() || !taken);
@@ -218,7 +218,7 @@ impl<'a, 'r> Driver<'a, 'r> {
         Ok(())
     }
 
-    /// One call of a step. If an earlier process has finished it, it is not made again.
+    /// Skips the call if an earlier process has finished it.
     async fn call(&self, step: &PlannedStep, call: &PlannedCall, refusal: Option<&CallEnd>) -> Result<Outcome, Halt> {
         let host = call.host.clone();
         let known = self.recorder.with_state(|state| state.call(&step.path, host.as_deref())?.end.clone());
@@ -251,13 +251,13 @@ impl<'a, 'r> Driver<'a, 'r> {
         later(self.transport.now(), span.0)
     }
 
-    /// Why this process no longer has the lock; `None`: it has.
+    /// Returns `Some` if this process has lost the lock.
     pub(super) async fn lost(&self) -> Option<LockLost> {
         lock::lost(self.plan, &self.life, self.transport, &self.locked.hosts).await
     }
 
-    /// Copies new records to the hosts, so that another bastion can continue the run. False: a host lacks some of them. `change`: a change
-    /// follows, and hosts that this process no longer has locked refuse the copy.
+    /// Copies new records to the hosts, so that another bastion can resume the run. Returns whether all hosts are up to
+    /// date. With `before_change`, a host rejects the records unless this process still holds its lock.
     pub(super) async fn copy_journal(&self, change: bool) -> bool {
         if self.locked.hosts.is_empty() {
             return true;

@@ -1,9 +1,9 @@
-//! The guard that every change has: right before it, the cluster must match the plan's model.
+//! Checks right before every change that the cluster matches the plan's model.
 
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 
-/// A difference that forbids the change.
+/// Describes the first difference from the model that forbids the change.
 ///
 /// `down`: hosts whose member may have been stopped by another call of the same step.
 pub fn differs(model: &Model, observed: &Observed, down: &[String]) -> Option<String> {
@@ -33,23 +33,24 @@ pub fn differs(model: &Model, observed: &Observed, down: &[String]) -> Option<St
     if now.members.len() != model.members.len() {
         return Some(format!("{} members, the plan expects {}", now.members.len(), model.members.len()));
     }
-    // Voters that this step has taken down may be down, but no others instead of them.
+    // Only voters that this step has stopped may be down in addition to the planned number.
     let ours = |member: &&ModelMember| {
-        // A member that does not answer may have a known host only in the model.
+        // The host of an unreachable member may be known only from the model.
         let planned = model.members.iter().find(|planned| planned.id == member.id);
         let host = member.host.as_ref().or_else(|| planned?.host.as_ref());
         host.is_some_and(|host| down.contains(host))
     };
     let taken = now.voters().filter(|member| !member.up).filter(ours).count();
     let expected = model.healthy_voters().saturating_sub(taken);
-    // Without a quorum even running voters do not answer as healthy.
+    // Without quorum, even running voters report as unhealthy.
     if model.has_quorum() && now.healthy_voters() < expected {
         return Some(format!("{} healthy voters, the plan expects at least {expected}", now.healthy_voters()));
     }
     None
 }
 
-/// Why the member on this host must not go down now, although as many voters are up as planned: they may be others.
+/// Returns an error message if stopping this host would lose quorum. Counting healthy voters is not enough, because
+/// different ones may be up than planned.
 pub fn costs_quorum(observed: &Observed, host: &str) -> Option<String> {
     let now = observed.model();
     let then = without(&now, &[host.to_owned()]);
@@ -63,7 +64,8 @@ pub fn costs_quorum(observed: &Observed, host: &str) -> Option<String> {
     })
 }
 
-/// How a start has changed the member list; `None`: it has not, or no member reports the list.
+/// Returns an error message if members are missing or the cluster ID has changed. An unknown member list is not an
+/// error.
 pub fn members_removed(model: &Model, observed: &Observed) -> Option<String> {
     if !observed.member_list_known {
         return None;
@@ -133,7 +135,7 @@ mod tests {
         assert_eq!(costs_quorum(&observed(&[true, true, true]), "host-0"), None);
     }
 
-    /// A forced start has put out the voters and left a learner, which the same step removes.
+    /// `force-new-cluster` has removed the other voters but left a learner, which the same step removes next.
     #[test]
     fn between_two_calls_of_a_step_only_its_own_members_may_be_missing() {
         let model = |count| observed(&[true, true, true][..count]).model();

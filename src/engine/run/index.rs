@@ -12,7 +12,7 @@ use crate::cluster::runs::summary::RunSummary;
 
 const FILE: &str = "index.json";
 
-/// Size and modification time of a journal when it was read: if they are the same, so is its content.
+/// The size and modification time of a file, used to detect changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stamp {
     bytes: u64,
@@ -27,7 +27,6 @@ impl Stamp {
     }
 }
 
-/// One run that is over.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct FinishedRun {
     pub(super) stamp: Stamp,
@@ -36,7 +35,7 @@ pub(super) struct FinishedRun {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Index {
-    /// The program that wrote it: another one may show other entries.
+    /// The build that wrote the index. Other builds may summarize runs differently.
     made_by: String,
     runs: BTreeMap<RunId, FinishedRun>,
     #[serde(skip)]
@@ -44,7 +43,7 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// The index of this folder, or an empty one if there is none or another program wrote it.
+    /// Returns an empty index if the directory has none, or if another build wrote it.
     pub(super) fn open(folder: &Path) -> Self {
         let text = std::fs::read(path(folder)).unwrap_or_default();
         let found: Option<Self> = serde_json::from_slice(&text).ok();
@@ -52,7 +51,7 @@ impl Index {
         found.filter(|found| found.made_by == made_by).unwrap_or(Self { made_by, ..Self::default() })
     }
 
-    /// The entry of a run, if its journal is still the one that was read.
+    /// Returns the entry of a run unless its journal has changed.
     pub(super) fn get(&self, run: &RunId, stamp: Stamp) -> Option<&FinishedRun> {
         self.runs.get(run).filter(|entry| entry.stamp == stamp)
     }
@@ -78,7 +77,7 @@ fn path(folder: &Path) -> PathBuf {
     folder.join(FILE)
 }
 
-/// The version, with size and build time of the program's file: during development the version alone stays the same.
+/// Includes the size and modification time of the executable, because development builds share a version number.
 fn program() -> String {
     let built = std::env::current_exe().ok().and_then(|path| Stamp::of(&path));
     let built = built.map_or_else(String::new, |stamp| format!(" {}-{}", stamp.bytes, stamp.seconds));

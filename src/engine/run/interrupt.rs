@@ -1,4 +1,4 @@
-//! Ctrl-C: once, stop after this call; twice, stop now.
+//! Ctrl-C handling. The first signal stops the run after the current call, and the second aborts it immediately.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -12,7 +12,7 @@ pub struct Interrupt {
 }
 
 impl Interrupt {
-    /// One more Ctrl-C (or SIGTERM). Returns how many there were.
+    /// Registers a Ctrl-C or SIGTERM, and returns the count so far.
     pub fn press(&self) -> u32 {
         let count = self.count.fetch_add(1, Ordering::SeqCst).saturating_add(1);
         if count >= 2 {
@@ -29,7 +29,7 @@ impl Interrupt {
         self.count.load(Ordering::SeqCst) >= 2
     }
 
-    /// Returns after the second one.
+    /// Waits for the second signal.
     pub async fn twice(&self) {
         let notified = self.now.notified();
         if !self.stop_now() {

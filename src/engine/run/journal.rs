@@ -19,7 +19,7 @@ pub struct Record(Arc<(Event, String)>);
 
 impl Record {
     /// # Errors
-    /// The event does not fit in a line.
+    /// Fails if the event cannot be serialized.
     pub fn of(event: Event) -> Result<Self, JournalError> {
         let line = serde_json::to_string(&event).map_err(|error| JournalError::Other(error.to_string()))?;
         Ok(Self(Arc::new((event, line))))
@@ -44,7 +44,7 @@ pub trait Journal: Send {
     /// Returns once the record is on disk.
     fn append(&mut self, record: &Record) -> Result<(), JournalError>;
 
-    /// The record of another run next to this one; `None`: there is none that can be read.
+    /// Loads another run from the same store. Returns `None` if it is missing or unreadable.
     fn other_run(&self, _run: &RunId) -> Option<Stored> {
         None
     }
@@ -109,7 +109,7 @@ fn drop_torn_line(path: &Path) -> Result<(), JournalError> {
     Ok(())
 }
 
-/// The size limit of journals that are read, in bytes. That of a run with a hundred steps on nine hosts has 1 MiB.
+/// Larger journals are not read. For scale, a hundred steps on nine hosts take about 1 MiB.
 pub const LONGEST: u64 = 256 << 20;
 
 pub fn read(path: &Path) -> Result<Vec<u8>, JournalError> {

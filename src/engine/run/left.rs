@@ -1,4 +1,4 @@
-//! What a run has left behind: holds that were not given back, files that take up space, and calls with an unknown outcome.
+//! What a run has left behind: unreleased holds, fences, files, and calls with an unknown outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,14 +9,15 @@ use super::store::Stored;
 use crate::engine::event::RunOutcome;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
 
-/// A hold that a run has taken, or may have, and not given back; or a host on which it has fenced etcd.
+/// A hold or a fence that may still be in effect.
 pub struct Left<'a> {
     pub step: &'a PlannedStep,
-    /// The call that took it.
+    /// The call that acquired the hold or set the fence.
     pub call: &'a PlannedCall,
-    /// The call whose probe shows whether this is still so.
+    /// The call whose probe shows whether it is still in effect.
     pub proof: &'a PlannedCall,
-    /// `proof` gives it back: nothing is left once its probe reports "done".
+    /// For a hold, `probe_call` is the release, so "done" means that nothing is left. For a fence, "done" means that it
+    /// remains.
     pub proof_is_end: bool,
 }
 
@@ -29,12 +30,10 @@ impl Left<'_> {
     }
 }
 
-/// The texts of all that is left.
 pub fn texts(plan: &Plan, state: &State) -> Vec<String> {
     all(plan, state).iter().map(Left::text).collect()
 }
 
-/// Holds that were not given back, and hosts on which etcd is prevented from starting.
 pub fn all<'a>(plan: &'a Plan, state: &'a State) -> Vec<Left<'a>> {
     let mut found = Vec::new();
     for (take, give) in still_held(plan, state) {
@@ -54,7 +53,7 @@ pub fn all<'a>(plan: &'a Plan, state: &'a State) -> Vec<Left<'a>> {
     found
 }
 
-/// The calls by which an unfinished run has fenced etcd, or may have, without having started it again.
+/// The fencing calls that an unfinished run has started, on hosts where it has not started etcd since.
 fn fenced<'a>(plan: &'a Plan, state: &State) -> Vec<StepCall<'a>> {
     let mut found: Vec<StepCall<'_>> = Vec::new();
     if state.abandoned || state.ended == Some(RunOutcome::Done) {
@@ -79,8 +78,8 @@ pub fn fenced_hosts<'a>(plan: &'a Plan, state: &State) -> BTreeSet<&'a str> {
     begun.filter_map(|(_, call)| call.host.as_deref()).collect()
 }
 
-/// The files with settings of etcd that a run has changed, or may have: host and path. Each with the change as a diff, unless the run has built
-/// on it, so that the old file may not fit any more.
+/// The configuration files that a run may have changed, keyed by host and path. The value is the diff, or `None` if
+/// other changes depend on it, so that restoring the old file may be unsafe.
 pub fn changed_settings<'a>(plan: &'a Plan, state: &'a State) -> BTreeMap<(&'a str, &'a str), Option<&'a str>> {
     let begun = || plan.calls().filter(|(step, call)| state.is_call_started(&step.path, call));
     let members_changed = begun().any(|(_, call)| call.action.name.starts_with("member."));
@@ -89,7 +88,7 @@ pub fn changed_settings<'a>(plan: &'a Plan, state: &'a State) -> BTreeMap<(&'a s
         let (Some(host), Some(made)) = (call.host.as_deref(), state.call(&step.path, call.host.as_deref())) else {
             continue;
         };
-        // Until its end is known, the files are those that it was about to write.
+        // If the call has not finished, use the files that it was about to write.
         let Some(output) = made.output().or(made.before.as_ref()) else { continue };
         let with = &call.action.with;
         let is_plain = ["initial_cluster", "state", "for_version"].iter().all(|key| with[*key].is_null());
@@ -101,8 +100,8 @@ pub fn changed_settings<'a>(plan: &'a Plan, state: &'a State) -> BTreeMap<(&'a s
     found
 }
 
-/// Why other runs must wait until this one has been resumed or given up: what it holds, calls that may still take effect, and a cluster that
-/// is only half recovered. Empty: it has failed or stopped, and blocks no other run.
+/// The reasons why this run blocks others until it is resumed or abandoned: holds, fences, calls that may still take
+/// effect, or a partly recovered cluster.
 pub fn unfinished(plan: &Plan, state: &State) -> Vec<String> {
     if !state.changes_began || state.abandoned || state.ended == Some(RunOutcome::Done) {
         return Vec::new();
@@ -115,23 +114,22 @@ pub fn unfinished(plan: &Plan, state: &State) -> Vec<String> {
     found
 }
 
-/// The calls from which on another cluster takes the place of the old one.
 fn replacing(plan: &Plan) -> impl Iterator<Item = StepCall<'_>> {
     let replaces = |call: &PlannedCall| matches!(call.action.name.as_str(), "etcd.swap" | "etcd.force_new_cluster");
     plan.calls().filter(move |(_, call)| replaces(call))
 }
 
-/// Whether the plan puts another cluster in the place of the old one.
+/// Whether the plan replaces the cluster with a restored or rebuilt one.
 pub fn replaces_cluster(plan: &Plan) -> bool {
     replacing(plan).next().is_some()
 }
 
-/// Whether a recovery has begun to put another cluster in the place of the old one.
+/// Whether a recovery has started to replace the cluster.
 pub fn has_replaced_cluster(plan: &Plan, state: &State) -> bool {
     replacing(plan).any(|(step, call)| state.is_call_started(&step.path, call))
 }
 
-/// Whether a run has begun to give the cluster other data, or to found one: the cluster's ID may be another one because of it.
+/// Whether the run has started to replace the data or to bootstrap a new cluster.
 pub fn may_have_changed_cluster_id(plan: &Plan, state: &State) -> bool {
     let changes = |call: &PlannedCall| match call.action.name.as_str() {
         "etcd.swap" | "file.swap" | "etcd.force_new_cluster" => true,
@@ -141,13 +139,13 @@ pub fn may_have_changed_cluster_id(plan: &Plan, state: &State) -> bool {
     plan.calls().any(|(step, call)| changes(call) && state.is_call_started(&step.path, call))
 }
 
-/// Whether a recovery has yet to put another cluster in the place of the old one.
+/// Whether a recovery has yet to start replacing the cluster.
 pub fn will_replace_cluster(plan: &Plan, state: &State) -> bool {
     replaces_cluster(plan) && !has_replaced_cluster(plan, state)
 }
 
-/// Whether the next thing that a recovery does to the old cluster is to replace it, and no member may serve any more: there was no quorum when
-/// it began, or it has stopped all members.
+/// Whether a recovery has yet to replace the cluster and expects no member to serve, because it started without quorum
+/// or has stopped all members.
 pub fn expects_silence(plan: &Plan, state: &State) -> bool {
     let stops = |call: &PlannedCall| call.action.name == "service.stop" && call.action.with["fence"] == true;
     let mut stopped = plan.calls().filter(|(_, call)| stops(call)).peekable();
@@ -165,7 +163,7 @@ pub fn data(plan: &Plan, state: &State) -> Vec<String> {
     files.chain(moved).collect()
 }
 
-/// Files that a run has put on hosts for itself and has not removed: host and path. Each may be as large as the database.
+/// The host and path of each temporary file that the run has not removed. Each may be as large as the database.
 pub fn files(plan: &Plan, state: &State) -> Vec<(String, String)> {
     let own = format!("/{}/files/", plan.run);
     let mut files = Vec::new();
@@ -193,13 +191,13 @@ pub fn files(plan: &Plan, state: &State) -> Vec<(String, String)> {
     files
 }
 
-/// The holds that were taken and not given back: the steps that take and give back each, inner ones first.
+/// The acquire and release steps of each unreleased hold, innermost first.
 fn still_held<'a>(plan: &'a Plan, state: &'a State) -> impl Iterator<Item = (&'a PlannedStep, &'a PlannedStep)> {
     let holds = plan.holds().map(move |hold| (&plan.steps[hold.take], &plan.steps[hold.give]));
     holds.filter(move |(take, give)| state.is_begun(take) && !state.is_done(&give.path))
 }
 
-/// The steps that would give back what is still held.
+/// The steps that would release the remaining holds.
 pub fn owed<'a>(plan: &'a Plan, state: &'a State) -> Vec<&'a PlannedStep> {
     still_held(plan, state).map(|(_, give)| give).collect()
 }
@@ -217,7 +215,6 @@ fn in_doubt(plan: &Plan, state: &State) -> Vec<String> {
     in_doubt.map(|(_, call)| on_host(call)).collect()
 }
 
-/// What a call does, and where.
 pub fn on_host(call: &PlannedCall) -> String {
     on_place(call.host.as_deref(), &call.describe)
 }
@@ -235,7 +232,7 @@ mod tests {
     use crate::engine::plan::sample;
     use crate::step::Risk;
 
-    /// A plan of these calls on etcd-3, and the state in which all of them were begun: each with what it was about to do, or has done.
+    /// A run that has started these calls on etcd-3, each given as action, parameters and output.
     fn begun(calls: &[(&str, Value, Value)], is_done: bool) -> (Plan, State) {
         let mut state = State::default();
         let steps = calls.iter().enumerate().map(|(number, (action, with, output))| {

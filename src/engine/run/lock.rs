@@ -1,5 +1,7 @@
-//! The lock: a marker on every reachable host of the cluster, written in the order of host names. If another run has a host, the lock fails
-//! at once. Hosts that were just found silent are tried in parallel: the order matters only between two operators who both reach a host.
+//! The cluster lock, which is a marker on every reachable host.
+//!
+//! Markers are written in host name order, and locking fails immediately if another run holds a host. Unresponsive
+//! hosts are tried in parallel, because the order only matters for hosts that two operators can both reach.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -40,11 +42,11 @@ pub enum LockError {
 pub struct Locked {
     pub hosts: Vec<String>,
     pub unreachable: Vec<String>,
-    /// The unreachable hosts that may have a marker of the run: they fell silent while it was written, or an earlier process has set it.
+    /// Unreachable hosts that may have a marker of this run, from an interrupted write or from an earlier process.
     pub maybe_marked: Vec<String>,
 }
 
-/// A host that may have a marker, and the process of the run that set it; `None`: any process.
+/// A host that may have a marker, and the process that wrote it. `None` matches any process of the run.
 pub type LeftMarker = (String, Option<Life>);
 
 impl Locked {
@@ -64,8 +66,10 @@ impl Locked {
     }
 }
 
-/// Locks every host of the cluster. Hosts that the plan works on must be reachable; others may be absent. `adopt`: the run continues and
-/// takes over the markers of an earlier process; a run that begins and finds such a marker shares its plan with another active run.
+/// Locks every host of the cluster. Only the hosts that the plan works on must be reachable.
+///
+/// With `adopt`, a resumed run takes over the markers of its earlier processes. Without it, such a marker means that
+/// someone else is running the same plan.
 ///
 /// # Errors
 /// The reason, and the hosts that may still have the marker.
@@ -89,7 +93,7 @@ pub async fn take(
     names.sort_unstable();
     let needed = plan.hosts();
     let is_dead = |host: &str| plan.dead.iter().any(|dead| dead == host);
-    // Hosts that were declared dead are not tried at all, and silent ones must not delay the others.
+    // Dead hosts are skipped, and unresponsive hosts must not delay the others.
     let is_away = |host: &&str| (is_dead(host) || is_silent(plan, transport, host)) && !needed.contains(host);
     let (away, present): (Vec<&str>, Vec<&str>) = names.into_iter().partition(is_away);
     let (dead, silent): (Vec<&str>, Vec<&str>) = away.into_iter().partition(|host| is_dead(host));
@@ -127,7 +131,7 @@ pub async fn take(
     }
 }
 
-/// Another active run, on the first host by name that has one. Hosts that do not answer are ignored.
+/// Returns the first lock of another run, in host name order. Unreachable hosts are ignored.
 pub(super) async fn other_run(plan: &Plan, transport: &dyn Transport) -> Option<LockError> {
     let mut names: Vec<&str> = plan.cluster.hosts.iter().map(|host| host.name.as_str()).collect();
     names.sort_unstable();
@@ -139,7 +143,7 @@ pub(super) async fn other_run(plan: &Plan, transport: &dyn Transport) -> Option<
     })
 }
 
-/// The host's client port has not answered for a while, so most likely its shell does not answer either.
+/// Whether the host's client port has not responded for a while, in which case SSH probably fails too.
 pub(super) fn is_silent(plan: &Plan, transport: &dyn Transport, host: &str) -> bool {
     let url = plan.cluster.host(host).and_then(|host| host.client_url.as_deref());
     url.is_some_and(|url| transport.silent_for(url) >= SUSPICIOUS)
@@ -153,8 +157,8 @@ struct Locking<'a> {
 }
 
 impl Locking<'_> {
-    /// The host's part of the lock, and why it could not be locked: then the part only says whether a marker of the run may be there.
-    /// `needed`: the plan works there.
+    /// Locks one host. On failure, the first value still says whether the host may have a marker of this run. `needed`
+    /// is true if the plan has steps on the host.
     async fn lock(&self, host: &str, needed: bool) -> (Locked, Option<LockError>) {
         let name = || vec![host.to_owned()];
         let ours = Locked { hosts: name(), ..Locked::default() };
@@ -174,11 +178,11 @@ impl Locking<'_> {
             }
             // The marker was written, and only the reply was lost.
             Ok(Some(own)) if own.life() == self.marker.life() => (ours, None),
-            // A newer version of this program is active there.
+            // A newer version of etcdops has written the marker.
             Err(unread) if unread.fault == Fault::Garbage => {
                 (Locked::default(), Some(LockError::Unread { host: host.to_owned(), why: unread.message }))
             }
-            // It fell silent, perhaps while the marker was written.
+            // The host stopped responding, possibly after writing the marker.
             Err(_) if !needed => {
                 let maybe_marked = if failed.maybe_done { name() } else { Vec::new() };
                 (Locked { unreachable: name(), maybe_marked, ..Locked::default() }, None)
@@ -193,7 +197,6 @@ impl Locking<'_> {
         }
     }
 
-    /// What to do about a host that cannot be locked.
     fn after_failure(&self, host: &str, needed: bool, error: &CallError) -> String {
         if !needed {
             return format!("fix the cause, or power off {host}");
@@ -244,7 +247,7 @@ impl LockLost {
         }
     }
 
-    /// The reason that explains most has the highest.
+    /// More informative reasons have a higher priority.
     fn weight(&self) -> u8 {
         match self {
             Self::Adopted(_) => 2,
@@ -254,16 +257,16 @@ impl LockLost {
     }
 }
 
-/// Why this process no longer has the lock, if any of the hosts shows that. Hosts that do not answer are ignored.
+/// Returns `Some` if any host shows that this process has lost the lock. Unreachable hosts are ignored.
 pub(super) async fn lost(plan: &Plan, life: &Life, transport: &dyn Transport, hosts: &[String]) -> Option<LockLost> {
     let markers = join_all(hosts.iter().map(|host| read(transport, host))).await;
     let reasons =
         hosts.iter().zip(markers).filter_map(|(host, marker)| LockLost::of(plan, life, host, marker.ok()?.as_ref()));
-    // `max_by_key` takes the last of equal ones, and the first host counts.
+    // Reverse to prefer the first host, because `max_by_key` returns the last maximum.
     reasons.rev().max_by_key(LockLost::weight)
 }
 
-/// The message about hosts that still have a marker; empty if there are none. `began`: the run has changed something.
+/// Adds the hosts that could not be unlocked to the result. `began` is true if the run has changed anything.
 pub(super) fn left_behind(ending: Ending, plan: &Plan, hosts: &[String], began: bool) -> Ending {
     if hosts.is_empty() {
         return ending;

@@ -1,4 +1,4 @@
-//! Makes the looks of plans and runs. `observe` answers most of them, and the health checks answer `Look::Health`.
+//! Dispatches the queries of plans and runs. `Query::Health` goes to the health checks, and all others to `observe`.
 
 use futures_util::future::{LocalBoxFuture, join_all};
 
@@ -19,7 +19,6 @@ pub(super) async fn see(look: &Look, cluster: &ClusterConfig, transport: &dyn Tr
     }
 }
 
-/// Makes all looks in parallel.
 pub(super) async fn together(
     looks: &[Look],
     cluster: &ClusterConfig,
@@ -53,7 +52,7 @@ fn health<'a>(
             dead: &skipped,
             before: before.as_ref(),
             is_explained: &may_be_intended,
-            // A change that depends on peer links has several hosts examined, and needs etcd's own view of them.
+            // Several hosts are examined only if the change depends on peer links, whose state is in etcd's metrics.
             metrics: hosts.len() > 1,
             ..Request::new(limit.max(HOST_LOOK_BOUND), Depth::Brief)
         };
@@ -61,8 +60,8 @@ fn health<'a>(
     })
 }
 
-/// Operators delete keys in order to compact them away, and runs remove members. Both count only after `health` has
-/// reported them.
+/// Missing keys and members may be intentional, as before a compaction or after a removal. They count as lost only if
+/// `health` has already reported them.
 fn may_be_intended(_seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
     matches!(lost, Lost::Keys | Lost::Members { .. }) && before.finding(lost).is_none()
 }

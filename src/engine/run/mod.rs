@@ -1,4 +1,4 @@
-//! A run: one execution of a plan. The same loop for the first run, a retry and a resume.
+//! Executes plans. A run is one execution of a plan, including its retries and resumes.
 
 pub mod attempt;
 pub mod begin;

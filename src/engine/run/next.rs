@@ -9,7 +9,7 @@ use super::state::{State, given_early};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// Carry out the step at this place. It may give a hold back before the work inside is done.
+    /// Run the step with this index. It may release a hold before the steps inside are done.
     Step(usize),
     End(RunOutcome),
 }
@@ -29,7 +29,7 @@ pub fn next(plan: &Plan, state: &State) -> Next {
             Outcome::Done | Outcome::Failed => RunOutcome::Refused,
         });
     }
-    // A give-back that an earlier process has started may still take effect: it is finished before the hold is taken again.
+    // A release that an earlier process started may still take effect, so finish it before reacquiring the hold.
     let mut given_early = given_early(plan, state).into_iter();
     if let Some(hold) = given_early.find(|hold| !state.is_done(&plan.steps[hold.give].path)) {
         return Next::Step(hold.give);
@@ -40,7 +40,7 @@ pub fn next(plan: &Plan, state: &State) -> Next {
     }
 }
 
-/// The innermost hold that must be given back in any case and was not, as the place of the step that does it.
+/// The index of the innermost pending release that must run even after a failure.
 fn owed_give_back(plan: &Plan, state: &State) -> Option<usize> {
     let is_owed = |hold: &Hold| {
         let has_ended = state.steps.contains_key(&plan.steps[hold.give].path);
@@ -50,7 +50,7 @@ fn owed_give_back(plan: &Plan, state: &State) -> Option<usize> {
     plan.holds().find(is_owed).map(|hold| hold.give)
 }
 
-/// All steps that must give a hold back in any case and have not, the innermost first.
+/// All pending releases that must run even after a failure, innermost first.
 pub(super) fn owed_give_backs<'p>(plan: &'p Plan, state: &State) -> Vec<&'p PlannedStep> {
     let mut state = state.clone();
     let mut found = Vec::new();

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use crate::base::{clock, directory, machine};
 use crate::engine::event::Operator;
 
-/// This process.
+/// Identifies this user, machine and process.
 pub fn here() -> Operator {
     let user = ["SUDO_USER", "USER", "LOGNAME"].iter().find_map(|name| std::env::var(name).ok());
     let who = format!("{}@{}", user.unwrap_or_else(look_up_user), machine::host_name());
@@ -16,7 +16,7 @@ pub fn here() -> Operator {
     Operator { who, machine: machine::id(), pid, pid_started }
 }
 
-/// Whether the process of a run still runs. `None`: it ran on another machine, or this account cannot see it.
+/// Returns `None` if the process ran on another machine, or if this account cannot see it.
 ///
 /// A process ID may have been reused. Where `/proc` exists, the start time decides, because that also works for processes of other
 /// accounts and of earlier releases. Elsewhere, each process holds a file lock.

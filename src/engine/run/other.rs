@@ -1,4 +1,4 @@
-//! Another run whose marker is on a host: how far it is, what it still holds, and the commands that free the host.
+//! Describes another run that has locked a host, and suggests the commands that unlock it.
 
 use futures_util::future::join_all;
 
@@ -16,25 +16,25 @@ use crate::op::host::Marker;
 use crate::op::{self};
 use crate::transport::{Transport, ask_host};
 
-/// How far another run is, by its record.
+/// The state of another run, according to its journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunProgress {
-    /// Its process is at work on this machine.
+    /// Its process is running on this machine.
     UnderWay,
     /// It has ended, or was cut off before its first change, and holds nothing.
     Over,
     /// It has failed, was stopped, or could not clean up, and holds nothing: it blocks no other run, and can be resumed.
     Resumable,
-    /// It has not come to its end; what it still holds.
+    /// It is unfinished, and blocks other runs for these reasons.
     Unfinished(Vec<String>),
-    /// Its process is on another machine, and may be at work.
+    /// Its process may still be running on another machine.
     Elsewhere,
-    /// No host that answers has its record: has just started, or was killed before its first change.
+    /// No reachable host has its journal. It has just started, or was killed before its first change.
     Unrecorded,
 }
 
 impl RunProgress {
-    /// Only its marker is left, which the next run takes away.
+    /// Whether only its marker remains, which the next run removes.
     pub fn blocks_nothing(&self) -> bool {
         matches!(self, Self::Over | Self::Resumable)
     }
@@ -45,25 +45,25 @@ impl RunProgress {
 pub struct OtherRun {
     pub run: RunId,
     pub progress: RunProgress,
-    /// The host to name with `--from`; `None`: this machine has the record.
+    /// The host to pass to `--from`, or `None` if this machine has the journal.
     pub from: Option<String>,
 }
 
 impl OtherRun {
-    /// From its record on this machine.
     pub fn recorded(stored: &Stored) -> Self {
         Self::summarized(&stored.summary(), None)
     }
 
-    /// From its summary. `from`: the host that has it, unless it is from the record on this machine.
+    /// `from` is the host that provided the summary, or `None` for a local run.
     pub fn summarized(summary: &RunSummary, from: Option<String>) -> Self {
         Self { run: summary.run.clone(), progress: progress(summary), from }
     }
 
-    /// `own`: its record on this machine, if there is one. `hosts`: where copies are searched, the host with the marker first.
+    /// Looks up the run of a marker. Uses the local journal `own` if it is current, and otherwise the copies on
+    /// `hosts`, which must start with the marker's host.
     pub async fn find(marker: &Marker, own: Option<Stored>, hosts: &[&str], transport: &dyn Transport) -> Self {
         let run = marker.run.clone();
-        // Another account or machine may have continued the run: then the record here is out of date.
+        // The local journal is outdated if another account or machine has resumed the run.
         let has_set_marker = |event: &Event| match &event.kind {
             EventKind::Created { operator, .. } | EventKind::Resumed { operator, .. } => {
                 operator.life() == marker.life()
@@ -89,7 +89,7 @@ impl OtherRun {
         Self { run, progress, from: from.map(str::to_owned) }
     }
 
-    /// Only its marker is left, and this machine has the record that proves it.
+    /// Whether the local journal shows that the run's marker is stale.
     pub fn is_over_here(&self) -> bool {
         self.progress.blocks_nothing() && self.from.is_none()
     }
@@ -99,7 +99,7 @@ impl OtherRun {
         etcdops(name).arg(self.run.to_string()).args(from)
     }
 
-    /// What is known of it, in words that follow its name.
+    /// Completes a sentence that starts with the run's name.
     pub fn state(&self) -> String {
         match &self.progress {
             RunProgress::UnderWay => "is running on this machine".to_owned(),
@@ -111,11 +111,11 @@ impl OtherRun {
         }
     }
 
-    /// What to type, one line for each command, the first one first.
+    /// The suggested commands, one per line, in order of preference.
     pub fn hint(&self) -> Hint {
         let (resume, abandon) = (self.command("resume"), self.command("runs abandon"));
         match &self.progress {
-            // The record is with the account that has begun it.
+            // `runs show` would fail, because another account has the journal.
             RunProgress::UnderWay if self.from.is_some() => {
                 Hint::text("wait for the run, or interrupt it with Ctrl-C in its terminal")
             }
@@ -153,7 +153,7 @@ fn progress(summary: &RunSummary) -> RunProgress {
     }
 }
 
-/// Why a kept plan cannot be carried out: it has been, or its run is unfinished.
+/// An earlier run of a saved plan, which prevents running the plan again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EarlierRun {
     pub text: String,
@@ -161,7 +161,8 @@ pub struct EarlierRun {
 }
 
 impl EarlierRun {
-    /// `from`: the host whose copy this is; `None`: it is this machine's record. A run that was refused has changed nothing, and does not count.
+    /// Returns `None` for a refused run, which changed nothing. `from` is the host that provided the journal, unless it
+    /// is local.
     pub fn of(stored: &Stored, from: Option<&str>) -> Option<Self> {
         let (run, state) = (&stored.id, &stored.state);
         let who = state.operator.as_ref().map(|by| format!(" by {}", by.who)).unwrap_or_default();
@@ -178,14 +179,14 @@ impl EarlierRun {
         Some(Self { text: format!("this plan {how} (run {run}{who})"), hint })
     }
 
-    /// The same from the copies on these hosts: another account or machine may have the plan too.
+    /// Searches the journal copies on these hosts, because another account or machine may have run the plan.
     pub async fn on_hosts(run: &RunId, hosts: &[&str], transport: &dyn Transport) -> Option<Self> {
         let copies = copies_of(run, hosts, transport).await;
         copies.iter().find_map(|(host, stored)| Self::of(stored, Some(host)))
     }
 }
 
-/// The copies of a run's record on hosts that answer.
+/// Unreachable hosts are skipped.
 async fn copies_of<'h>(run: &RunId, hosts: &[&'h str], transport: &dyn Transport) -> Vec<(&'h str, Stored)> {
     let looks = hosts.iter().map(async |host| {
         let text = ask_host(host, op::ReadJournal { run: run.clone() }, transport, lock::TIME_LIMIT).await.ok()??;
@@ -194,7 +195,6 @@ async fn copies_of<'h>(run: &RunId, hosts: &[&'h str], transport: &dyn Transport
     join_all(looks).await.into_iter().flatten().collect()
 }
 
-/// Looks up the run that has the host.
 pub(super) async fn holder((host, marker): (&str, &Marker), recorder: &Recorder<'_>) -> OtherRun {
     let (plan, transport) = (recorder.plan, recorder.transport);
     let others = plan.cluster.hosts.iter().map(|other| other.name.as_str());

@@ -1,4 +1,4 @@
-//! Makes a plan: builds it, looks at what the builder lacks, and builds again until nothing is missing.
+//! Creates a plan by alternating between the builder and the queries that it requests, until nothing is missing.
 
 use std::time::Duration;
 
@@ -24,21 +24,20 @@ use crate::transport::Transport;
 
 /// The maximum number of rounds: facts may depend on other facts, and each slow host may need a round of its own.
 const MOST_ROUNDS: usize = 200;
-/// After its first answer a round waits this long for more. Slow hosts then do not delay looks that need nothing from them.
+/// How long a round waits for more responses after the first. This keeps slow hosts from delaying unrelated queries.
 const AFTER_FIRST_ANSWER: Duration = Duration::from_millis(250);
 
-/// The time limit of the look that only guesses which members are down.
+/// The timeout of the quick query that guesses which members are down.
 const GUESS: Span = Span(Duration::from_millis(300));
 
 /// An election takes one or two election timeouts (1 s by default). If there is no leader for longer, it is not an election.
 const LONGEST_ELECTION: jiff::SignedDuration = jiff::SignedDuration::from_secs(6);
 const BETWEEN_LOOKS: Duration = Duration::from_millis(500);
 
-/// A plan, or why there is none.
 pub type Prepared = Result<Box<Plan>, Vec<Refusal>>;
 
-/// Looks until the plan is complete, in parallel. Slow hosts do not delay looks that need nothing from them. The future is boxed, so that it
-/// is not compiled again in each crate that awaits it.
+/// Runs queries in parallel until the plan is complete. The future is boxed, so that it is not compiled again in each
+/// crate that awaits it.
 pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> LocalBoxFuture<'a, Prepared> {
     Box::pin(async move {
         let mut known = Observations::default();
@@ -70,7 +69,7 @@ pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> Lo
     })
 }
 
-/// The refusal if a proxy or sshd hides the cluster, or a member that the request names. A plan would take it for down.
+/// Refuses if a proxy or sshd hides the cluster or a requested member, which the planner would mistake for being down.
 fn hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal> {
     let refusal = |why: String, hint: &str| Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", why) };
     if let Some(proxy) = observed.hidden_by_proxy() {
@@ -84,7 +83,8 @@ fn hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal>
     Some(refusal(cause.message.clone(), ALLOW_FORWARDING))
 }
 
-/// Looks at the units of hosts that the parameters name. They are needed in any case, and need not wait for the cluster's answer.
+/// The service queries for hosts that the parameters name. They are always needed, so they can start before the cluster
+/// responds.
 fn named_hosts(request: &Request<'_>) -> Vec<Look> {
     let hosts = request.words().filter(|word| request.cluster.host(word).is_some() && !request.is_dead(word));
     hosts.map(Look::service).collect()
@@ -92,17 +92,16 @@ fn named_hosts(request: &Request<'_>) -> Vec<Look> {
 
 enum Gathered {
     For(Vec<(Look, Observation)>),
-    /// The cluster, in which members that did not answer at once count as down.
+    /// A quick view of the cluster, in which slow members count as down.
     Guess(Box<Observed>),
 }
 
-/// The looks for one plan.
+/// Runs the queries for one plan.
 struct Gathering<'a> {
     request: &'a Request<'a>,
     transport: &'a dyn Transport,
     time_limit: Span,
     asked: Vec<Look>,
-    /// A proof of peer ports is running.
     is_proving: bool,
     has_begun_guess: bool,
     guess: Option<Observation>,
@@ -123,9 +122,10 @@ impl<'a> Gathering<'a> {
         }
     }
 
-    /// Starts the looks that have not been started. All proofs of peer ports start together, because both sides must be there at the same
-    /// time, and no second proof starts meanwhile, because a port takes only one listener. A host that a later round adds to a proof needs the
-    /// listener once more.
+    /// Starts the queries that have not been started yet.
+    ///
+    /// Peer port tests start as one batch, because the listener and its clients must run at the same time. Batches
+    /// never overlap, because a port has only one listener. A later batch restarts the listeners that it needs.
     fn ask(&mut self, looks: Vec<Look>) {
         let (cluster, transport, time_limit) = (self.request.cluster, self.transport, self.time_limit);
         let new = looks.into_iter().filter(|look| !self.asked.contains(look));
@@ -149,8 +149,8 @@ impl<'a> Gathering<'a> {
         }));
     }
 
-    /// A host that is slow to answer is most likely down: already starts the looks that the plan needs in that case. The plan itself uses
-    /// only actual answers.
+    /// Assumes that slow hosts are down, and starts the queries that the plan would need in that case. The final plan
+    /// uses only real responses.
     fn ask_ahead(&mut self, known: &Observations) {
         let late = |look: &&Look| matches!(look, Look::Host { op: HostOp::InspectService(_), .. }) && !known.has(look);
         let late: Vec<&Look> = self.asked.iter().filter(late).collect();
@@ -171,7 +171,7 @@ impl<'a> Gathering<'a> {
         }
     }
 
-    /// Only after a first answer: before that, no host is slower than the others.
+    /// Does nothing before the first response, because no host can be called slow until then.
     fn begin_guess(&mut self, known: &Observations) {
         if !self.has_begun_guess && !known.is_empty() {
             self.has_begun_guess = true;
@@ -182,7 +182,7 @@ impl<'a> Gathering<'a> {
         }
     }
 
-    /// Waits for an answer, and for others that follow within `AFTER_FIRST_ANSWER`. False: no look is pending.
+    /// Waits for one response, and for any others within `BATCH_WINDOW`. Returns false if no query is pending.
     async fn wait_for_answers(&mut self, known: &mut Observations) -> bool {
         let Some(first) = self.pending.next().await else {
             return false;
@@ -217,7 +217,7 @@ fn time_limit(cluster: &ClusterConfig) -> Span {
     Span(cluster.call_timeout.0.max(Duration::from_secs(5)))
 }
 
-/// Looks on hosts have time for a host under load. A host that is down is noticed earlier, when the connection fails.
+/// Host queries get extra time in case the host is under load. A dead host fails earlier, on connect.
 fn time_limit_of(look: &Look, time_limit: Span) -> Span {
     match look {
         Look::Host { .. } => time_limit.max(HOST_LOOK_BOUND),
@@ -230,7 +230,8 @@ fn is_proof(look: &Look) -> bool {
     matches!(op, HostOp::PeerListen(_) | HostOp::PeerReach(_))
 }
 
-/// Looks again while the cluster is electing a leader, or a member answers late: this must not lead to a recovery.
+/// Repeats the query during an election or while voters are slow, so that a transient state does not lead to a
+/// recovery.
 async fn see(look: &Look, cluster: &ClusterConfig, transport: &dyn Transport, time_limit: Span) -> Observation {
     let until = transport.now().checked_add(LONGEST_ELECTION);
     loop {
@@ -244,7 +245,7 @@ async fn see(look: &Look, cluster: &ClusterConfig, transport: &dyn Transport, ti
     }
 }
 
-/// Enough voters answer for a quorum, and still no read went through one.
+/// Whether a majority of voters responds, but a quorum read fails.
 fn is_electing(observed: &Observed) -> bool {
     let model = observed.model();
     let answers = |id| observed.by_id(id).is_some_and(|seen| seen.raft_term.is_some());
@@ -252,7 +253,7 @@ fn is_electing(observed: &Observed) -> bool {
     !observed.quorum_proved && answering >= model.needed()
 }
 
-/// A read went through a quorum, although fewer members than that answered in time.
+/// Whether a quorum read succeeded although too few voters responded in time.
 fn is_behind(observed: &Observed) -> bool {
     observed.quorum_proved && !observed.model().has_quorum()
 }

@@ -9,17 +9,16 @@ use crate::base::files::write_cache;
 use crate::base::ownership::{self, Kind};
 use crate::engine::event::{Event, EventKind, Renderer};
 
-/// The file's name in the folder of the run.
+/// The file name in the run's directory.
 pub const FILE: &str = "present.json";
 
-/// The shortest time between two writes: a person could not read more.
 const EVERY: SignedDuration = SignedDuration::from_millis(300);
 
 /// Passes all events to another renderer, and keeps the file up to date.
 pub struct Present<'a> {
     inner: Box<dyn Renderer + 'a>,
     file: PathBuf,
-    /// By host: its last wait or transfer.
+    /// The latest wait or transfer event of each host.
     now: BTreeMap<Option<String>, Event>,
     written: Timestamp,
 }

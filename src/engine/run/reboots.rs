@@ -1,4 +1,4 @@
-//! Hosts that an earlier process of the run has rebooted: the run cannot continue before they have booted.
+//! Delays a resume until the hosts that the run was rebooting are back.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::step::Action as _;
 
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Waits until these hosts answer, for as long as the step itself would wait.
+/// Waits for each rebooting host to respond, up to the timeout of its step.
 pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrupt) {
     let (plan, transport) = (recorder.plan, recorder.transport);
     for (step, call) in plan.calls().filter(|(_, call)| call.action.name == "host.reboot") {

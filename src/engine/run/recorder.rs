@@ -54,7 +54,6 @@ impl<'a> Recorder<'a> {
         Ok(())
     }
 
-    /// The record of another run on this machine.
     pub(super) fn other_run(&self, run: &RunId) -> Option<Stored> {
         self.lock().journal.other_run(run)
     }
@@ -93,7 +92,7 @@ impl<'a> Recorder<'a> {
         Some((first, lines.concat()))
     }
 
-    /// `records`: the latest ones, of which copies may be missing on the hosts.
+    /// Queues the most recent records to be copied to the hosts again.
     pub(super) fn set_uncopied(&self, records: &[Record]) {
         self.lock().uncopied = records.to_vec();
     }

@@ -1,7 +1,7 @@
-//! A stop that was reverted because it cost the quorum, as the journal shows it.
+//! How the journal represents a stop that was reverted because it lost quorum.
 //!
-//! The calls that start the member again are further attempts of the stop, with a mark in place of their observation.
-//! The stop then ends as failed. A run that is killed in between continues the revert when it is resumed.
+//! The calls that restart the member are recorded as further attempts of the stop, with a special value in `before`.
+//! The stop then ends as failed. If the run is killed in between, a resume continues the revert.
 
 use serde_json::{Value, json};
 
@@ -28,7 +28,7 @@ impl CallState {
 }
 
 impl State {
-    /// Whether this life of the run has reverted a stop.
+    /// Whether a stop was reverted since the run was last started or resumed.
     pub fn has_reverted_stop(&self) -> bool {
         self.calls.values().any(CallState::is_reverted)
     }
@@ -38,7 +38,7 @@ fn is_freeze(call: &PlannedCall) -> bool {
     call.action.name == "config.freeze"
 }
 
-/// The freeze that belongs to a stop and would outlast the run: the last change on the host before the stop.
+/// Returns the last change on the host before the stop, if it is a freeze that no hold releases.
 pub(super) fn lasting_freeze<'p>(plan: &'p Plan, stop: &str, host: Option<&str>) -> Option<StepCall<'p>> {
     let earlier = plan.calls().take_while(|(step, _)| step.path != stop);
     let last = earlier.filter(|(step, call)| step.risk > Risk::Look && call.host.as_deref() == host).last();

@@ -12,11 +12,11 @@ use crate::step::deferred::Slot;
 use super::reverted;
 use super::transition::Phase;
 
-/// One call of a step, so far.
+/// The recorded progress of one call.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CallState {
     pub attempts: u32,
-    /// Attempts before the last reset: the hold was given back or lost since, and is taken again.
+    /// The attempts before the call was last reset, for example to reacquire a hold.
     pub earlier: u32,
     /// The observation before the first attempt.
     pub before: Option<Value>,
@@ -34,7 +34,8 @@ impl CallState {
         }
     }
 
-    /// The number of the last attempt in the whole run. Each attempt has a number of its own, because hosts start a call only once for each.
+    /// The number of the last attempt, counted across resets. Numbers must be unique, because a host runs each attempt
+    /// only once.
     pub fn last_attempt(&self) -> u32 {
         self.earlier + self.attempts
     }
@@ -53,13 +54,12 @@ fn open_holds<'a>(plan: &'a Plan, state: &'a State) -> impl Iterator<Item = Hold
     })
 }
 
-/// The open holds that are being given back, or have been.
+/// The holds whose release has started although steps inside them are unfinished.
 pub(super) fn given_early(plan: &Plan, state: &State) -> Vec<Hold> {
     open_holds(plan, state).filter(|hold| state.has_started(&plan.steps[hold.give].path)).collect()
 }
 
-/// The open holds that an earlier process has taken: a restart of the host, or a give-back that could not be recorded, may have undone
-/// them.
+/// The open holds that an earlier process acquired. A reboot or an unrecorded release may have undone them.
 pub(super) fn doubtful_holds(plan: &Plan, state: &State) -> Vec<Hold> {
     let is_taken = |hold: &Hold| {
         let (take, give) = (&plan.steps[hold.take].path, &plan.steps[hold.give].path);
@@ -120,7 +120,7 @@ pub struct State {
     pub verified: Option<String>,
     /// The run was resumed since the last verification.
     pub is_verification_outdated: bool,
-    /// The promises that have failed this life of the run.
+    /// The promises that were broken since the run was last started or resumed.
     pub broken: Vec<Shortfall>,
     pub stopping: bool,
     pub ended: Option<RunOutcome>,
@@ -131,7 +131,7 @@ pub struct State {
 }
 
 impl State {
-    /// The state of a run whose journal was read.
+    /// Replays a journal, and validates the order of its records.
     ///
     /// # Errors
     /// The number of the first record that cannot follow those before it, and why.
@@ -205,7 +205,7 @@ impl State {
         }
     }
 
-    /// Failed calls are tried again, and holds that were given back early are taken again.
+    /// Resets failed calls and holds that were released early, so that they run again.
     fn resumed(&mut self, plan: &Plan, operator: &Operator) {
         self.operator = Some(operator.clone());
         self.ended = None;
@@ -221,8 +221,8 @@ impl State {
         }
         for ((step, _), call) in &mut self.calls {
             call.reverting &= !call.is_reverted();
-            // A failed call starts from the beginning, with a new observation from before it. A reboot that took too long is finished by
-            // now: it keeps its observation, so that the host is not rebooted a second time.
+            // A failed call starts over with a new `before`. A reboot that timed out keeps the old one, so that the
+            // probe recognizes the finished reboot and does not repeat it.
             if matches!(call.end, Some(CallEnd::Failed { .. })) && !is_reboot(plan, step) {
                 call.before = None;
             }
@@ -233,7 +233,7 @@ impl State {
         self.take_again(plan);
     }
 
-    /// What a resume will find to do, for the question before it. `undone`: calls that are made again.
+    /// The state that a resume would start from, for the confirmation prompt. `undone` lists the calls to repeat.
     #[must_use]
     pub fn when_resumed<'p>(&self, plan: &Plan, undone: impl IntoIterator<Item = StepCall<'p>>) -> Self {
         let mut state = self.clone();
@@ -244,14 +244,14 @@ impl State {
         state
     }
 
-    /// A finished call is made again.
+    /// Marks a finished call as pending again.
     fn undo(&mut self, step: &str, host: Option<&str>) {
         self.verified = None;
         self.steps.remove(step);
         self.reset_calls(|path, on| path == step && on.as_deref() == host);
     }
 
-    /// A reverted call is made again, and so are the waits for its member.
+    /// Marks a reverted call and the later `wait` steps as pending again.
     fn undo_with_waits(&mut self, plan: &Plan, reverted: &str, host: &str) {
         self.undo(reverted, Some(host));
         let later = plan.calls().skip_while(|(step, _)| step.path != reverted);
@@ -260,7 +260,7 @@ impl State {
         }
     }
 
-    /// Nothing has failed in this life of the run, and the operator has not interrupted it.
+    /// Whether the run has had no failure or interrupt since it was last started or resumed.
     pub(super) fn goes_well(&self) -> bool {
         !self.stopping && self.broken.is_empty() && self.steps.values().all(|outcome| *outcome == Outcome::Done)
     }
@@ -270,7 +270,7 @@ impl State {
         self.calls_of(&step.path).next().is_some()
     }
 
-    /// A hold that was given back before its work was done is taken again.
+    /// Resets holds that were released before their steps were done, so that they are reacquired.
     fn take_again(&mut self, plan: &Plan) {
         for hold in given_early(plan, self) {
             let (take, give) = (&plan.steps[hold.take].path, &plan.steps[hold.give].path);
@@ -282,7 +282,7 @@ impl State {
         }
     }
 
-    /// These calls will be made again.
+    /// Marks the matching calls as pending, but keeps their attempt numbers.
     fn reset_calls(&mut self, which: impl Fn(&str, &Option<String>) -> bool) {
         for (_, call) in self.calls.iter_mut().filter(|((step, host), _)| which(step, host)) {
             *call = CallState { earlier: call.last_attempt(), ..CallState::default() };
@@ -297,7 +297,7 @@ impl State {
         self.is_done(step) || self.calls_of(step).any(|call| call.attempts > 0)
     }
 
-    /// A call of the step is done; the record of the step's own end may be missing.
+    /// Whether any call of the step is done, even if the step's end was not recorded.
     fn has_finished_call(&self, step: &str) -> bool {
         self.is_done(step) || self.calls_of(step).any(|call| call.output().is_some())
     }
@@ -320,7 +320,6 @@ impl State {
         call.is_some_and(|call| call.output().is_some())
     }
 
-    /// Whether a call of the step was started.
     pub(super) fn is_begun(&self, step: &PlannedStep) -> bool {
         step.calls.iter().any(|call| self.is_call_started(&step.path, call))
     }
@@ -337,7 +336,6 @@ impl State {
     }
 }
 
-/// The field that a slot names of this output.
 pub(super) fn field(output: &Value, slot: &Slot) -> Option<Value> {
     slot.field.split('.').try_fold(output, |value, part| value.get(part)).cloned()
 }

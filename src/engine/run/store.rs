@@ -1,4 +1,4 @@
-//! The folder of runs. Each run has a folder of its own, so that a damaged one affects no other.
+//! Stores runs on this machine. Each run has its own directory, so that a corrupt run does not affect the others.
 
 use std::collections::BTreeSet;
 use std::fs::TryLockError;
@@ -19,7 +19,7 @@ use super::state::State;
 const JOURNAL: &str = "journal.jsonl";
 /// The time of the first record is within this many bytes.
 const HEAD: usize = 100;
-/// How often the lock of a journal is tried, and the pause between: a process that has just recorded the end of its run may still exit.
+/// Locking is retried, because a process that has just recorded the end of its run may not have exited yet.
 const LOCK_TRIES: u32 = 40;
 const TRY_EVERY: std::time::Duration = std::time::Duration::from_millis(50);
 
@@ -47,14 +47,14 @@ pub struct Store {
     folder: PathBuf,
 }
 
-/// A run read back.
+/// A run that was loaded from its journal.
 #[derive(Clone, Debug)]
 pub struct Stored {
     pub id: RunId,
     pub plan: Plan,
     pub events: Vec<Event>,
     pub state: State,
-    /// Length of the record that was read.
+    /// The length of the journal when it was read.
     pub bytes: u64,
 }
 
@@ -76,11 +76,13 @@ impl Store {
         self.folder.join(run.as_str())
     }
 
-    /// Opens the journal of a run for appending, and creates the folder of a new run. Only one process of this machine can have it open.
-    /// `known`: the length of the journal when the caller read it, 0 if there was none; `copy`: a host's copy, which replaces it.
+    /// Locks a run's journal and opens it for appending. Creates the directory of a new run.
+    ///
+    /// `expected_len` is the journal's length when the caller read it, or 0 if there was none. If a host's `copy` is
+    /// given, it replaces the journal.
     ///
     /// # Errors
-    /// [`StoreError::Busy`] and [`StoreError::WentOn`]: nothing was written.
+    /// [`StoreError::Busy`] and [`StoreError::JournalChanged`]: nothing was written.
     pub fn open(&self, run: &RunId, known: u64, copy: Option<&str>) -> Result<FileJournal, StoreError> {
         let (folder, path) = (self.folder_of(run), self.journal_of(run));
         files::create_private_dir(&folder)?;
@@ -120,7 +122,7 @@ impl Store {
             let stamp = Stamp::of(&self.journal_of(run))?;
             index.get(run, stamp).map_or_else(|| self.began(run), |known| Some(known.summary.began))
         };
-        // Names do not give this order: they contain the minute in which the plan was made, and it may be carried out much later.
+        // Do not sort by ID. It contains the time of planning, and a plan may be run much later.
         let mut runs: Vec<(jiff::Timestamp, RunId)> = runs.filter_map(|run| Some((began(&run)?, run))).collect();
         runs.sort_by(|one, other| other.cmp(one));
         Ok(runs.into_iter().map(|(_, run)| run).collect())
@@ -161,7 +163,7 @@ impl Store {
         Ok(listed)
     }
 
-    /// Removes the record of a run that is over. `false`: a process has it open, or its folder contains something else.
+    /// Deletes a finished run. Returns false if a process has it open, or if its directory contains other files.
     pub fn forget(&self, run: &RunId) -> bool {
         let folder = self.folder_of(run);
         let Ok(lock) = std::fs::File::open(&folder) else {
@@ -173,7 +175,7 @@ impl Store {
             && ownership::delete_empty_directory(&folder).is_ok()
     }
 
-    /// Finds a run by its full name or a unique beginning of it.
+    /// Finds a run by its ID or a unique prefix.
     pub fn find(&self, prefix: &str) -> Result<RunId, StoreError> {
         Ok(id::resolve(prefix, &self.list()?)?.clone())
     }
@@ -184,12 +186,11 @@ impl Store {
         stored(&path, &bytes)
     }
 
-    /// The file with a run's record.
     pub fn journal_of(&self, run: &RunId) -> PathBuf {
         self.folder_of(run).join(JOURNAL)
     }
 
-    /// The record of a run on this machine; `None`: there is none.
+    /// Returns `None` if this machine has no journal of the run.
     pub fn text(&self, run: &RunId) -> Result<Option<String>, StoreError> {
         let path = self.journal_of(run);
         match std::fs::read_to_string(&path) {
@@ -199,7 +200,7 @@ impl Store {
         }
     }
 
-    /// The run that a host's copy of a journal describes.
+    /// Parses a host's copy of a journal.
     pub fn parsed(text: &str) -> Result<Stored, StoreError> {
         let origin = Path::new("the host's copy of the journal");
         stored(origin, text.as_bytes())
@@ -250,7 +251,7 @@ mod tests {
             ("2026-11-20-1304-mmmm", "2026-11-20T13:04:30Z"),
             ("2026-11-20-1303-qqqq", "2026-11-20T13:03:59Z"),
             ("2026-11-20-1305-bbbb", "2026-11-20T13:05:00Z"),
-            // Planned early, agreed to late.
+            // Planned early, but confirmed late.
             ("2026-11-20-1200-pppp", "2026-11-20T13:04:45Z"),
         ] {
             let run = store.folder_of(&run.parse().unwrap());
@@ -260,7 +261,7 @@ mod tests {
             );
             files::write_private(&run.join(JOURNAL), first.as_bytes()).unwrap();
         }
-        // The disk was full when it was to begin.
+        // A run whose first record was cut off by a full disk.
         let never = store.folder_of(&"2026-11-20-1306-nnnn".parse().unwrap());
         files::create_private_dir(&never).unwrap();
         files::write_private(&never.join(JOURNAL), b"{\"at\":\"2026-11-20T").unwrap();

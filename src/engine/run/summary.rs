@@ -46,7 +46,7 @@ pub fn of(plan: &Plan, state: &State) -> RunSummary {
     }
 }
 
-/// A call that was attempted or found to be done, and its output once it is done.
+/// A call, whether it was attempted, and its output if it is done.
 type Made<'a> = (&'a PlannedCall, bool, Option<&'a Value>);
 
 fn changes(plan: &Plan, state: &State) -> Changes {
@@ -135,7 +135,7 @@ fn declared_dead(plan: &Plan, state: &State) -> Vec<UnfencedHost> {
     if !is_under_way && !left::has_replaced_cluster(plan, state) {
         return Vec::new();
     }
-    // If no member responded, only the checks of the dead hosts know the members, from the data directories.
+    // If no member responded, the member list from the data directories is only in the parameters of these checks.
     let checks = plan
         .requires
         .iter()
@@ -172,8 +172,8 @@ fn confirmed_gone(plan: &Plan, state: &State) -> Vec<String> {
     named.filter(|host| plan.dead.contains(host) || was_inspected(plan, host)).into_iter().collect()
 }
 
-/// Whether the plan has seen the host of a removed member. The built-in runbooks name any other host in a next step,
-/// which is the only record of this in the journals of released versions.
+/// Whether the planner inspected the host of a removed member. If it could not, built-in runbooks suggest
+/// `remove-member` as a next step. Journals of released versions record this in no other way.
 fn was_inspected(plan: &Plan, host: &str) -> bool {
     let later = etcdops("remove-member").arg(host).to_string();
     let is_left_for_later = plan.summary.next_steps.iter().any(|step| step.command.as_ref() == Some(&later));

@@ -1,19 +1,20 @@
-//! Which record may follow which. A journal is input: it may come from a host, or from a damaged disk.
+//! Validates the order of journal records. A journal is untrusted input, because it may come from a host or a damaged
+//! disk.
 
 use crate::engine::event::{CallEnd, EventKind, Outcome, RunOutcome};
 use crate::engine::plan::types::{Plan, PlannedStep};
 
 use super::state::{CallState, State};
 
-/// The progress of one life of a run: from its start, or a resume, to its end.
+/// The stage of a run since it was last started or resumed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Phase {
     /// There is no record yet.
     #[default]
     New,
-    /// Created or resumed, not agreed to.
+    /// Created or resumed.
     Open,
-    /// Agreed to; no step has started.
+    /// No step has started yet.
     Agreed,
     /// The hosts are locked; no step has started.
     Locked,
@@ -38,10 +39,10 @@ impl Phase {
 }
 
 impl State {
-    /// Whether a run in this state can have written such a record next.
+    /// Checks that this event can follow the current state.
     ///
     /// # Errors
-    /// Why not.
+    /// Returns the reason why the event is invalid here.
     pub fn allows(&self, plan: &Plan, kind: &EventKind) -> Result<(), String> {
         let created = matches!(kind, EventKind::Created { .. });
         if created != (self.phase == Phase::New) {
@@ -121,7 +122,7 @@ impl State {
         }
     }
 
-    /// The number of the last attempt of a call that can still end: its step is open, and it is not done.
+    /// Checks that the call belongs to the current step and is not done. Returns the number of its last attempt.
     fn open_call(&self, plan: &Plan, (path, host): (&str, Option<&str>)) -> Result<u32, String> {
         let place = host.map_or_else(String::new, |host| format!(" on {host}"));
         if self.open.as_deref() != Some(path) {

@@ -28,12 +28,12 @@ use crate::observe::{Depth, observe};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
-/// Ends a verification in which one issue follows another.
+/// The overall limit of a verification, in case new issues keep appearing.
 const TIME_LIMIT: Duration = Duration::from_mins(15);
 /// The interval at which the quorum is checked while a member changes.
 const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 
-/// The time without a leader that this process has seen since the last checkpoint.
+/// Measures how long the cluster has had no leader since the last checkpoint.
 #[derive(Default)]
 pub(super) struct Outage(Mutex<(Option<Timestamp>, Duration)>);
 
@@ -45,7 +45,7 @@ impl Outage {
 
     fn note(&self, observed: &Observed, now: Timestamp) {
         let (since, longest) = &mut *self.lock();
-        // If no member responds, only this machine may be cut off.
+        // If no member responds, the problem may be this machine's network.
         let is_down = observed.member_list_known && !observed.quorum_proved && observed.leader.is_none();
         *since = is_down.then(|| since.unwrap_or(now));
         *longest = since.map(|since| now.duration_since(since).unsigned_abs()).unwrap_or_default().max(*longest);
@@ -62,7 +62,7 @@ impl Outage {
     }
 }
 
-/// What one verification carries from round to round.
+/// The state that is kept between the rounds of one verification.
 #[derive(Default)]
 struct Progress {
     /// The leader's index in the first round.
@@ -234,7 +234,7 @@ impl Driver<'_, '_> {
         }
     }
 
-    /// Why a wait after a recovery is pointless: a member serves another cluster than the recovered one.
+    /// Detects a member that serves a different cluster than the recovered one, in which case waiting is pointless.
     pub(super) fn wrong_cluster(&self, step: &PlannedStep, observed: &Observed) -> Option<Shortfall> {
         let replacement = self.promises.replacement.filter(|_| self.promises.are_enforced)?;
         let after = self.plan.steps.iter().position(|known| known.path == step.path).filter(|at| *at > replacement)?;

@@ -19,9 +19,9 @@ use crate::step::condition::progress::Watch;
 
 /// Most waits end before the first check.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// A shorter silence may be a network outage.
+/// How long a host must be unreachable to count as dead. Anything shorter may be a network outage.
 const DEAD_AFTER: Duration = Duration::from_secs(30);
-/// In this time, a timer or configuration management may start etcd again.
+/// How long a unit must stay inactive to count as stopped. A timer or configuration management may still start it.
 const STOPPED_AFTER: Duration = Duration::from_secs(15);
 /// This many automatic restarts during one wait are a crash loop.
 const LOOP_RESTARTS: u32 = 2;
@@ -52,7 +52,7 @@ impl FailedHosts {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the step has failed only because of other hosts than the one that it is for.
+    /// Whether some hosts have failed, but none that the step targets.
     pub(super) fn are_outside(&self, step: &PlannedStep) -> bool {
         // The path has the item of each enclosing loop in brackets.
         let items = step.path.split(['[', ']']).skip(1).step_by(2);
@@ -109,7 +109,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         Box::pin(self.find_dead_end(&needs, &model, false)).await
     }
 
-    /// The members whose failure has cost the quorum, for a step that has failed and does not name them yet.
+    /// After a step has failed, names the members that caused a loss of quorum, unless that was already reported.
     pub(super) async fn explain_lost_quorum(&mut self) -> Option<DeadEnd> {
         if self.has_named_quorum || self.step.gives_back() || !self.step.keeps_quorum() {
             return None;
@@ -213,7 +213,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
             // A member that has never started counts as unhealthy even without a response.
             row.symptom().is_some() || row.standing != Standing::Unreachable && row.role != Some(Role::Unstarted)
         };
-        // If no host responds, only this machine may be cut off.
+        // If no host responds, the problem may be this machine's network.
         let is_dead = error.is_unreachable()
             && !observed.on_host(host).is_some_and(is_alive)
             && observed.members.iter().any(is_alive);

@@ -1,4 +1,5 @@
-//! The sources of runbooks: the embedded ones, the user's folder, a path. Everything is read once, so that planning needs no files.
+//! Loads runbooks from the binary, the user's directory or a path. Files are read up front, so that planning needs no
+//! I/O.
 
 mod overrides;
 
@@ -16,9 +17,9 @@ use crate::base::yaml::{Diagnostic, SourceFile, render};
 /// The source of a runbook.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunbookOrigin {
-    /// Within the program.
+    /// Compiled into the binary.
     Embedded,
-    /// In the user's folder; wins over an embedded one of the same name.
+    /// In the user's directory. It overrides a built-in runbook of the same name.
     User(PathBuf),
     /// Named by its path.
     Path(PathBuf),
@@ -41,16 +42,15 @@ pub struct CatalogueEntry {
     /// It replaces an embedded one of the same name.
     pub shadows: bool,
     pub source: SourceFile,
-    /// The runbook, or what is wrong with its shape.
+    /// The runbook, or its parse errors.
     pub document: Result<Document, Vec<Diagnostic>>,
 }
 
-/// Why a runbook cannot be had.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogueError {
     #[error("runbook `{name}` not found{}", near.as_ref().map_or_else(|| "; `etcdops runbooks list` shows them".to_owned(), |near| format!("; did you mean `{near}`?")))]
     Unknown { name: String, near: Option<String> },
-    /// The text is made for people, with the place of each mistake.
+    /// `text` holds the rendered diagnostics.
     #[error("runbook `{name}` is invalid:\n{text}")]
     Broken { name: String, text: String },
     #[error("`{name}` cannot be used alone because it relies on the checks of the runbook that includes it")]
@@ -63,7 +63,7 @@ pub enum CatalogueError {
 #[derive(Clone, Debug)]
 pub struct Catalogue {
     entries: BTreeMap<String, CatalogueEntry>,
-    /// They are found by name, but not listed.
+    /// Parts can be loaded by name, but are not listed.
     parts: BTreeMap<String, CatalogueEntry>,
     /// The built-in runbooks that the user overrides, by [`overrides::fallback_name`].
     fallbacks: BTreeMap<String, CatalogueEntry>,
@@ -88,8 +88,8 @@ impl Catalogue {
         }
     }
 
-    /// The embedded runbooks and those of the user's folder, which need not exist. A file there that cannot be read as a runbook is an entry
-    /// that says so.
+    /// Loads the built-in runbooks and those in the user's directory, which need not exist. An invalid file becomes an
+    /// entry with errors.
     pub fn open(folder: &Path) -> Result<Self, CatalogueError> {
         // A command may plan several runs, and parsing takes much longer than cloning.
         static BUILT_IN: LazyLock<Catalogue> = LazyLock::new(Catalogue::embedded);
@@ -109,7 +109,7 @@ impl Catalogue {
         Ok(catalogue)
     }
 
-    /// Finds a runbook by name, or by its path if the word looks like a path.
+    /// Treats the argument as a path if it contains `/` or has a YAML extension.
     pub fn find(&mut self, word: &str) -> Result<&CatalogueEntry, CatalogueError> {
         let path = PathBuf::from(word);
         if self.parts.contains_key(word) && !path.exists() {
@@ -124,12 +124,12 @@ impl Catalogue {
         self.entry(word)
     }
 
-    /// The same, but also finds a part: for reading, not for running.
+    /// Like [`Catalogue::find`], but also finds parts, which can be shown but not run.
     pub fn find_or_part(&mut self, word: &str) -> Result<&CatalogueEntry, CatalogueError> {
         if self.parts.contains_key(word) { self.entry(word) } else { self.find(word) }
     }
 
-    /// The runbook of a name. A path is found only after [`Catalogue::find`] has read it.
+    /// Returns a parsed runbook. A path is found only after [`Catalogue::find`] has read it.
     pub fn load(&self, name: &str) -> Result<&Document, CatalogueError> {
         let entry = self.entry(name)?;
         entry.document.as_ref().map_err(|found| CatalogueError::Broken {
@@ -138,7 +138,7 @@ impl Catalogue {
         })
     }
 
-    /// The entry of a name, also of a broken runbook.
+    /// Returns the entry even if its runbook is invalid.
     pub fn entry(&self, name: &str) -> Result<&CatalogueEntry, CatalogueError> {
         let found = [&self.entries, &self.parts, &self.fallbacks].into_iter().find_map(|entries| entries.get(name));
         found.ok_or_else(|| CatalogueError::Unknown {
@@ -157,7 +157,8 @@ impl Catalogue {
         self.entries.values()
     }
 
-    /// Reads one file; gives its name in the catalogue: of a file of the user's folder its stem, of another its path.
+    /// Adds a file and returns its name in the catalogue. That is the file stem in the user's directory, and the path
+    /// elsewhere.
     fn add(&mut self, path: &Path, origin: RunbookOrigin) -> Result<String, CatalogueError> {
         let shown = path.display().to_string();
         let name = match origin {

@@ -1,4 +1,5 @@
-//! The `command:` header of a built-in runbook, from which a command is made: its help, arguments, completion and hints.
+//! The `command:` header of a built-in runbook, which defines a CLI command with its help, arguments, completion and
+//! hints.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -47,7 +48,7 @@ pub struct CommandArgument {
     pub most: Option<i64>,
 }
 
-/// A command, with what it needs of its runbook.
+/// A CLI command with the parameters of its runbook.
 #[derive(Debug, Deserialize)]
 pub struct RunbookCommand {
     #[serde(skip)]
@@ -59,14 +60,14 @@ pub struct RunbookCommand {
 }
 
 impl RunbookCommand {
-    /// The first word of its name, and the second one if it is in a group.
+    /// Splits a name such as `debug-log on` into command and subcommand.
     pub fn words(&self) -> (&str, Option<&str>) {
         let name = self.header.name.as_str();
         name.split_once(' ').map_or((name, None), |(group, own)| (group, Some(own)))
     }
 }
 
-/// All of them, in the order of the help.
+/// All commands that runbooks define, in help order.
 pub static COMMANDS: LazyLock<Vec<RunbookCommand>> = LazyLock::new(|| {
     let with_header = EMBEDDED.iter().filter(|(_, text)| text.contains("\ncommand:\n"));
     let mut commands: Vec<RunbookCommand> = with_header

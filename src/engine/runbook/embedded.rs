@@ -1,9 +1,9 @@
-//! The runbooks within the program: all files of the folder `runbooks`.
+//! The built-in runbooks, embedded from the `runbooks` directory.
 
-/// Name and text, in the order of their names.
+/// The name and source of each runbook, sorted by name.
 pub static EMBEDDED: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/runbooks.rs"));
 
-/// The same for `runbooks/parts`. A part relies on the checks of the runbook that includes it, so it cannot be run alone.
+/// The files in `runbooks/parts`. A part relies on the checks of the runbook that includes it, so it cannot run alone.
 pub static PARTS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/parts.rs"));
 
 /// Whether a runbook of this name is built in.

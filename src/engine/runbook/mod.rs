@@ -1,4 +1,4 @@
-//! The file format: types as written, parsing with positions, checking, the catalogue.
+//! The runbook file format, with its parser, checker and catalogue.
 
 pub mod catalogue;
 pub mod check;

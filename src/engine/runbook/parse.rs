@@ -1,4 +1,4 @@
-//! From text to a runbook: everything that is wrong with the shape, all at once.
+//! Parses a runbook, and reports all structural errors at once.
 
 use std::sync::LazyLock;
 
@@ -10,7 +10,7 @@ use super::shape::{Given, misfits};
 use super::types::Runbook;
 use crate::base::yaml::{self, Diagnostic, Positions, SourceFile};
 
-/// Reads a runbook. The mistakes are all that the shape shows; what names mean is for `check`.
+/// Validates only the structure. The `check` module resolves names and expressions.
 pub fn parse(source: SourceFile) -> Result<Document, Vec<Diagnostic>> {
     let positions = Positions::of(&source).map_err(|found| vec![*found])?;
     let mut found = positions.unseen().to_vec();
@@ -38,7 +38,7 @@ pub fn parse(source: SourceFile) -> Result<Document, Vec<Diagnostic>> {
 
 static SCHEMA: LazyLock<Value> = LazyLock::new(|| schemars::schema_for!(Runbook).to_value());
 
-/// The steps of a runbook or a group: each does exactly one thing.
+/// Checks that each step has exactly one of `do`, `include` and `steps`.
 fn steps(place: &CheckedFile<'_>, around: &Value, pointer: &str, found: &mut Vec<Diagnostic>) {
     let Some(all) = around.get("steps").and_then(Value::as_array) else {
         return;
@@ -93,7 +93,7 @@ fn conditions(place: &CheckedFile<'_>, around: &Value, key: &str, pointer: &str,
     }
 }
 
-/// An action or a condition is written `name: {parameters}`, one for each entry.
+/// Checks that an action or condition has the form `name: {parameters}`.
 fn keyed(
     place: &CheckedFile<'_>,
     value: &Value,

@@ -1,4 +1,4 @@
-//! A runbook's file: its text, the positions in it, and mistakes with their place.
+//! A runbook with its source positions, and diagnostics that point into it.
 
 use std::ops::Range;
 
@@ -13,25 +13,25 @@ pub struct Document {
     pub positions: Positions,
 }
 
-/// A JSON pointer one step further.
+/// Appends a segment to a JSON pointer.
 pub(super) fn child(pointer: &str, step: &str) -> String {
     pointer.to_owned() + &edit::pointer([step])
 }
 
-/// A file in which mistakes are looked for.
+/// Creates diagnostics for the file that is being checked.
 pub(super) struct CheckedFile<'a> {
     pub(super) source: &'a SourceFile,
     pub(super) positions: &'a Positions,
 }
 
 impl CheckedFile<'_> {
-    /// A mistake in a value; of a long one its first line is shown.
+    /// Points to the first line of a value.
     pub(super) fn at_value(&self, pointer: &str, message: impl Into<String>) -> Diagnostic {
         let span = self.first_line(self.positions.nearest(pointer));
         Diagnostic::at(self.source, span, message)
     }
 
-    /// A mistake in a key, or in the value of what has none.
+    /// Points to a key, or to the value if it has no key.
     pub(super) fn at_key(&self, pointer: &str, message: impl Into<String>) -> Diagnostic {
         match self.positions.key(pointer) {
             Some(span) => Diagnostic::at(self.source, span, message),
@@ -39,7 +39,7 @@ impl CheckedFile<'_> {
         }
     }
 
-    /// A mistake in a part of a text value.
+    /// Points to a range within a string value.
     pub(super) fn within(
         &self,
         pointer: &str,
@@ -53,7 +53,7 @@ impl CheckedFile<'_> {
         let written = self.source.part(value.clone());
         let span = match written.find(text) {
             Some(start) if !text.is_empty() => value.start + start + part.start..value.start + start + part.end,
-            // Escaped or folded: the part itself, if it occurs once.
+            // Offsets do not apply to an escaped or folded string, so search for a unique match.
             _ => {
                 let words = text.get(part).unwrap_or_default();
                 match (words.is_empty(), written.find(words), written.rfind(words)) {

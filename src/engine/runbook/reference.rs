@@ -1,4 +1,4 @@
-//! The reference of actions and conditions, made from their Rust types: what an author may write, and what it means.
+//! Generates the reference of actions and conditions from their Rust types.
 
 use schemars::Schema;
 use serde::Serialize;
@@ -26,11 +26,11 @@ pub struct ReferencePage {
     pub output: Vec<OutputPage>,
 }
 
-/// One of its parameters.
+/// A parameter of an action or condition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ParameterPage {
     pub name: String,
-    /// `text`, `true or false`, `a list of text`, the words that are allowed.
+    /// The type, such as `text` or `a list of text`, or the allowed values.
     pub takes: String,
     pub required: bool,
     /// May be an output of an earlier step.
@@ -38,7 +38,7 @@ pub struct ParameterPage {
     pub doc: String,
 }
 
-/// One field of its output.
+/// A field of an action's output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct OutputPage {
     pub name: &'static str,
@@ -68,7 +68,6 @@ pub fn all() -> Vec<ReferencePage> {
     ACTIONS.iter().map(of_action).chain(CONDITIONS.iter().map(of_condition)).collect()
 }
 
-/// The page of an action.
 pub fn of_action(kind: &ActionKind) -> ReferencePage {
     ReferencePage {
         name: kind.name,
@@ -81,7 +80,6 @@ pub fn of_action(kind: &ActionKind) -> ReferencePage {
     }
 }
 
-/// The page of a condition.
 pub fn of_condition(kind: &ConditionKind) -> ReferencePage {
     ReferencePage {
         name: kind.name,
@@ -113,7 +111,7 @@ fn parameters(schema: Schema) -> Vec<ParameterPage> {
     pages.collect()
 }
 
-/// The doc comment, on one line; for a reference without one, that of its target.
+/// The schema's description on one line. Falls back to the target of its `$ref`.
 fn doc(of: &Value, root: &Value) -> String {
     let own = of.get("description").and_then(Value::as_str);
     let target = follow(of, root).and_then(|of| of.get("description")).and_then(Value::as_str);
@@ -124,7 +122,6 @@ fn follow<'a>(of: &'a Value, root: &'a Value) -> Option<&'a Value> {
     root.pointer(of.get("$ref")?.as_str()?.trim_start_matches('#'))
 }
 
-/// The allowed values, in words.
 fn takes(of: &Value, root: &Value, depth: u8) -> String {
     if depth > 4 {
         return "a value".to_owned();

@@ -67,7 +67,7 @@ fn put(schema: &mut Value, pointer: &str, definition: &str) {
     *place = reference;
 }
 
-/// An object with exactly one of the names, and that one's parameters below.
+/// The schema of an object whose only key is one of `names`, with that entry's parameters as the value.
 fn one_of(what: &str, names: impl Iterator<Item = &'static str>) -> Value {
     let references = names.map(|name| (name.to_owned(), json!({"$ref": format!("#/$defs/{what}.{name}")})));
     let properties: Map<String, Value> = references.collect();
@@ -80,7 +80,7 @@ fn one_of(what: &str, names: impl Iterator<Item = &'static str>) -> Value {
     })
 }
 
-/// Moves one schema with all that it needs under the definitions of the whole.
+/// Moves a schema and its nested `$defs` into the top-level definitions.
 fn define(place: &str, doc: String, mut schema: Value, definitions: &mut Map<String, Value>) {
     let inner = schema.get_mut("$defs").and_then(Value::as_object_mut).map(std::mem::take);
     for (name, mut definition) in inner.unwrap_or_default() {
@@ -98,7 +98,7 @@ fn define(place: &str, doc: String, mut schema: Value, definitions: &mut Map<Str
     definitions.insert(place.to_owned(), schema);
 }
 
-/// References point to the moved definitions.
+/// Rewrites each `$ref` to point to the moved definition.
 fn rename(schema: &mut Value, place: &str) {
     match schema {
         Value::Object(fields) => {

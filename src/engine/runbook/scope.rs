@@ -1,13 +1,13 @@
-//! The names that expressions can see, with their types, in one place. `check` proves references against it; planning makes the values with
-//! the same names.
+//! The names and types of the variables in expressions. The checker validates references against them, and the planner
+//! provides their values.
 //!
-//! Besides the [`ROOTS`] an expression sees the runbook's parameters and `let` names, `facts.NAME.FIELD`, `steps.ID.FIELD`, inside
-//! `for_each` the item, and in a step on hosts `host`.
+//! Besides the [`ROOTS`], an expression can read parameters, `let` variables, `facts.NAME.FIELD` and `steps.ID.FIELD`.
+//! A `for_each` adds its item, and a step with `hosts` adds `host`.
 //!
-//! - `facts.NAME.FIELD` is the fact of the step's own host if it was looked up there, otherwise of the only host that was asked.
-//! - `facts.NAME.all` is the list of all answers, each with the additional field `host`.
-//! - `steps.ID.FIELD` likewise: of the same host, otherwise of the step's only call.
-//! - Hosts, members and backups are objects that can also be used as their name ([`entity`], [`plain`]): `hosts: ${{ members }}`.
+//! - `facts.NAME.FIELD` is the output on the current host, or else on the only host that was queried.
+//! - `facts.NAME.all` lists the outputs of all hosts, each with the additional field `host`.
+//! - `steps.ID.FIELD` is the output on the same host, or else the output of the step's only call.
+//! - Hosts, members and backups are objects that can also be used as their name ([`make_entity`]): `hosts: ${{ members }}`.
 
 mod tables;
 mod values;
@@ -30,22 +30,23 @@ pub enum Type {
     Member,
     Backup,
     Secret,
-    /// Known fields.
+    /// An object with these fields.
     Fields(&'static [Field]),
-    /// Not known before there is a plan.
+    /// The type is only known during planning.
     Any,
 }
 
-/// A name below a root or an object.
+/// A built-in variable, or a field of an object.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Field {
     pub name: &'static str,
     pub of: Type,
-    /// For the reference. Says when it may be none.
+    /// The description in the reference. It must say when the value can be none.
     pub doc: &'static str,
 }
 
-/// Names that no parameter, `let` or item may have: they are taken. `host` may be a parameter; in a step on hosts it is that step's host.
+/// Names that parameters, `let` variables and loop items cannot use. A parameter may be called `host`, but is shadowed
+/// in steps with `hosts`.
 pub const RESERVED: &[&str] = &[
     "cluster",
     "inventory",
@@ -66,7 +67,7 @@ pub const RESERVED: &[&str] = &[
 ];
 
 impl Type {
-    /// The fields below it; `None` if nothing is known.
+    /// Returns `None` if the type is unknown.
     pub fn fields(self) -> Option<&'static [Field]> {
         match self {
             Self::Host => Some(HOST),
@@ -78,7 +79,7 @@ impl Type {
         }
     }
 
-    /// For people: `a list of hosts`.
+    /// The name in messages, such as `a list of hosts`.
     pub fn words(self) -> &'static str {
         match self {
             Self::Text => "text",
@@ -97,7 +98,7 @@ impl Type {
         }
     }
 
-    /// The JSON type of the value that a field gets ([`plain`]); `None` if nothing is known.
+    /// The JSON type after [`collapse_entities`], or `None` if it is unknown.
     pub fn json(self) -> Option<&'static str> {
         match self {
             Self::Text | Self::Host | Self::Member | Self::Backup => Some("string"),
@@ -110,7 +111,6 @@ impl Type {
         }
     }
 
-    /// The type of a parameter.
     pub fn of_parameter(kind: ParameterType, many: bool) -> Self {
         match (kind, many) {
             (ParameterType::Host, true) => HOSTS,
@@ -135,7 +135,6 @@ impl Type {
         }
     }
 
-    /// The type of an output's field.
     pub fn of_output(kind: OutputType) -> Self {
         match kind {
             OutputType::Text => Self::Text,

@@ -1,4 +1,5 @@
-//! Checks a value against a JSON Schema and reports every mistake with its place. Supports the part of JSON Schema that our types use.
+//! Validates a value against a JSON Schema, and reports every error with its position. Only the subset that our types
+//! use is supported.
 
 use serde_json::Value;
 
@@ -9,31 +10,30 @@ use crate::base::nearest::nearest;
 use crate::base::size;
 use crate::base::yaml::Diagnostic;
 
-/// The result of a text in the value.
+/// What a string evaluates to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Given {
-    /// Itself.
+    /// The string contains no expression.
     Literal,
     /// A value of a known type.
     Typed(Type),
-    /// A value whose type is known only when planning, or a mistake that was already reported.
+    /// The type is only known during planning, or an error was already reported.
     Unknown,
 }
 
-/// Reads a text of the value: its pointer, the text, whether it may be known late.
+/// Checks a string as a template. The arguments are its JSON pointer, its text, and whether it may use step output.
 pub(super) type ReadText<'a> = dyn FnMut(&str, &str, bool) -> Given + 'a;
 
-/// A value against a schema.
 pub(super) struct Shape<'a> {
     place: &'a CheckedFile<'a>,
     root: &'a Value,
     read: &'a mut ReadText<'a>,
     found: Vec<Diagnostic>,
-    /// The word for it in messages: `key` or `parameter`.
+    /// What messages call an object's entries: `key` or `parameter`.
     noun: &'a str,
 }
 
-/// All mistakes of the value at a pointer of the file.
+/// Returns all errors in `value`, which is located at `pointer` in the file.
 pub(super) fn misfits<'a>(
     place: &'a CheckedFile<'a>,
     value: &Value,
@@ -74,7 +74,7 @@ impl<'a> Shape<'a> {
         }
     }
 
-    /// The alternatives that a schema offers, references followed.
+    /// Flattens `$ref`, `anyOf` and `oneOf` into a list of alternatives.
     fn branches(&self, schema: &'a Value) -> Vec<&'a Value> {
         let mut found = Vec::new();
         let mut open = vec![schema];
@@ -122,7 +122,7 @@ impl<'a> Shape<'a> {
         }
     }
 
-    /// Nothing is said about what is inside, but its texts are read.
+    /// Checks only the templates in a value that has no schema.
     fn free(&mut self, value: &Value, pointer: &str) {
         match value {
             Value::String(text) => {
@@ -199,7 +199,8 @@ impl<'a> Shape<'a> {
         self.found.push(self.place.at_value(pointer, format!("invalid value `{text}`")).hint(hint));
     }
 
-    /// Several alternatives have the value's type: texts with a fixed value, or objects that differ in their keys.
+    /// Handles a value whose type matches several alternatives, such as string constants or objects with different
+    /// keys.
     fn one_of(&mut self, value: &Value, branches: &[&'a Value], pointer: &str) {
         if let Value::String(text) = value {
             let fixed: Vec<&str> = branches.iter().flat_map(|branch| fixed_texts(branch)).collect();
@@ -209,7 +210,7 @@ impl<'a> Shape<'a> {
             }
             return;
         }
-        // The alternative with the fewest mistakes is the one that was meant.
+        // Assume that the author meant the alternative with the fewest errors.
         let before = std::mem::take(&mut self.found);
         let mut best: Option<Vec<Diagnostic>> = None;
         for branch in branches {
@@ -229,7 +230,7 @@ impl<'a> Shape<'a> {
             [] => true,
             names => names.iter().any(|name| match *name {
                 "integer" => given == "number",
-                // It becomes text.
+                // Numbers and booleans are converted to text.
                 "string" if is_any_text(branch) => matches!(given, "string" | "number" | "boolean"),
                 name => name == given,
             }),
@@ -268,7 +269,6 @@ pub(super) fn is_size(schema: &Value) -> bool {
     schema.get(crate::engine::registry::BYTES_MARK).is_some()
 }
 
-/// Whether the schema is that of a length of time.
 pub(super) fn is_span(schema: &Value) -> bool {
     schema.get("pattern").and_then(Value::as_str).is_some_and(|pattern| pattern.contains("ms|us|ns"))
 }
@@ -277,7 +277,7 @@ fn is_any_text(schema: &Value) -> bool {
     fixed_texts(schema).is_empty() && schema.get("pattern").is_none()
 }
 
-/// The texts that a schema allows, if it names them.
+/// The strings that `enum` or `const` allows.
 pub(super) fn fixed_texts(schema: &Value) -> Vec<&str> {
     match (schema.get("enum"), schema.get("const")) {
         (Some(Value::Array(values)), _) => values.iter().filter_map(Value::as_str).collect(),
@@ -286,10 +286,10 @@ pub(super) fn fixed_texts(schema: &Value) -> Vec<&str> {
     }
 }
 
-/// The JSON types that a schema without alternatives allows; empty: any.
+/// The JSON types that a single alternative allows. An empty list allows any type.
 fn json_types(schema: &Value) -> Vec<&str> {
     match schema.get("type") {
-        // A text of its own would be in every record.
+        // A literal string is rejected, because the secret would end up in the journal.
         Some(_) if schema.get("format").is_some_and(|format| format == "secret") => vec!["secret"],
         Some(Value::String(one)) => vec![one],
         Some(Value::Array(several)) => several.iter().filter_map(Value::as_str).collect(),
@@ -326,7 +326,6 @@ fn words(branches: &[&Value]) -> String {
     if found.is_empty() { "another value".to_owned() } else { found.join(" or ") }
 }
 
-/// A JSON type, for people.
 pub(super) fn word_for(json_type: &str) -> Option<&'static str> {
     Some(match json_type {
         "string" => "text",

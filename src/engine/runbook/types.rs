@@ -29,7 +29,7 @@ pub struct Runbook {
     /// Names for texts, evaluated at each use.
     #[serde(default, rename = "let")]
     pub names: BTreeMap<String, String>,
-    /// Looks made before the plan: `facts.NAME.FIELD`.
+    /// Read-only queries that run before planning. Expressions read them as `facts.NAME.FIELD`.
     #[serde(default)]
     pub facts: BTreeMap<String, Fact>,
     /// Conditions that must hold before anything is changed, or parts that consist of such; all are reported at once.
@@ -38,17 +38,17 @@ pub struct Runbook {
     pub steps: Vec<Step>,
 }
 
-/// The most steps that includes and loops may expand a runbook to.
+/// The maximum number of steps after expanding includes and loops.
 pub const MOST_STEPS: usize = 10_000;
 
 impl Runbook {
-    /// Whether hosts are asked or changed by this file itself; its includes may do so as well.
+    /// Whether the runbook may query or change hosts. Any include is assumed to do so.
     pub fn works_on_hosts(&self) -> bool {
         let on_hosts = |step: &&Step| step.hosts.is_some() || step.include.is_some();
         self.facts.values().any(|fact| fact.hosts.is_some()) || self.all_steps().iter().any(on_hosts)
     }
 
-    /// The steps, each before those inside it.
+    /// All steps, including nested ones, in file order.
     pub fn all_steps(&self) -> Vec<&Step> {
         fn all(steps: &[Step]) -> Vec<&Step> {
             steps.iter().flat_map(|step| std::iter::once(step).chain(all(&step.steps))).collect()
@@ -122,20 +122,20 @@ impl ParameterType {
     }
 }
 
-/// A look made before the plan.
+/// A read-only query that runs before planning.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Fact {
     #[serde(default)]
     pub hosts: Option<Value>,
-    /// What to do with hosts that do not answer: `skip` leaves them out of `all`.
+    /// How to handle unreachable hosts. `skip` leaves them out of `all`.
     #[serde(default)]
     pub unreachable: Unreachable,
     #[serde(rename = "do")]
     pub action: Keyed,
 }
 
-/// `{name: {parameters}}`: exactly one key.
+/// An action or condition in the form `{name: {parameters}}`.
 pub type Keyed = BTreeMap<String, Value>;
 
 /// A step: exactly one of `do`, `include`, `steps`.
@@ -170,10 +170,10 @@ pub struct Step {
     pub with: BTreeMap<String, Value>,
     #[serde(default)]
     pub steps: Vec<Step>,
-    /// Taken before the group's steps, given back after them.
+    /// A change that is made before the group's steps and reverted after them.
     #[serde(default)]
     pub hold: Option<Keyed>,
-    /// Another hold, on hosts of its own. It is taken after `hold` and given back before it.
+    /// A second hold with its own hosts. It is acquired after `hold` and released before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub also: Option<AlsoHold>,
     /// Must hold right before the call.
@@ -187,7 +187,7 @@ pub struct Step {
     pub expect: Vec<Keyed>,
     #[serde(default)]
     pub within: Option<Span>,
-    /// Bound of the call itself.
+    /// The timeout of the call itself.
     #[serde(default)]
     pub timeout: Option<Span>,
     /// The number of hosts at once (default: all).
@@ -196,13 +196,13 @@ pub struct Step {
     /// Raises the action's own risk, never lowers it.
     #[serde(default)]
     pub risk: Option<Risk>,
-    /// `quorum_loss`: a refusal becomes a typed consent.
+    /// With `quorum_loss`, a step that loses quorum needs a typed confirmation instead of being refused.
     #[serde(default)]
     pub allow: Vec<Allow>,
     /// For people: what else can be done if this step, or one inside it, fails and its cause cannot be removed.
     #[serde(default)]
     pub if_stuck: Option<String>,
-    /// What to do with hosts that do not answer during planning; applies to the steps inside.
+    /// How to handle hosts that are unreachable during planning. Also applies to nested steps.
     #[serde(default)]
     pub unreachable: Unreachable,
 }
@@ -270,14 +270,14 @@ impl PhaseMarker {
     }
 }
 
-/// A host that does not answer when the plan is made.
+/// How to handle a host that is unreachable during planning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Unreachable {
     /// Then there is no plan, unless `--dead` names the host.
     #[default]
     Refuse,
-    /// Its part is left out, and said to be still to do.
+    /// Skip the host, and mention it in the plan.
     Skip,
 }
 

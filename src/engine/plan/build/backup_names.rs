@@ -8,7 +8,7 @@ use crate::procedures::backup::naming;
 use crate::step::Named;
 
 impl Builder<'_> {
-    /// Returns the action unchanged unless it creates a backup. `earlier`: the calls of the step that is being planned.
+    /// Returns the action unchanged unless it creates a backup. `earlier` holds the calls of the current step so far.
     pub(super) fn name_backup(&self, mut named: Named, host: Option<&str>, earlier: &[PlannedCall]) -> Named {
         let Some(default) = naming::default_purpose(&named, host) else { return named };
         let calls = self.steps.iter().flat_map(|step| &step.calls).chain(earlier);

@@ -43,7 +43,7 @@ impl Builder<'_> {
         self.planned(step, path, calls, scope)
     }
 
-    /// Plans a step with these calls, unless none of their hosts can take part.
+    /// Adds a step with these calls to the plan, unless all of their hosts are declared dead.
     pub(super) fn planned(
         &mut self,
         step: &Step,
@@ -114,7 +114,7 @@ impl Builder<'_> {
             list.iter()
                 .map(|keyed| {
                     let mut named = self.named(keyed, &here)?;
-                    // The call itself names no host then.
+                    // A cluster-wide call has no host, so the condition needs an explicit one.
                     match (host, asks_steps_host(&named.name, &named.with), here.host()) {
                         (None, Some(_), Some(only)) => name_steps_host(&mut named, only),
                         (None, Some(parameter), None) => {
@@ -142,7 +142,7 @@ impl Builder<'_> {
         })
     }
 
-    /// Refuses the plan if the host cannot be reached. False: the operator has declared it dead, and its part is left out with a note.
+    /// Adds a refusal if the host is unreachable. Returns false, and adds a note, only if the host is declared dead.
     fn takes_part(&mut self, host: Option<&str>, path: &str) -> bool {
         let Some(host) = host else { return true };
         if self.request.is_dead(host) {
@@ -153,7 +153,7 @@ impl Builder<'_> {
             let why = format!("failed to access {host}: {}", error.message);
             let hint = Some(match host {
                 _ if self.responds(host) => "test the connection: etcdops config check".to_owned(),
-                // Nothing can be done there, and it cannot be left out of what is asked for.
+                // The command targets this host, so `--dead` would not help.
                 _ if self.request.words().any(|word| word == host) && self.model.on_host(host).is_some() => format!(
                     "test the connection: etcdops config check\nif {host} is powered off, start it\nif it is gone for good: etcdops replace-member {host}"
                 ),
@@ -208,7 +208,7 @@ impl Builder<'_> {
         Ok(())
     }
 
-    /// Completes the step with the result of the simulation, which is the model of the next step.
+    /// Stores the simulation result in the step, and advances the model.
     fn simulated(&mut self, planned: &mut PlannedStep, simulated: Simulated, allow: Vec<Allow>) -> Result<(), String> {
         if simulated.outage.is_some() && allow != planned.allow && self.model.voter_count() > 1 {
             planned.allow = allow;
@@ -222,8 +222,8 @@ impl Builder<'_> {
         Ok(())
     }
 
-    /// Refuses a stop that may cost the quorum of a serving cluster: its members are unknown (this bastion may be the only one that does not
-    /// reach it), not all members of its quorum answer here, or it is unclear which member stops.
+    /// Refuses a stop whose effect on quorum cannot be predicted. That is the case if the member list is unknown, if
+    /// this machine reaches too few voters of a serving cluster, or if it is unclear which member runs on the host.
     fn check_unknown_voters(&mut self, planned: &PlannedStep) {
         if planned.allow.contains(&Allow::QuorumLoss) || self.impossible {
             return;

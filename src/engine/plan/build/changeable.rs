@@ -48,7 +48,7 @@ impl Builder<'_> {
         let refused = draft(&service.config, to, &wanted.settings).err().filter(|_| !wanted.off)?;
         if wanted.settings.contains_key(FORCE) {
             let why = attempt(&service.config, to, &wanted.settings).err()?;
-            // Set by hand, it would remove the other members at every start.
+            // Do not suggest setting the flag manually, because every start would then remove the other members.
             let hint =
                 format!("restore all members from the data on {host}: etcdops recover --from-copy {}", quote(host));
             return Some((format!("cannot start etcd with {FORCE}: {why}"), Some(hint)));

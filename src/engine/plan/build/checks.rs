@@ -1,5 +1,5 @@
-//! Checks that every plan gets, whatever its runbook requires: whether a step can be carried out on a host, and whether an etcd that it starts
-//! continues with its data.
+//! Checks that apply to every plan: each host must support its steps, and every etcd that is started must keep its
+//! data.
 
 use serde_json::{Value, json};
 
@@ -77,8 +77,8 @@ impl Builder<'_> {
         }
     }
 
-    /// Refuses to start or stop etcd on a host that the request names and that has no such unit, unless an earlier step may install it.
-    /// Processes without systemd have none.
+    /// Refuses to start or stop etcd on an explicitly named host without an etcd unit, unless an earlier step may
+    /// install the unit. Hosts that run etcd as a plain process are exempt.
     pub(super) fn check_units(&mut self, planned: &PlannedStep) {
         let needs_unit = |call: &&PlannedCall| {
             matches!(call.action.name.as_str(), "service.start" | "service.stop" | "service.restart")
@@ -99,11 +99,11 @@ impl Builder<'_> {
         }
     }
 
-    /// Refuses to start an etcd that would not continue with its data. This is found out before any change.
+    /// Refuses to start an etcd that would not come up with its existing data.
     pub(super) fn check_starts(&mut self, planned: &PlannedStep) {
         let starts = planned.calls.iter().filter(|call| call.starts_member());
         for host in starts.filter_map(|call| call.host.as_deref()) {
-            // What blocks every change on a host is reported as that.
+            // `check_support` reports hosts on which all changes are blocked.
             let service = self.service(host).and_then(Result::ok);
             let Some(service) = service.filter(|service| service.config.blocked.is_none()) else {
                 continue;
@@ -124,7 +124,7 @@ impl Builder<'_> {
         }
     }
 
-    /// Refuses a change that could lose the majority's data. Later changes of the same plan would repeat the advice.
+    /// Refuses a change that could lose the majority's data. Each hint is reported only once per plan.
     pub(super) fn check_majority(&mut self, action: &dyn Action, host: Option<&str>, path: &str) {
         let site = self.site(host, path);
         let Some(Err(risk)) = self.known.decide(|seen| action.check_majority(&site, &self.model, seen)) else {
@@ -164,7 +164,7 @@ impl Builder<'_> {
         }
     }
 
-    /// Refuses to start a member that was removed from the cluster: it is fenced, or would end once another member reports the removal.
+    /// Refuses to start a removed member. It is either fenced, or would exit as soon as a peer reports the removal.
     pub(super) fn check_removed(&mut self, planned: &PlannedStep) {
         let starts = |call: &&PlannedCall| {
             matches!(call.action.name.as_str(), "service.start" | "service.restart")
@@ -193,7 +193,6 @@ impl Builder<'_> {
         }
     }
 
-    /// Whether the data on the host is that of a member that this cluster no longer has.
     fn is_of_removed_member(&self, host: &str, cluster: Id) -> bool {
         let copy = self.known.ask(host, op::ReadCopy).ok();
         let is_removed = |member: Id| self.observed.by_id(member).is_none();

@@ -1,4 +1,4 @@
-//! The conditions of a runbook: `requires` and guards. All that do not hold are reported together.
+//! Checks the `requires` and guards of a runbook. All failures are reported together.
 
 use serde_json::Value;
 
@@ -16,7 +16,7 @@ use super::Builder;
 use crate::engine::plan::request::{Detail, FailedCheck, Refusal};
 use crate::procedures::recovery::assess::{Basis, HostFault};
 
-/// The conditions on the fitness of hosts for etcd, each with the parameter that names the hosts.
+/// The conditions that check whether a host can run etcd, each with the parameter that names the hosts.
 const HOST_CONDITIONS: [(&str, &str); 11] = [
     ("certificates", "of"),
     ("clock", "of"),
@@ -32,7 +32,7 @@ const HOST_CONDITIONS: [(&str, &str); 11] = [
 ];
 
 impl Builder<'_> {
-    /// The entry of a map `{name: {parameters}}`, which must have exactly one, with its expressions evaluated.
+    /// Evaluates the expressions in a single-entry map of the form `{name: {parameters}}`.
     pub(super) fn named(&self, keyed: &Keyed, scope: &Scope) -> Result<Named, String> {
         let mut entries = keyed.iter();
         let (Some((name, with)), None) = (entries.next(), entries.next()) else {
@@ -51,7 +51,7 @@ impl Builder<'_> {
         Ok(named)
     }
 
-    /// Replaces members by their hosts, if these are known.
+    /// Members without a known host are left unchanged.
     fn name_hosts(&self, words: &mut Value) {
         match words {
             Value::Array(items) => items.iter_mut().for_each(|item| self.name_hosts(item)),
@@ -113,7 +113,7 @@ impl Builder<'_> {
         named.as_array().map_or(std::slice::from_ref(named), Vec::as_slice).iter().filter_map(judge).collect()
     }
 
-    /// Checks what a runbook requires; `place` is the path of the include, empty at the top.
+    /// Checks a runbook's `requires`. `include_path` is empty for the top-level runbook.
     pub(super) fn requires(&mut self, place: &str, wanted: &[Keyed], scope: &Scope) {
         for keyed in wanted {
             let at = keyed.keys().next().map_or(place.to_owned(), |name| {
@@ -183,7 +183,7 @@ impl Builder<'_> {
         Ok(())
     }
 
-    /// The hosts on which one of these looks has failed.
+    /// The hosts on which one of these queries failed.
     fn silent_hosts(&self, looks: &[Look]) -> Vec<String> {
         let mut hosts = Vec::new();
         for look in looks {
@@ -205,7 +205,7 @@ impl Builder<'_> {
             let hosts = &refusal.detail.silent_hosts;
             !hosts.is_empty() && hosts.iter().all(|host| inaccessible.contains_key(host))
         };
-        // Only the condition's hint has all options of a recovery.
+        // Keep the condition's hint, because it lists more recovery options than the host's.
         let repeated = self.refusals.iter().find(|refusal| is_repeated(refusal) && self.takes_the_word_for_dead());
         if let Some(Refusal { hint, detail, .. }) = repeated.cloned() {
             for index in detail.silent_hosts.iter().filter_map(|host| inaccessible.get(host)) {
@@ -215,7 +215,6 @@ impl Builder<'_> {
         self.refusals.retain(|refusal| !is_repeated(refusal));
     }
 
-    /// The advice for hosts that did not answer.
     fn beyond_reach(&self, hosts: &[String]) -> Option<String> {
         let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
         hosts.first()?;
@@ -229,12 +228,11 @@ impl Builder<'_> {
     }
 }
 
-/// What was found by a condition that could not be evaluated.
 pub(super) fn not_checked(why: &str) -> String {
     format!("not checked: {why}")
 }
 
-/// The condition is about hosts, and its list of hosts is empty.
+/// Whether the condition applies to no host, so that there is nothing to check.
 fn needs_no_look(named: &Named) -> bool {
     let fields = host_fields(&named.name);
     let none = |field: &String| matches!(named.with.get(field), Some(Value::Array(hosts)) if hosts.is_empty());

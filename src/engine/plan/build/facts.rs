@@ -1,4 +1,4 @@
-//! The facts that a runbook looks up before its steps are planned, and the advice if a host for them does not answer.
+//! Evaluates a runbook's facts before its steps are planned, with hints for hosts that do not respond.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ impl Builder<'_> {
                 Ok(Some(value)) => {
                     found.insert(name.clone(), value);
                 }
-                // Not seen yet. The loop continues, so that the looks of all facts are requested together.
+                // A query is missing. Continue, so that the queries of all facts are requested in one round.
                 Ok(None) => {}
                 Err(why) => {
                     let hint = self.other_host(fact, scope);
@@ -39,7 +39,7 @@ impl Builder<'_> {
         (found.len() == facts.len()).then_some(found)
     }
 
-    /// The advice for hosts that do not answer: how to run the command without them, or with another host.
+    /// If a host of the fact is unreachable, explains how to run the command without it or with another host.
     fn other_host(&self, fact: &Fact, scope: &Scope) -> Option<String> {
         let hosts = bind::names(scope.value(fact.hosts.as_ref()?).ok()?).ok()?;
         let mute = hosts.iter().filter(|host| matches!(self.service(host), Some(Err(_))));
@@ -61,7 +61,7 @@ impl Builder<'_> {
         if self.responds(first) {
             return Some(check.to_owned());
         }
-        // For a replaced or a new member another host does as well: nothing is lost with this one.
+        // A new or replacement member can use any spare host without losing data.
         let flag = match chosen.get("host") {
             Some(host) if chosen.contains_key("member") && host.default.is_some() => "--host ",
             Some(host) if host.suggest.is_some() => "",
@@ -78,7 +78,7 @@ impl Builder<'_> {
         Some(format!("{check}\nif {first} is gone for good, use another host: {other}"))
     }
 
-    /// Whether the runbook supports `--dead`, and checks that such hosts do not answer.
+    /// Whether the runbook supports `--dead`, and verifies that those hosts are unreachable.
     pub(super) fn takes_the_word_for_dead(&self) -> bool {
         let checks = |keyed: &Keyed| keyed.contains_key("dead") || keyed.contains_key("newest");
         let requires = &self.request.runbook.requires;
@@ -96,7 +96,7 @@ impl Builder<'_> {
             || self.observed.on_host(host).is_some_and(is_up)
     }
 
-    /// How to continue without hosts that do not answer.
+    /// Explains how to continue without the unreachable hosts.
     pub(super) fn without(&self, mute: &[&str]) -> String {
         let mute: Vec<&str> = mute.iter().copied().filter(|host| !self.responds(host)).collect();
         if mute.is_empty() {
@@ -114,8 +114,8 @@ impl Builder<'_> {
         )
     }
 
-    /// The output of the fact's call. With `hosts`, `all` contains each host's output and name, and the other fields are those of a single
-    /// host.
+    /// Returns the output of the fact's action, or `None` if a query is missing. With `hosts`, the field `all` lists
+    /// each host's output. If there is only one, its fields are also available at the top level.
     fn fact(&self, fact: &Fact, scope: &Scope) -> Result<Option<Value>, String> {
         let Some(hosts) = &fact.hosts else {
             return self.fact_on(fact, scope, None);

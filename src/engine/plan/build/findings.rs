@@ -15,7 +15,7 @@ use crate::step::Named;
 
 impl<'a> Builder<'a> {
     pub(super) fn check_findings(&mut self) {
-        // No `--accept` would lead to this plan, and its model may be wrong.
+        // Skip the examination if the plan is refused regardless of `--accept`. Its model may also be wrong.
         if self.impossible || self.refusals.iter().any(|refusal| refusal.accept.is_none()) {
             return;
         }
@@ -41,7 +41,8 @@ impl<'a> Builder<'a> {
                 self.report(&path, concern);
             }
         }
-        // A member that runs on deleted files also lacks its data on disk. The finding has the cure.
+        // A member that runs on deleted files also fails the `bootstrap` check. Keep only the finding, which has the
+        // fix.
         if self.refusals.iter().any(|refusal| refusal.accept.as_deref() == Some(Override::DataFiles.name())) {
             self.refusals.retain(|refusal| refusal.accept.as_deref() != Some("bootstrap"));
         }
@@ -69,7 +70,7 @@ impl<'a> Builder<'a> {
         Some((report, concerns.collect()))
     }
 
-    /// Whether anything runs that the change could harm. A cluster that is down is slow to examine.
+    /// Whether the change could harm a running member. This avoids the slow examination of a cluster that is down.
     fn has_target(&self, guarded: &Guarded<'_>, model: &Model) -> bool {
         let Some(host) = guarded.call.host.as_deref().filter(|_| guarded.change == Change::Stop) else {
             return self.observed.member_list_known;

@@ -1,4 +1,4 @@
-//! The guard of every runbook against hosts that lack a system tool.
+//! Refuses a plan if one of its hosts lacks a required system tool.
 
 use super::Builder;
 use crate::engine::plan::request::Refusal;

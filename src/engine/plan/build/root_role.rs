@@ -15,7 +15,7 @@ use crate::procedures::recovery::checks::content;
 use crate::step::Named;
 use crate::step::actions::etcd_swap;
 
-/// What the running cluster says about the user.
+/// Whether the etcd user has the root role in the running cluster.
 enum Access<'a> {
     /// The user has the role, or nothing indicates that authentication is enabled.
     Granted,
@@ -64,7 +64,7 @@ impl<'a> Builder<'a> {
         names.any(|name| matches!(self.known.backup(name), Ok(Some(backup)) if backup.manifest.content.auth))
     }
 
-    /// `restores_users`: the plan enables authentication, whatever the cluster has now.
+    /// `restores_users` is true if the plan restores a backup that has authentication enabled.
     fn access(&self, restores_users: bool) -> Access<'a> {
         let (cluster, observed) = (self.request.cluster, self.observed);
         let has_password = cluster.auth.user.is_some();

@@ -1,4 +1,4 @@
-//! The guard of every runbook against hosts whose ssh or service leads to another etcd than their member.
+//! Refuses a plan if a host's `ssh` or `service` setting points to an etcd that is not the host's member.
 
 use serde_json::json;
 
@@ -12,7 +12,7 @@ use crate::op::Look;
 use crate::step::Named;
 
 impl Builder<'_> {
-    /// The refusals for such hosts. `written`: the inventory as it is, because URLs that a plan adds to it come from what was found there.
+    /// `inventory` must not include the URLs that planning adds, because those may come from the wrong etcd.
     pub(super) fn misplaced(&mut self, written: &ClusterConfig) -> Vec<Refusal> {
         if self.refusals.iter().any(|refusal| refusal.usage) {
             return Vec::new();
@@ -47,7 +47,7 @@ impl Builder<'_> {
     fn find_misplaced(&self, written: &ClusterConfig) -> Vec<Misplaced> {
         let homes = Homes::new(written, self.observed, self.request.remembered);
         let touched = &self.hosts() | &self.required_services;
-        // What was seen on such a host may be the cause of any other refusal.
+        // A misconfigured host may be the cause of any other refusal, even if the plan does not touch it.
         let counts = |host: &&Host| touched.contains(&host.name) || !self.refusals.is_empty();
         let is_seen = |host: &&Host| self.known.peek::<ServiceSeen>(&Look::service(&host.name)).is_some();
         let units = |host: &str| self.service(host)?.ok();

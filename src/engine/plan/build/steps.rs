@@ -104,7 +104,6 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
-    /// Plans a step that applies, with its holds.
     fn body(&mut self, step: &Step, path: &str, hosts: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
         let inside = |builder: &mut Self, scope: &mut Scope<'a>| builder.with_also(step, path, hosts, scope);
         match &step.hold {
@@ -148,7 +147,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The hosts that answer. A note for each of the others says that its part is still to do.
+    /// Returns the reachable hosts, and adds a note for each skipped one.
     fn answering(&mut self, hosts: Vec<String>, step: &Step) -> Vec<String> {
         let (mute, answering): (Vec<String>, Vec<String>) =
             hosts.into_iter().partition(|host| self.is_unreachable(host));
@@ -158,13 +157,13 @@ impl<'a> Builder<'a> {
         answering
     }
 
-    /// `when` may use the host if there is exactly one.
+    /// The expression can read `host` only if the step has exactly one host.
     fn holds_now(&self, when: &str, hosts: &[String], scope: &Scope) -> Result<bool, String> {
         let value = self.on_only_host(scope, hosts).decide(when)?;
         value.as_bool().ok_or_else(|| format!("`{when}` is neither true nor false"))
     }
 
-    /// Plans `inside` between the steps that take this hold and give it back.
+    /// Plans `inside` between the steps that acquire and release this hold.
     fn holding(
         &mut self,
         (hold, allow): (&Keyed, &[Allow]),
@@ -212,9 +211,13 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
-    /// The places at which a hold must take something. Where an outer hold has taken the same, this one would give it back too early. Where a
-    /// host was in that state before this plan, another run has made that change, and this one must not revert it. A hold that would change
-    /// nothing at any of these places is left out. Other steps without an effect stay in the plan, because their output may be used.
+    /// The hosts on which the hold must be acquired. `None` stands for the whole cluster.
+    ///
+    /// A target is skipped if an enclosing hold covers it, or if it was in the held state before this plan. Releasing
+    /// it would revert a change that this hold does not own.
+    ///
+    /// A hold that would change nothing on any target is dropped. Other no-op steps stay in the plan, because their
+    /// output may be used.
     fn places_to_hold(
         &mut self,
         hold: &Keyed,
@@ -250,7 +253,7 @@ impl<'a> Builder<'a> {
         Ok(free)
     }
 
-    /// The note about a host that was in the state of this hold before the plan.
+    /// Returns a note if the host was already in the held state before this plan.
     fn held_before(&self, hold: &dyn Action, host: &str) -> Option<String> {
         let mut earlier = self.steps.iter().flat_map(|step| &step.calls);
         if earlier.any(|call| call.host.as_deref() == Some(host) && call.action.name.starts_with("service.")) {
@@ -275,7 +278,8 @@ impl<'a> Builder<'a> {
         })
     }
 
-    /// Calls `work` with another runbook and its scope, unless that has parameters or facts that are refused or not known yet.
+    /// Calls `work` with an included runbook and its scope. Skips the call if a parameter or fact is refused or still
+    /// needs a query.
     pub(super) fn inside<'w>(
         &mut self,
         name: &str,
@@ -304,7 +308,7 @@ impl<'a> Builder<'a> {
         scope.on_host(name, self.request.cluster.host(name))
     }
 
-    /// The scope of the only host; the given one, if there are several or none.
+    /// Narrows the scope to the host if there is exactly one.
     pub(super) fn on_only_host<'s>(&self, scope: &Scope<'s>, hosts: &[String]) -> Scope<'s> {
         match hosts {
             [only] => self.on_host(scope, only),
@@ -330,7 +334,7 @@ impl<'a> Builder<'a> {
     }
 }
 
-/// Whether the action has a call for each host, or one for the cluster.
+/// Whether the action runs once per host rather than once for the cluster.
 pub(super) fn runs_on_hosts(keyed: &Keyed) -> bool {
     let name = keyed.keys().next();
     name.and_then(|name| registry::action_kind(name)).is_some_and(|kind| kind.on_hosts)

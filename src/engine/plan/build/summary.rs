@@ -21,7 +21,7 @@ impl<'a> Builder<'a> {
         let Some(marker) = step.phase.as_ref().filter(|_| !self.in_marked_step) else {
             return work(self, scope);
         };
-        // The texts describe the cluster before the step. An error in them matters only if the marker counts.
+        // Render the texts before the step changes the model. Errors are ignored if the step turns out to be empty.
         let here = self.on_only_host(scope, hosts);
         let [title, running, done] = marker.texts().map(|text| self.phase_text(text, &here));
         let start = self.steps.len();
@@ -85,7 +85,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The text on one line and with the names of members, or `None` if it is empty.
+    /// Collapses whitespace and replaces member IDs with names. Returns `None` for an empty text.
     fn tidy(&self, text: &str) -> Option<String> {
         let words: Vec<&str> = text.split_whitespace().collect();
         (!words.is_empty()).then(|| self.in_names(&words.join(" ")))

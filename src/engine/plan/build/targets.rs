@@ -1,4 +1,5 @@
-//! Records the etcd on each host that a plan changes, refuses one of another cluster, and limits the loss.
+//! Records which etcd runs on each changed host, refuses hosts of other clusters, and computes the plan's data loss
+//! limit.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ use crate::procedures::recovery::assess::{Footprint, LossLimit, UpTo, is_in_serv
 use crate::step::Risk;
 
 impl Builder<'_> {
-    /// Returns the refusals for hosts of other clusters. `written`: the inventory as it is.
+    /// Returns the refusals for hosts of other clusters. `inventory` must not include the URLs that planning adds.
     pub(super) fn check_targets(&mut self, written: &ClusterConfig) -> Vec<Refusal> {
         let touched = self.touched_hosts();
         let known = self.observed.or_remembered(self.request.remembered);
@@ -83,7 +84,8 @@ impl Builder<'_> {
         Some(Refusal { hint: Some(hint), accept: Some(IDENTITY.to_owned()), ..Refusal::at("", found) })
     }
 
-    /// A new history ends the data on all hosts. Otherwise only moved data counts, unless the cluster keeps its writes.
+    /// A plan that replaces the cluster's history discards the data on all hosts that it touches. Other plans discard
+    /// only the data directories that they change, and only if the member is not part of the serving cluster.
     fn limit_loss(&self, touched: &BTreeMap<String, Touch>) -> LossLimit {
         let ends_history = touched.values().any(|touch| *touch == Touch::History);
         let is_given_up = |host: &str, touch: Touch| {

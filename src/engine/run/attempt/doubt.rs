@@ -1,4 +1,4 @@
-//! Calls that have failed: some may still run, or have taken effect, and some succeed at another attempt.
+//! Handles failed calls, which may still be running, may have taken effect, or may succeed on a retry.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::op::host::{DetachedState, HostAnswer};
 use crate::op::{self, Call, CallError, Fault, Look, Observation, Observations, To};
 
 impl Attempt<'_, '_, '_> {
-    /// The call has failed, and the probe reports "not yet".
+    /// Decides whether to retry a failed call whose effect the probe does not show.
     pub(super) fn after_failure(&mut self, error: &CallError, saw: &str, seen: &Observations) -> Turn {
         let again = error.maybe_done || self.action.is_temporary(error);
         if again && self.has_time() {
@@ -33,7 +33,7 @@ impl Attempt<'_, '_, '_> {
         Turn::End(CallEnd::Failed { why: error.to_string(), hint: left.or_else(|| error.next_step()) })
     }
 
-    /// The pause before the next attempt. If it is known when the refusal ends, the next attempt is made soon after that, and none before.
+    /// If the error is known to clear at a certain time, waits until then and retries quickly afterwards.
     fn next_try(&self, error: &CallError) -> Duration {
         let passes = self.action.passes_after_start(error).zip(self.last_start());
         let Some(due) = passes.map(|(after, started)| later(started, after.0)) else {
@@ -52,7 +52,7 @@ impl Attempt<'_, '_, '_> {
         })
     }
 
-    /// After a lost reply: once the call can no longer take effect, "not yet" means that it had none, and it may be repeated.
+    /// Allows a call whose reply was lost to be repeated, but only once it can no longer take effect.
     fn settle(&mut self) {
         let started = self.so_far().started_at;
         let settled =
@@ -64,8 +64,8 @@ impl Attempt<'_, '_, '_> {
         }
     }
 
-    /// Waits for a change whose reply was lost and that still runs on the host, so that no other change starts in parallel. `Some`: it did
-    /// not end in time.
+    /// Waits for a change that is still running on the host after its reply was lost, so that changes never overlap.
+    /// Returns `Some` on timeout.
     pub(super) async fn drain(&mut self) -> Result<Option<CallEnd>, Halt> {
         let Some(host) = self.call.host.as_ref().filter(|_| self.unanswered) else {
             return Ok(None);
@@ -76,7 +76,7 @@ impl Attempt<'_, '_, '_> {
             let seen = self.driver.see(std::slice::from_ref(&look)).await;
             let seconds = match seen.first() {
                 Some(Observation::Host(HostAnswer::Detached(DetachedState::Running { seconds }))) => *seconds,
-                // The host does not answer, but the probe may still show the outcome.
+                // The host is unreachable, but the probe may still show the outcome.
                 Some(Observation::Blind(_)) => return Ok(None),
                 _ => {
                     self.unanswered = false;

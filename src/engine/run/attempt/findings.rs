@@ -12,7 +12,8 @@ impl<'d> Attempt<'d, '_, '_> {
         all.find(|guarded| guarded.step.path == self.step.path && guarded.call.host == self.call.host)
     }
 
-    /// The change, and the examination that it needs. Once this process has begun the change, it is completed.
+    /// The guarded call and its health query. Returns `None` once this process has started the change, so that it is
+    /// completed.
     pub(super) fn health_guard(&self) -> Option<(Guarded<'d>, Look)> {
         let model = self.step.model_before.as_ref().filter(|_| self.made.is_empty())?;
         let guarded = self.guarded().filter(|guarded| guarded.can_be_forbidden(model))?;

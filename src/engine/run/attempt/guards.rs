@@ -1,4 +1,5 @@
-//! The conditions right before a call: the lock, the model, the step's own guards, the findings of `health`, and the data of an etcd that is started.
+//! The checks right before a call. They cover the lock, the model, the step's guards, the findings of `health`, and the
+//! data of an etcd that is about to start.
 
 use futures_util::FutureExt;
 use futures_util::future::{Either, LocalBoxFuture, ready, select};
@@ -27,19 +28,19 @@ use crate::step::{Named, Probe, ReleaseWhen, Risk};
 /// The time limit for a guard to become true, for example after a leader change or the start of a member.
 const PATIENCE: Span = Span::seconds(15);
 
-/// The condition that etcd is not started without data; also its name for `--accept`.
+/// The condition that keeps etcd from starting without data. `--accept` uses the same name.
 const BOOTSTRAP: &str = "bootstrap";
 
 pub(super) struct Guards<'d> {
     own: Conditions,
     /// The model that the cluster must match, and the hosts whose member this step may have taken down already.
     model: Option<(&'d Model, Vec<String>)>,
-    /// The change that findings can forbid, with the examination that it needs.
+    /// The call that health findings can block, and the query for those findings.
     health: Option<(Guarded<'d>, Look)>,
 }
 
-/// Guards whose looks were made together with those of the probe, so that one look at the cluster serves both. The lock is still being
-/// read.
+/// Guards whose queries ran together with the probe's, so that the cluster is queried only once. The lock check may
+/// still be pending.
 pub(super) struct EarlyGuards<'d> {
     guards: Guards<'d>,
     seen: Observations,
@@ -47,7 +48,7 @@ pub(super) struct EarlyGuards<'d> {
 }
 
 impl<'d> Attempt<'d, '_, '_> {
-    /// The probe, with its observations. In the first turn, after which a call nearly always follows, the looks of the guards are made together with its own.
+    /// Runs the probe. The first probe is nearly always followed by a call, so it also prefetches the guards' queries.
     pub(super) async fn look(
         &self,
         so_far: &CallState,
@@ -62,7 +63,7 @@ impl<'d> Attempt<'d, '_, '_> {
         let (probed, guarded) = (Observations::wanted(ask), Observations::wanted(|seen| self.refusal(&guards, seen)));
         let looks = [&probed[..], &guarded].concat();
         let driver: &'d Driver<'_, '_> = self.driver;
-        // The lock is read only before the first change. Later, copying the journal to the hosts proves it.
+        // The lock is read only before the first change. After that, copying the journal to the hosts verifies it.
         let first = !driver.recorder.with_state(|state| state.changes_began);
         let lost: LocalBoxFuture<'d, Option<LockLost>> =
             if first { Box::pin(driver.lost_before(&self.step.path)) } else { Box::pin(ready(None)) };
@@ -75,7 +76,7 @@ impl<'d> Attempt<'d, '_, '_> {
         Ok((probe, seen, Some(early)))
     }
 
-    /// Waits until all guards hold. `Some`: one still does not after [`PATIENCE`].
+    /// Returns the guard that still fails after [`GUARD_TIMEOUT`], if any.
     pub(super) async fn guards(&mut self, mut early: Option<EarlyGuards<'d>>) -> Result<Option<Objection>, Halt> {
         let until = self.driver.deadline(PATIENCE);
         loop {
@@ -101,16 +102,16 @@ impl<'d> Attempt<'d, '_, '_> {
         }
     }
 
-    /// Copies the record of the start to the hosts, which proves that this process still has the lock. `Some`: the call is not made.
+    /// Copies the start record to the hosts, which also verifies the lock. Returns `Some` if the call must not be made.
     pub(super) async fn record_on_hosts(&mut self) -> Result<Option<CallEnd>, Halt> {
         if self.driver.copy_journal(true).await {
             return Ok(None);
         }
-        // A host has failed since the guards were checked, and may carry a voter.
+        // A host has failed since the guards were checked. Check them again, because it may be a voter.
         match self.guards(None).await {
             Ok(refusal) => Ok(refusal.map(not_begun)),
             Err(Halt::Taken(why)) => {
-                // "Started" is recorded already: without this record the call would be in doubt.
+                // The start is already recorded, so the call would be in doubt without an end record.
                 self.driver.recorder.record(EventKind::CallEnded {
                     step: self.step.path.clone(),
                     host: self.call.host.clone(),
@@ -122,7 +123,7 @@ impl<'d> Attempt<'d, '_, '_> {
         }
     }
 
-    /// Refuses to start an etcd that had data and has none: its host may have come back without its disk since the plan was made.
+    /// Refuses to start an etcd whose data has disappeared, for example because the host rebooted without its disk.
     pub(super) async fn check_data(&self, seen: &Observations) -> Result<Option<Objection>, Halt> {
         let is_empty = self.service_to_start(seen).is_some_and(|service| missing_data_dir(service, false).is_some());
         if !is_empty || !self.had_data() {
@@ -135,7 +136,7 @@ impl<'d> Attempt<'d, '_, '_> {
     /// After a start the member list must be as planned: an unnoticed setting may have removed other members.
     pub(super) async fn check_member_list(&mut self, end: CallEnd) -> Result<CallEnd, Halt> {
         let has_started = self.call.starts_member() && matches!(end, CallEnd::Done { already: false, .. });
-        // Without a quorum no member answers yet.
+        // Members do not respond until there is a quorum.
         let has_quorum = self.step.model_before.as_ref().is_some_and(Model::has_quorum);
         let is_comparable = has_started && has_quorum && !self.always_gives_back();
         let expected = self.step.model_after.as_ref();
@@ -171,13 +172,13 @@ impl<'d> Attempt<'d, '_, '_> {
         seen.service(self.call.host.as_deref().filter(|_| self.call.starts_member())?).ok()
     }
 
-    /// Refuses to start etcd with settings that forbid it: they may have changed since the plan was made.
+    /// Refuses to start etcd with unsafe settings. They may have changed since planning.
     pub(super) fn check_settings(&self, seen: &Observations) -> Option<Objection> {
         let service = match seen.service(self.call.host.as_deref().filter(|_| self.call.starts_member())?) {
             Ok(service) => service,
             Err(error) => return Some(format!("not checked: the configuration of {} ({error})", self.place()).into()),
         };
-        // This action sets the override that forces a new cluster itself.
+        // This action sets `force-new-cluster` on purpose.
         let own = self.call.action.name == "etcd.force_new_cluster";
         let around = next_start::around(seen.peek(&Look::Cluster), &self.place());
         let trouble = next_start::refused(service, &around, own)?;
@@ -196,7 +197,6 @@ impl<'d> Attempt<'d, '_, '_> {
         !accepted && (required || self.step.gives_back() || self.so_far().earlier > 0)
     }
 
-    /// The first guard that does not hold.
     fn refusal(&self, guards: &Guards<'_>, seen: &Observations) -> Option<Objection> {
         let own = guards.own.judge(&self.site(), seen, None);
         let begun = self.step.model_after.as_ref().filter(|_| self.so_far().attempts > 0);
@@ -208,13 +208,13 @@ impl<'d> Attempt<'d, '_, '_> {
             Err(error) => Some(error.to_string()),
         });
         let health = guards.health.as_ref().filter(|(guarded, _)| !self.is_stopped_already(guarded, seen));
-        // The examination is the most expensive look, so it is made only once the other guards hold.
+        // The health query is the most expensive, so it runs only once the other guards hold.
         let finding = || health.and_then(|(guarded, look)| self.forbidden(guarded, look, seen));
         let wrong = self.driver.wrong_target((self.step, self.call), seen).map(Objection::from);
         differs.map(Objection::from).or(own.err()).or(wrong).or_else(finding)
     }
 
-    /// Why the call would cost the quorum, although the operator has agreed to no outage.
+    /// Returns an error message if the call would cause an outage that the operator has not confirmed.
     fn costs_quorum(&self, model: &Model, observed: &Observed) -> Option<String> {
         let is_promised = self.call.takes_member_down && self.step.outage.is_none() && model.has_quorum();
         guard::costs_quorum(observed, self.call.host.as_deref().filter(|_| is_promised)?)
@@ -225,12 +225,13 @@ impl<'d> Attempt<'d, '_, '_> {
         Ok(Guards { own: Conditions(own), model: self.expected_model(), health: self.health_guard() })
     }
 
-    /// The step works on a host on which the plan has stopped etcd: a restart of the host may have started it again.
+    /// Requires that an etcd which the plan has stopped is still stopped, because a reboot may have started it.
     fn needs_stopped(&self) -> Option<Named> {
         let host = self.call.host.as_ref()?;
         let changes_service = self.call.starts_member() || self.call.takes_member_down || self.step.gives_back();
         let is_stopped = self.step.model_before.as_ref().is_some_and(|model| model.stopped.contains(host));
-        // An override that a restart of the host has removed is set again while the etcd runs that a later step has started.
+        // Not if a later step has already started etcd. That happens when a resume restores an override lost in a
+        // reboot.
         let later = self.driver.plan.calls().skip_while(|(step, _)| step.path != self.step.path);
         let mut starts = later.filter(|(_, call)| call.host.as_ref() == Some(host) && call.starts_member());
         let is_started =
@@ -252,18 +253,20 @@ impl<'d> Attempt<'d, '_, '_> {
         Ok(kept)
     }
 
-    /// A hold that is given back in any case. The model cannot be compared then: it assumes that no earlier step has failed.
+    /// Whether the step releases a hold even after a failure. The model does not apply then, because it assumes
+    /// success.
     fn always_gives_back(&self) -> bool {
         matches!(self.step.hold, Some(HoldRole::Give { give_back: ReleaseWhen::Always, .. }))
             || self.step.gives_back() && self.driver.recorder.with_state(State::has_reverted_stop)
     }
 
-    /// The model that the cluster must match now, with the hosts whose member may be down; `None`: it cannot be compared.
+    /// The model that the cluster must match, and the hosts whose member may be down. Returns `None` if no model
+    /// applies.
     fn expected_model(&self) -> Option<(&'d Model, Vec<String>)> {
         if self.always_gives_back() || self.action.ignores_cluster_state() {
             return None;
         }
-        // A hold that is taken again: steps inside it may have changed the cluster already.
+        // When a hold is reacquired, the steps inside it may already have changed the cluster.
         if self.so_far().earlier > 0 && !self.call.takes_member_down {
             return None;
         }
@@ -283,14 +286,14 @@ impl<'d> Attempt<'d, '_, '_> {
             let called = self.step.calls.iter().filter(was_called);
             called.filter_map(|call| call.host.clone()).collect::<Vec<String>>()
         });
-        // The operator has agreed to the whole outage: once it has begun, there is no quorum to compare.
+        // Once a confirmed outage has begun, there is no quorum to compare.
         if self.outage_agreed(model) && !guard::without(model, &down).has_quorum() {
             return None;
         }
         Some((model, down))
     }
 
-    /// All calls are on hosts that carry no member and that this plan has stopped: they cannot affect the cluster.
+    /// Whether all calls are on stopped hosts without a member, and therefore cannot affect the cluster.
     fn is_on_unused_hosts(&self, model: &Model) -> bool {
         let is_unused = |host: &String| model.on_host(host).is_none() && model.stopped.contains(host);
         self.step.calls.iter().all(|call| {
@@ -299,14 +302,14 @@ impl<'d> Attempt<'d, '_, '_> {
         })
     }
 
-    /// The difference between the cluster and the model; `None` also if they cannot be compared.
+    /// Returns `None` if the cluster matches the model, or if no model applies.
     pub(super) async fn model_differs(&self) -> Option<String> {
         let guards = Guards { own: Conditions::default(), model: Some(self.expected_model()?), health: None };
         let (refusal, _) = self.driver.observe(|seen| self.refusal(&guards, seen)).await;
         refusal.map(|refusal| refusal.saw)
     }
 
-    /// The operator has agreed to an outage in this step, or to one that began in an earlier step and still lasts.
+    /// Whether the operator confirmed an outage that starts in this step or continues from an earlier one.
     fn outage_agreed(&self, model: &Model) -> bool {
         let steps = self.driver.plan.steps.iter();
         let mut earlier = steps.take_while(|step| step.path != self.step.path);

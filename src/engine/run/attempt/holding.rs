@@ -1,4 +1,4 @@
-//! The conditions before and after a call.
+//! Evaluates the `done_when` and `expect` conditions of a call.
 
 use std::time::Duration;
 
@@ -18,13 +18,12 @@ use crate::step::{Named, SAYS, Site};
 
 /// The pause between polls while an expectation holds: some must hold several times in a row.
 const BETWEEN_POLLS: Duration = Duration::from_millis(20);
-/// The default time limit of expectations.
 const EXPECTED_WITHIN: Span = Span(Duration::from_secs(60));
 
-/// What each condition saw, or why the first does not hold.
+/// The message of each condition if all hold, or else the first failure.
 type Verdicts = Result<Vec<String>, Objection>;
 
-/// Why a call is not made, or does not count as done: what was seen, and what to do about it.
+/// A failed guard or expectation.
 pub(super) struct Objection {
     pub(super) saw: String,
     pub(super) hint: Option<String>,
@@ -51,7 +50,7 @@ impl Attempt<'_, '_, '_> {
         Ok(!self.call.done_when.is_empty() && self.judge(&self.call.done_when).await?.is_ok())
     }
 
-    /// Polls the step's expectations until they have held often enough in a row, or [`Patience`] gives up.
+    /// Polls the `expect` conditions until they have held often enough in a row, or the [`WaitTracker`] ends the wait.
     pub(super) async fn expectations(&mut self, output: Value, already: bool) -> Result<CallEnd, Halt> {
         let within = self.step.within.unwrap_or(EXPECTED_WITHIN);
         let mut patience = Patience::new(within, self.driver.transport.now());
@@ -116,7 +115,7 @@ impl Attempt<'_, '_, '_> {
         registry::condition(&Named { name: named.name.clone(), with }).map_err(Halt::Bug)
     }
 
-    /// What the conditions see now.
+    /// Evaluates the conditions with fresh observations.
     pub(super) async fn judge(&self, list: &[Named]) -> Result<Verdicts, Halt> {
         let site = self.site();
         let conditions = Conditions(self.conditions(list)?);
@@ -129,7 +128,7 @@ impl Attempt<'_, '_, '_> {
 pub(super) struct Conditions(pub(super) Vec<Box<dyn Condition>>);
 
 impl Conditions {
-    /// Judges every one, also after a refusal, so that all of them ask in the same round.
+    /// Does not stop at the first failure, so that all queries are requested in the same round.
     pub(super) fn judge(&self, site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdicts {
         let verdicts: Vec<_> = self.0.iter().map(|condition| condition.judge(site, seen, earlier)).collect();
         verdicts.into_iter().map(|verdict| verdict.map_err(Objection::from)).collect()

@@ -1,5 +1,5 @@
-//! How long an expectation is waited for: beyond its time limit while there is progress, and not to the limit if progress stops or the
-//! expected state can no longer be reached.
+//! Decides how long to wait for an expectation. The timeout is extended while there is progress. The wait ends early if
+//! progress stalls or the expected state becomes unreachable.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,30 +16,29 @@ use crate::op::{Look, Observations};
 use crate::step::condition::WaitProgress;
 use crate::step::condition::progress::{Obstacle, Outlook};
 
-/// A crashed etcd counts as ended only after this time, in which systemd may restart it.
+/// How long to wait for systemd to restart a crashed etcd.
 const GRACE: Duration = Duration::from_secs(15);
-/// The same if the cause is permanent. The start may still have been queued when the old log was read.
+/// Replaces `EXIT_GRACE` if the cause is permanent. It is not zero, because the log may predate a queued start.
 const SHORT_GRACE: Duration = Duration::from_secs(5);
 /// A running etcd counts as stuck if a permanent cause has lasted this long without any progress.
 const STUCK: Duration = Duration::from_secs(20);
-/// The longest time without progress, or without an answer from a host.
+/// The longest time without progress, or without a response from a host.
 pub(super) const SILENCE: Span = Span::seconds(120);
 /// With steady progress a wait ends after this multiple of its time limit.
 const MOST: u32 = 12;
-/// The interval between looks at the progress.
 const WATCH_EVERY: Duration = Duration::from_secs(5);
 
-/// One wait.
+/// Tracks the progress and the deadlines of one wait.
 pub(super) struct Patience {
     within: Span,
     began: Timestamp,
-    /// The highest value of each measure, by the index of its condition and its own.
+    /// The highest value of each progress measure, keyed by condition index and measure index.
     highest: BTreeMap<(usize, usize), u64>,
     /// When a measure last exceeded its highest value.
     last_growth: Timestamp,
     /// Since when an obstacle keeps the expected state from being reached.
     blocked_since: Option<Timestamp>,
-    /// The last additional observations, with their time.
+    /// The results of the last progress queries, and when they ran.
     watched: (Observations, Timestamp),
 }
 
@@ -56,7 +55,7 @@ enum End {
 }
 
 impl End {
-    /// `goal`: what was waited for. `saw`: the last observation.
+    /// `goal` describes the expected state, and `saw` the last observed state.
     fn objection(self, goal: &str, saw: &str, obstacle: Option<&Obstacle>) -> Objection {
         let ended = match self {
             Self::Blocked => "stopped waiting".to_owned(),
@@ -93,7 +92,7 @@ impl Patience {
         }
     }
 
-    /// The reason to end the wait. `None`: the wait continues.
+    /// Returns `Some` if the wait must end.
     fn give_up(&mut self, now: Timestamp, reports: &UnmetConditions) -> Option<End> {
         self.measure(now, reports);
         let outlook = worst_obstacle(reports).map(|obstacle| obstacle.outlook);
@@ -136,7 +135,8 @@ impl Patience {
 }
 
 impl Attempt<'_, '_, '_> {
-    /// Whether to wait on, by the progress of the unmet expectations. `saw`: why they are unmet. `Ok`: the text to show while waiting.
+    /// Returns a status line if the wait should continue, and an error otherwise. `saw` says why the expectations are
+    /// unmet.
     pub(super) async fn check_progress(
         &mut self,
         patience: &mut Patience,
@@ -147,7 +147,7 @@ impl Attempt<'_, '_, '_> {
     ) -> Result<String, Objection> {
         let now = self.driver.transport.now();
         let site = self.site();
-        // Most waits end in the first seconds, and need no additional looks.
+        // Most waits end within seconds and need no progress queries.
         if now >= later(patience.watched.1, WATCH_EVERY) {
             let watch =
                 |watched: &Observations| conditions.0.iter().for_each(|one| drop(one.progress(&site, seen, watched)));
@@ -166,7 +166,7 @@ impl Attempt<'_, '_, '_> {
         let obstacle = dead_end.as_ref().or_else(|| worst_obstacle(&reports));
         let end = if dead_end.is_some() { Some(End::Blocked) } else { patience.give_up(now, &reports) };
         if let Some(end) = end {
-            // The words of the plan, which names a new member by its host and not by its ID.
+            // Use the plan's wording, which names a new member by its host rather than its ID.
             let planned = |place: usize| registry::condition(self.call.expect.get(place)?).ok();
             let goal = |place: usize| planned(place).as_ref().unwrap_or(&conditions.0[place]).text(&site);
             let goals: Vec<String> = reports.iter().map(|(place, _)| goal(*place)).collect();

@@ -1,12 +1,12 @@
-//! Probes and give-backs outside the loop of an attempt, without records.
+//! Probes calls and releases holds outside the executor's loop, without writing to the journal.
 
 use super::{Attempt, LONGEST_PAUSE};
 use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::driver::Driver;
 use crate::step::{Probe, Undone};
 
-/// Looks whether a hold that was taken is gone and can be taken again: giving it back would find nothing to do, and the cluster is as the
-/// plan expects. `Some`: what was seen. If it is gone and cannot be taken again, the steps inside will report what they lack.
+/// Returns the observed state if a hold was undone and can be reacquired. A hold that stops a member is reacquired only
+/// if the cluster matches the model. Otherwise the steps inside it report the problem.
 pub(in crate::engine::run) async fn hold_lost(
     driver: &Driver<'_, '_>,
     (take, taken): StepCall<'_>,
@@ -22,7 +22,7 @@ pub(in crate::engine::run) async fn hold_lost(
     (!taken.takes_member_down || take.model_differs().await.is_none()).then_some(saw)
 }
 
-/// Looks at the outcome of an earlier call.
+/// Probes the outcome of an earlier call.
 pub(in crate::engine::run) async fn probe(
     driver: &Driver<'_, '_>,
     step: &PlannedStep,
@@ -31,7 +31,7 @@ pub(in crate::engine::run) async fn probe(
     Some(Attempt::new(driver, step, call).ok()?.probe().await)
 }
 
-/// Gives a hold back without records. True: the probe reports that it is done.
+/// Returns whether the probe confirms the release. Nothing is recorded in the journal.
 pub(in crate::engine::run) async fn give_back(driver: &Driver<'_, '_>, step: &PlannedStep, call: &PlannedCall) -> bool {
     let Ok(attempt) = Attempt::new(driver, step, call) else {
         return false;

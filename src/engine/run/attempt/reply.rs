@@ -1,4 +1,4 @@
-//! The reply to a call: its progress, its exit status, and the advice after a failure.
+//! Reports the progress and output of a call, and checks its exit status.
 
 use std::sync::PoisonError;
 
@@ -37,7 +37,7 @@ impl Attempt<'_, '_, '_> {
     }
 }
 
-/// A command that ended with another status than 0 counts as a refused call.
+/// Turns a non-zero exit status into an error.
 pub(super) fn check_exit_status(
     reply: Result<Reply, CallError>,
     call: &Call,

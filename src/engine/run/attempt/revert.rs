@@ -21,7 +21,7 @@ const RETURN: Span = Span::seconds(120);
 const THAW_ATTEMPTS: usize = 3;
 
 impl Attempt<'_, '_, '_> {
-    /// Verifies the quorum after a stop. `Some`: it was lost, and the call has failed.
+    /// Verifies the quorum after a stop. Returns the call's failure if quorum was lost.
     pub(super) async fn keep_quorum(&self) -> Result<Option<CallEnd>, Halt> {
         if self.so_far().attempts == 0 || !self.promises_quorum() || self.await_quorum(ELECTION).await {
             return Ok(None);
@@ -95,7 +95,7 @@ impl Attempt<'_, '_, '_> {
         }
     }
 
-    /// `Some`: etcd does not run.
+    /// Returns `Some` if etcd could not be started.
     async fn start_again(&self) -> Result<Option<CallEnd>, Halt> {
         let was_enabled = self.so_far().before.is_some_and(|before| before["enabled"] == true);
         let start = ServiceStart { unfence: false, enable: was_enabled };
@@ -141,7 +141,8 @@ impl Attempt<'_, '_, '_> {
         Ok(result)
     }
 
-    /// Records and makes one call. A host that has missed the record does not delay it, because the cluster is down.
+    /// Records and makes one call. It proceeds even if the record did not reach every host, because the cluster is
+    /// down.
     async fn perform_revert(&self, call: Call) -> Result<Result<(), CallError>, Halt> {
         let attempt = self.so_far().last_attempt() + 1;
         let (step, host) = (self.step.path.clone(), self.call.host.clone());

@@ -1,4 +1,5 @@
-//! The gate before each change of a host: it has the etcd that the plan meant, and no write beyond the confirmed loss.
+//! Checks before each change that the host still has the planned etcd, and that no more writes would be lost than were
+//! confirmed.
 
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use crate::step::{Named, Risk};
 /// The time for which an unreadable host is retried.
 const READ_TIMEOUT: Span = Span::seconds(60);
 
-/// Writes that the confirmed plan does not give up.
+/// Writes that would be lost in addition to the confirmed loss.
 #[derive(Debug, Default)]
 pub struct Excess {
     reasons: Vec<String>,
@@ -31,7 +32,7 @@ pub struct Excess {
 }
 
 impl Driver<'_, '_> {
-    /// Why the etcd on the call's host is not the one that the plan has found there.
+    /// Returns an error message if the call's host has a different etcd than during planning.
     pub(in crate::engine::run) fn wrong_target(
         &self,
         (step, call): StepCall<'_>,
@@ -61,8 +62,9 @@ impl Driver<'_, '_> {
         Some(format!("{host} now has {found}, but the plan found {planned} there"))
     }
 
-    /// Compares the disks with the plan's loss before a step stops etcd or changes its data. All hosts are read first,
-    /// so that no step replaces only some of them. `Some`: the end of the step's calls, which are not made.
+    /// Compares the disks with the plan's loss limit before a step stops etcd or changes its data. All hosts are read
+    /// first, so that a step never replaces the data of only some. Returns the failure to record if the calls must not
+    /// be made.
     pub(super) async fn check_loss(&self, step: &PlannedStep) -> Result<Option<CallEnd>, Halt> {
         let plan = self.plan;
         let changes_data = |call: &PlannedCall| plan.targets.touch(call) >= Touch::Data;
@@ -176,7 +178,7 @@ impl Driver<'_, '_> {
             .hints([PLAN_AGAIN])
     }
 
-    /// Returns a line for each hold that stays.
+    /// Returns a message for each hold that could not be released.
     async fn release(&self, holds: Vec<StepCall<'_>>) -> Vec<String> {
         let mut failures = Vec::new();
         for (step, call) in holds {

@@ -21,16 +21,16 @@ pub enum Halt {
     Now,
     /// The journal cannot be written: nothing more may be changed.
     Journal(JournalError),
-    /// Another process continues this run, or has abandoned it. This process must not even give back its holds.
+    /// Another process has resumed or abandoned this run. This process must not even release its holds.
     Taken(String),
     /// The run would lose more than was confirmed, and has replaced no data yet.
     Exceeded(Excess),
-    /// The plan does not fit its own actions: a mistake in etcdops.
+    /// The plan is inconsistent with its actions, which is a bug in etcdops.
     Bug(String),
 }
 
 impl Halt {
-    /// If several calls of a step stop, the reason with the highest weight counts.
+    /// If several calls of a step halt, the reason with the highest priority is reported.
     pub(super) fn weight(&self) -> u8 {
         match self {
             Self::Stop | Self::Exceeded(_) => 0,
@@ -60,7 +60,7 @@ pub struct Ending {
     pub hints: Vec<String>,
     /// etcdops itself is at fault.
     pub bug: bool,
-    /// The causes describe the state of the cluster.
+    /// A promise was broken, so `causes` already describes the state of the cluster.
     pub broke_promise: bool,
     /// The run has abandoned itself, because it would have lost more than was confirmed.
     pub is_withdrawn: bool,
@@ -91,7 +91,7 @@ impl Ending {
         self
     }
 
-    /// Adds that this process changed nothing.
+    /// Appends "nothing was changed" to the causes.
     #[must_use]
     pub fn unchanged(self) -> Self {
         self.causes(["nothing was changed"])
@@ -115,7 +115,7 @@ impl Ending {
 }
 
 impl Driver<'_, '_> {
-    /// The end of a run that was stopped in the middle of a step. If only the journal has failed, holds are still given back.
+    /// Ends a run that halted in the middle of a step. Holds are still released if only the journal has failed.
     pub(super) async fn halted(&self, halt: Halt) -> Ending {
         let began = self.recorder.with_state(|state| state.changes_began);
         match halt {
@@ -178,7 +178,7 @@ impl Driver<'_, '_> {
         })
     }
 
-    /// Gives holds back as far as possible although the journal cannot be written, and reports each.
+    /// Tries to release the holds although the journal is not writable. Returns a status line for each.
     async fn give_back_unrecorded(&self) -> Vec<String> {
         if let Some(LockLost::Adopted(why)) = self.lost().await {
             return vec![format!("Cleanup was skipped: {why}")];
@@ -324,7 +324,7 @@ fn own_hints(troubles: &[Trouble<'_>]) -> Vec<String> {
     hints
 }
 
-/// `start etcd on etcd-2`.
+/// For example, `start etcd on etcd-2`.
 fn action(call: &PlannedCall) -> String {
     call.host.as_ref().map_or_else(|| call.describe.clone(), |host| format!("{} on {host}", call.describe))
 }

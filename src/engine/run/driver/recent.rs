@@ -1,4 +1,4 @@
-//! The looks of a run. What a step saw of a unit at its end is reused by the next step at its start.
+//! Runs the driver's queries. Service states are cached briefly, so that a step can reuse those of the previous step.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,15 +11,14 @@ use crate::engine::run::looks::together;
 use crate::op::host::HostOp;
 use crate::op::{Call, Look, Observation, Observations, To};
 
-/// An observation of a unit is reused for this time. A look takes half as long, so a new one would hardly be fresher.
+/// How long a service state is cached. The query itself takes about half as long, so repeating it would gain little.
 const FRESH: SignedDuration = SignedDuration::from_millis(200);
 
-/// Observations of the last moments.
 #[derive(Default)]
 pub(super) struct Recent {
-    /// By host: when the look began, and its observation.
+    /// The service state of each host, with the start time of its query.
     units: Mutex<BTreeMap<String, (Timestamp, Observation)>>,
-    /// The state of the lock, and the path of the step for which it was checked: calls of one step start together and check it once.
+    /// The step path and result of the last lock check. The calls of a step start together and share one check.
     lost: tokio::sync::Mutex<Option<(String, Option<LockLost>)>>,
 }
 
@@ -38,7 +37,7 @@ impl Recent {
     }
 }
 
-/// The host, if the look is at its unit.
+/// The host, if the query inspects its service.
 fn unit(look: &Look) -> Option<&String> {
     match look {
         Look::Host { host, op: HostOp::InspectService(_) } => Some(host),
@@ -47,7 +46,7 @@ fn unit(look: &Look) -> Option<&String> {
 }
 
 impl Driver<'_, '_> {
-    /// Makes all looks in parallel.
+    /// Runs the queries in parallel, and caches the service states.
     pub(in crate::engine::run) async fn see(&self, looks: &[Look]) -> Vec<Observation> {
         let (cluster, began) = (&self.plan.cluster, self.transport.now());
         let seen = together(looks, cluster, self.transport, cluster.call_timeout).await;
@@ -57,12 +56,12 @@ impl Driver<'_, '_> {
         seen
     }
 
-    /// The result of `read`, with all looks that it asks for made now.
+    /// Runs every query that `read` requests, and returns its result with the observations.
     pub(in crate::engine::run) async fn observe<T>(&self, read: impl Fn(&Observations) -> T) -> (T, Observations) {
         self.complete(Observations::default(), read).await
     }
 
-    /// The same, but fresh observations of units are reused.
+    /// Like `observe`, but reuses cached service states.
     pub(in crate::engine::run) async fn observe_or_recall<T>(
         &self,
         read: impl Fn(&Observations) -> T,
@@ -72,7 +71,7 @@ impl Driver<'_, '_> {
         self.complete(looks.into_iter().zip(seen).collect(), read).await
     }
 
-    /// The result of `read`, after the looks that `seen` lacks for it.
+    /// Like `observe`, but starts from existing observations.
     pub(in crate::engine::run) async fn complete<T>(
         &self,
         mut seen: Observations,
@@ -90,7 +89,7 @@ impl Driver<'_, '_> {
         }
     }
 
-    /// As `see`, but fresh observations of units are reused: right after a step they are still valid.
+    /// Like `run_queries`, but reuses cached service states.
     pub(in crate::engine::run) async fn see_or_recall(&self, looks: &[Look]) -> Vec<Observation> {
         let now = self.transport.now();
         let recalled: Vec<Option<Observation>> = {
@@ -105,7 +104,7 @@ impl Driver<'_, '_> {
         recalled.into_iter().filter_map(|known| known.or_else(|| seen.next())).collect()
     }
 
-    /// As `lost`, but asked only once for all calls of a step.
+    /// Like `check_lock`, but all calls of a step share the result.
     pub(in crate::engine::run) async fn lost_before(&self, step: &str) -> Option<LockLost> {
         let mut known = self.recent.lost.lock().await;
         if let Some((_, lost)) = known.as_ref().filter(|(of, _)| of == step) {

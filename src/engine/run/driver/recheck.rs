@@ -1,4 +1,4 @@
-//! After a resume: whether the results of earlier processes, on which the remaining steps build, still hold.
+//! Checks on resume that the finished calls on which the remaining steps depend are still in effect.
 
 use futures_util::future::join_all;
 
@@ -16,8 +16,10 @@ use crate::transport::Transport;
 /// The steps that turn a backup into a data directory.
 const PREPARING: [&str; 5] = ["file.put", "etcd.restore", "etcd.restore_for", "file.carry", "file.discard"];
 
-/// Starts and stops of etcd that must be repeated, each with what was seen. The cause of an end may be gone by now: a port in use, a full disk.
-/// A stopped etcd runs again if an operator has started it or the host was restarted: the next step would change the data of a running member.
+/// The starts and stops of etcd that must be repeated, each with the observed state.
+///
+/// A started etcd may have exited for a reason that is now fixed, such as a full disk. A stopped etcd may have been
+/// started by an operator or a reboot, and the next step must not change the data of a running member.
 pub async fn undone_services<'p>(
     plan: &'p Plan,
     state: &State,
@@ -33,7 +35,7 @@ pub async fn undone_services<'p>(
         if call.starts_member() {
             undone.extend(service.proved_stopped().then_some((step, call, saw)));
         } else if service.is_active() {
-            // It may lead by now.
+            // The member may have become the leader again.
             let again = format!("etcd is running again on {}", call.host.as_deref().unwrap_or_default());
             undone.extend(hand_over(plan, state, (step, call)).map(|(step, call)| (step, call, again)));
             undone.push((step, call, saw));
@@ -52,7 +54,7 @@ fn hand_over<'p>(plan: &'p Plan, state: &State, (stop, stopped): StepCall<'_>) -
 }
 
 impl Driver<'_, '_> {
-    /// Takes holds again that a restart of the host, or an unrecorded give-back, has undone.
+    /// Schedules holds to be reacquired if a reboot or an unrecorded release has undone them.
     pub(super) async fn prove_holds(&self) -> Result<(), Halt> {
         for hold in self.recorder.with_state(|state| doubtful_holds(self.plan, state)) {
             let (take, give) = (&self.plan.steps[hold.take], &self.plan.steps[hold.give]);
@@ -68,7 +70,7 @@ impl Driver<'_, '_> {
         Ok(())
     }
 
-    /// Starts and stops etcd again where that no longer holds.
+    /// Schedules the starts and stops that were undone to be repeated.
     pub(super) async fn prove_services(&self) -> Result<(), Halt> {
         for (step, call, saw) in undone_services(self.plan, &self.recorder.state(), self.transport).await {
             self.done_again(step, call, &saw)?;
@@ -76,8 +78,8 @@ impl Driver<'_, '_> {
         Ok(())
     }
 
-    /// Restores a data directory again if it is missing by now, or has only an outdated proof. Its source has been removed meanwhile, so all
-    /// steps that prepared it are repeated; their probes recognise finished parts.
+    /// Repeats a restore if its data directory is missing or its verification is outdated. The source file has been
+    /// removed by then, so all preparing steps are repeated. Their probes skip finished work.
     pub(super) async fn prove_restores(&self) -> Result<(), Halt> {
         let steps = &self.plan.steps;
         let last = self.recorder.with_state(|state| {

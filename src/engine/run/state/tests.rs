@@ -6,14 +6,13 @@ use crate::engine::plan::sample;
 use crate::engine::plan::types::{Plan, PlannedStep};
 use crate::step::Risk;
 
-/// A copy of the data of a stopped etcd.
 fn cold_copy() -> Plan {
     let on_host = |action: &str| sample::step(action, Risk::Change, vec![sample::call(Some("etcd-2"), action, action)]);
     let steps = ["service.stop", "host.run", "service.start"].map(on_host).to_vec();
     Plan { steps, ..sample::plan() }
 }
 
-/// The state in which so many steps are done.
+/// The state after the first `count` steps.
 fn after(plan: &Plan, count: usize) -> State {
     let mut state = State::default();
     for step in &plan.steps[..count] {

@@ -12,7 +12,7 @@ use crate::op::comparison::place_of;
 use crate::op::etcd::COMPACTED;
 
 impl Driver<'_, '_> {
-    /// The part of the content that could be read, and why the rest could not.
+    /// Returns as much of the digest as could be read, and the error if it is incomplete.
     pub(super) async fn content_before(&self, member: &MemberSeen, revision: u64) -> (Option<Content>, Option<String>) {
         let store = StoreReader::new(member, self.transport, self.plan.cluster.call_timeout);
         match tokio::join!(store.count_keys(revision), store.hash(revision)) {

@@ -19,7 +19,8 @@ use crate::step::api_server::ApiServer;
 use crate::transport::ask_host;
 
 const READYZ: op::InspectControlPlane = op::InspectControlPlane { readyz: true };
-/// The cluster is down meanwhile. The reader reports the revision even if it has no time to check every page.
+/// Kept short, because the cluster is down during the read. The revision is reported even if not every page was
+/// checked.
 const READ_WITHIN: Span = Span::seconds(10);
 
 impl Driver<'_, '_> {

@@ -1,4 +1,4 @@
-//! Compares what was found with what the plan promises. Pure, and independent of causes.
+//! Compares the observed cluster with the plan's promises. It does no I/O and does not diagnose causes.
 
 use crate::base::counted::and_list;
 use crate::base::duration::Span;
@@ -36,7 +36,7 @@ const START: Span = Span::seconds(330);
 pub(super) enum Gravity {
     Broken,
     Unverified,
-    /// The promise holds.
+    /// A transient state that does not break the promise.
     Settling,
 }
 
@@ -110,7 +110,7 @@ impl<'p> Expected<'p> {
     }
 
     fn must_serve(&self) -> bool {
-        // A member that was only stopped for a copy is no healthier after its start than it was before.
+        // Restarting a member to release a hold, as after an offline backup, cannot restore a missing quorum.
         let mut lasting = self.plan.steps.iter().filter(|step| !step.gives_back());
         let may_serve = self.plan.baseline.model.has_quorum()
             || lasting.any(|step| step.calls.iter().any(PlannedCall::starts_member));
@@ -137,7 +137,7 @@ impl<'p> Expected<'p> {
         Shortfall { promise: issue.promise, promised: promised.to_owned(), found: issue.found.clone() }
     }
 
-    /// The issues that the status of the members shows. `goal` is the index that a started member must have applied.
+    /// Checks the status of the members. A started member must have applied `target_index`.
     pub(super) fn cluster(&self, evidence: &Evidence, alarms: Option<&[Alarm]>, goal: Option<u64>) -> Vec<Issue> {
         let observed = &evidence.observed;
         let mut issues = self.identity(observed);
@@ -150,7 +150,7 @@ impl<'p> Expected<'p> {
             issues.extend(self.must_serve().then(|| Issue::broken(Promise::Availability, timeout, found.to_owned())));
             return issues;
         }
-        // The host of a member may be unknown.
+        // `check_cluster_ids` misses members whose host is unknown.
         if let Some((found, promised)) = observed.cluster_id.zip(self.cluster_id()).filter(|(one, other)| one != other)
         {
             return vec![Issue::broken(
@@ -265,7 +265,8 @@ impl<'p> Expected<'p> {
         };
         match (floor, recorded) {
             (Some(floor), _) if found < floor => {
-                // A member that is only behind still catches up. A cluster that has lost data gets new writes.
+                // Wait for a lagging member to catch up. If the whole cluster is behind, fail now, before new writes
+                // hide the loss.
                 let timeout = if observed.read_revision.is_some_and(|read| read < floor)
                     && observed.highest_revision() < Some(floor)
                 {
@@ -326,7 +327,7 @@ impl<'p> Expected<'p> {
         disarms.any(|action| action.with["alarm"] == kind.to_lowercase())
     }
 
-    /// Whether the member on this host has data from before the run that could not be compared then.
+    /// Whether this host's member was down before the run, so that its data is not part of the baseline.
     fn was_down(&self, host: &str) -> bool {
         let (then, id) = (&self.plan.baseline.model, self.model.on_host(host).and_then(|member| member.id));
         let is_same_and_down = |member: &ModelMember| !member.up && !member.name.is_empty() && member.id == id;
@@ -367,7 +368,7 @@ impl<'p> Expected<'p> {
         }
     }
 
-    /// The connections of a cluster that was down or is replaced cannot be compared with those before.
+    /// Whether peer links are verified. A cluster that was down or is replaced has no baseline for them.
     pub(super) fn promises_links(&self) -> bool {
         self.is_thorough && self.promises.replacement.is_none() && self.plan.baseline.model.has_quorum()
     }
@@ -407,7 +408,7 @@ impl<'p> Expected<'p> {
     }
 }
 
-/// The credentials may not allow the read that verifies the quorum.
+/// Falls back to the members' status, because the credentials may not allow a quorum read.
 pub(super) fn serves(observed: &Observed) -> bool {
     observed.quorum_proved || observed.leader.is_some() && observed.model().has_quorum()
 }

@@ -39,7 +39,7 @@ impl Driver<'_, '_> {
         let blocks_writes = broken.iter().any(|issue| issue.blocks_writes);
         let site = self.plan.site(step, call);
         let (call, text) = match call.action.name.as_str() {
-            // A member with any other fault is more useful running.
+            // Stop the member only if it blocks writes. With any other fault, it is better left running.
             "service.start" if others_serve && blocks_writes => {
                 let request = op::Stop { disable: call.action.with["enable"] == true, start_again: None };
                 let text = format!("Stopping etcd on {host} again, because it blocks all writes.");

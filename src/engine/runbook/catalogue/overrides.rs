@@ -17,7 +17,7 @@ pub(super) fn fallback_name(name: &str) -> String {
 }
 
 impl Catalogue {
-    /// The name to load for a command that passes these parameters: that of the fallback if an override cannot be used.
+    /// Returns `name`, or the name of its fallback if the override is invalid or does not accept these parameters.
     pub fn select_for_command(&mut self, name: &str, given: &BTreeMap<String, Value>) -> String {
         let Some(entry) = self.entries.get(name).filter(|entry| entry.shadows) else { return name.to_owned() };
         let mismatch = || find_mismatch(&entry.document.as_ref().ok()?.runbook, given);
@@ -57,7 +57,8 @@ impl Catalogue {
         }
         let all = self.entries.iter().chain(&self.parts).chain(&self.fallbacks);
         let mut callers: Vec<(bool, String)> = all.map(|(name, entry)| (!entry.shadows, name.clone())).collect();
-        // Overrides come first, so that one which includes its own name is no cycle for the others.
+        // Resolve overrides first. Otherwise an override that includes its own name would look like a cycle to its
+        // callers.
         callers.sort();
         for (_, caller) in callers {
             self.redirect_misfits(&caller);

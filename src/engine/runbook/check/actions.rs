@@ -1,4 +1,4 @@
-//! Actions and conditions: known by name, and their parameters held against the schema that their Rust type gives.
+//! Checks the names of actions and conditions, and validates their parameters against their schemas.
 
 use serde_json::Value;
 
@@ -15,10 +15,10 @@ use crate::engine::runbook::types::Keyed;
 use crate::step::Named;
 use crate::step::kind::ActionKind;
 
-/// Actions and conditions of which one of these parameters says what to do, and only one.
+/// Actions and conditions that require exactly one of two parameters.
 const EITHER: [(&str, [&str; 2]); 2] = [("host.run", ["argv", "script"]), ("command", ["argv", "script"])];
 
-/// The action or condition as the planner passes it on.
+/// Converts sizes to bytes, as the planner does.
 fn with_sizes(name: &str, with: &Value) -> Result<Named, String> {
     let mut named = Named { name: name.to_owned(), with: with.clone() };
     convert_sizes(&mut named)?;
@@ -26,7 +26,7 @@ fn with_sizes(name: &str, with: &Value) -> Result<Named, String> {
 }
 
 impl<'a> Checker<'a> {
-    /// An action with its parameters; returns its kind if known.
+    /// Returns the action's kind if its name is known.
     pub(super) fn action(
         &mut self,
         keyed: &Keyed,
@@ -60,7 +60,6 @@ impl<'a> Checker<'a> {
         Some(kind)
     }
 
-    /// A condition with its parameters.
     pub(super) fn condition(&mut self, keyed: &Keyed, pointer: &str, seen: &VisibleNames<'a>, known: Timing) {
         let Some((name, with)) = keyed.iter().next() else {
             return;
@@ -110,14 +109,14 @@ impl<'a> Checker<'a> {
         self.wrong_key(pointer, format!("unknown {what} `{name}`"), hint);
     }
 
-    /// Parameters of something unknown: their expressions may still be wrong.
+    /// Checks the expressions in the parameters of an unknown action or condition.
     fn unread(&mut self, with: &Value, pointer: &str, seen: &VisibleNames<'a>) {
         let _ = misfits(self.place, with, &Value::Bool(true), pointer, "parameter", &mut |pointer, text, _| {
             seen.template(pointer, text, Timing::Deferred, &mut self.found)
         });
     }
 
-    /// Parameters against a schema, each text read as a template.
+    /// Validates parameters against a schema, and checks each string as a template.
     pub(super) fn with(&mut self, with: &Value, schema: &Value, pointer: &str, seen: &VisibleNames<'a>, known: Timing) {
         let mut told = Vec::new();
         let found = misfits(self.place, with, schema, pointer, "parameter", &mut |pointer, text, late| {

@@ -1,4 +1,4 @@
-//! Includes: there, given what they need, and never in a circle.
+//! Checks that included runbooks exist, receive valid parameters, and form no cycle.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::engine::runbook::place::child;
 use crate::engine::runbook::types::{Keyed, MOST_STEPS, Runbook};
 
 impl<'a> Checker<'a> {
-    /// `at` and `with_at`: the places of the name and of the parameters.
+    /// `at` and `with_at` are the JSON pointers of the name and the parameters.
     pub(super) fn include(&mut self, name: &str, with: &Value, (at, with_at): (&str, &str), seen: &VisibleNames<'a>) {
         let included = match self.catalogue.load(name) {
             Ok(document) => &document.runbook,
@@ -58,7 +58,7 @@ impl<'a> Checker<'a> {
         self.include(name, with, (&at, &at), seen);
     }
 
-    /// `with` against the parameters of the included runbook.
+    /// Validates `with` against the parameters of the included runbook.
     fn given(&mut self, with: &Value, included: &Runbook, pointer: &str, seen: &VisibleNames<'a>) {
         let parameters = included.parameters.iter();
         let required = parameters.clone().filter(|(_, parameter)| parameter.default.is_none());
@@ -87,13 +87,13 @@ impl<'a> Checker<'a> {
 #[derive(Default)]
 pub(super) struct Included {
     total: usize,
-    /// The steps of each runbook, with those of its includes.
+    /// The number of steps in each runbook, counting its includes.
     sizes: BTreeMap<String, usize>,
     /// The first error of each `include` step, by its ID.
     pub(super) errors: BTreeMap<String, String>,
 }
 
-/// `None`: a runbook includes itself, and `chain` ends with its name.
+/// Returns `None` on a cycle, and leaves the cycle in `chain`.
 fn steps_of(
     catalogue: &Catalogue,
     name: &str,

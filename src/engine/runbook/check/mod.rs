@@ -1,4 +1,4 @@
-//! Finds every mistake of a runbook for which no cluster is needed.
+//! Finds all errors in a runbook that can be detected without a cluster.
 
 mod actions;
 mod includes;
@@ -23,7 +23,7 @@ use crate::base::yaml::Diagnostic;
 use crate::engine::registry::{action_kind, is_literal};
 use crate::step::Risk;
 
-/// All mistakes, in the order of the file. A document without mistakes can be planned, as far as can be judged without a cluster.
+/// Returns all errors in file order.
 pub fn check(document: &Document, catalogue: &Catalogue) -> Vec<Diagnostic> {
     run_checker(document, catalogue).0
 }
@@ -35,7 +35,7 @@ pub(super) fn check_includes(document: &Document, catalogue: &Catalogue) -> BTre
 
 fn run_checker(document: &Document, catalogue: &Catalogue) -> (Vec<Diagnostic>, BTreeMap<String, String>) {
     let runbook = &document.runbook;
-    // Of a doubled ID the first step counts.
+    // Reversed, so that the first step wins if an ID is duplicated.
     let steps = runbook.all_steps().into_iter().rev();
     let all_steps: BTreeMap<&str, Gives> = steps.map(|step| (step.id.as_str(), gives(step))).collect();
     let place = CheckedFile { source: &document.source, positions: &document.positions };
@@ -65,7 +65,7 @@ struct Checker<'a> {
 }
 
 impl<'a> Checker<'a> {
-    /// Only what the whole runbook sees, such as its title.
+    /// The variables that are visible outside of steps, for example in the title.
     fn seen(&self) -> VisibleNames<'a> {
         VisibleNames {
             place: self.place,
@@ -114,7 +114,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// A `let` alone: what it can mean at the best of places.
+    /// Checks a `let` definition in the widest possible scope. Each use is checked again in its own scope.
     fn named(&mut self, name: &'a str, text: &'a str) {
         let pointer = child("/let", name);
         self.new_name(&pointer, name, "variable");
@@ -156,7 +156,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// A host, a list of hosts, or an expression that gives one of them; always known early.
+    /// Accepts a host, a list of hosts, or an expression for either that does not depend on step output.
     fn hosts(&mut self, hosts: &Value, pointer: &str, seen: &VisibleNames<'a>) {
         match hosts {
             Value::String(text) => {
@@ -189,7 +189,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// A name that the author makes: well-formed and not taken.
+    /// Checks that a user-defined name is a valid identifier and not already in use.
     fn new_name(&mut self, pointer: &str, name: &str, what: &str) {
         if !is_identifier(name) {
             self.bad_name(pointer, name, what);
@@ -221,7 +221,6 @@ fn is_identifier(name: &str) -> bool {
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
 }
 
-/// The nearest name that would do.
 fn identifier(name: &str) -> String {
     let plain: String = name
         .to_lowercase()

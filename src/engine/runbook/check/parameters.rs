@@ -1,4 +1,4 @@
-//! Parameters of a runbook.
+//! Checks the parameter declarations of a runbook.
 
 use serde_json::{Value, json};
 
@@ -104,7 +104,7 @@ impl Checker<'_> {
     }
 }
 
-/// The JSON Schema of what a parameter is given by an include.
+/// The JSON Schema for the value that an include passes to this parameter.
 pub(super) fn schema_of(parameter: &Parameter) -> Value {
     let one = match parameter.kind {
         ParameterType::Number => json!({"type": "number"}),

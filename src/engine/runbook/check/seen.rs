@@ -1,4 +1,4 @@
-//! The names that an expression sees at one place of a runbook, and the type of each reference.
+//! Resolves the references in expressions, and infers their types.
 
 use std::collections::BTreeMap;
 
@@ -13,37 +13,36 @@ use crate::step::kind::ActionKind;
 #[derive(Clone, Copy)]
 pub(super) enum Gives {
     Output(&'static ActionKind),
-    /// The action is unknown: told elsewhere.
+    /// The action is unknown, which is reported separately.
     Unknown,
     /// A group or an include.
     Nothing,
 }
 
-/// The names at one place.
+/// The variables in scope at one point of a runbook.
 #[derive(Clone)]
 pub(super) struct VisibleNames<'a> {
     pub(super) place: &'a CheckedFile<'a>,
     pub(super) runbook: &'a Runbook,
-    /// The step has hosts: `host` is one of them.
+    /// Whether the step has `hosts`, which defines `host`.
     pub(super) on_hosts: bool,
-    /// Items of `for_each` around.
+    /// The item variables of the enclosing `for_each` loops.
     pub(super) items: Vec<(&'a str, Type)>,
-    /// Steps that have ended when this place is reached.
+    /// The earlier steps whose output is visible.
     pub(super) steps: Vec<(&'a str, Gives)>,
     pub(super) facts: bool,
     pub(super) names: bool,
-    /// Every step of the file, for words about steps that come later.
+    /// All steps of the file, to tell an out-of-scope step from an unknown one.
     pub(super) all_steps: &'a BTreeMap<&'a str, Gives>,
 }
 
 /// The type of a reference.
 pub(super) struct Resolved {
     pub(super) of: Type,
-    /// An output of an earlier step.
+    /// The value depends on the output of an earlier step.
     pub(super) late: bool,
 }
 
-/// Why a reference is none.
 #[derive(Debug)]
 pub(super) struct NoReference {
     pub(super) message: String,
@@ -80,7 +79,7 @@ impl NoReference {
 }
 
 impl VisibleNames<'_> {
-    /// A dotted path such as `steps.add.id`.
+    /// Resolves a dotted path such as `steps.add.id`.
     pub(super) fn resolve(&self, path: &str) -> Result<Resolved, NoReference> {
         let parts: Vec<&str> = path.split('.').collect();
         let (root, below) = parts.split_first().map_or((path, &[][..]), |(root, below)| (*root, below));
@@ -124,9 +123,10 @@ impl VisibleNames<'_> {
         Err(NoReference::new(format!("unknown variable `{name}`")).near(name, &known))
     }
 
-    /// A `let` is evaluated at each use: its references must be known there. Deferred, if it reads an output.
+    /// A `let` is evaluated at each use, so its references must be in scope here. It is deferred if it reads step
+    /// output.
     fn named(&self, name: &str, text: &str) -> Result<Resolved, NoReference> {
-        // A mistake in the text itself, or a cycle, is reported at the `let`.
+        // Syntax errors and cycles are reported at the definition.
         let unknown = Resolved { of: Type::Any, late: false };
         let Ok(template) = Template::parse(text) else {
             return Ok(unknown);
@@ -195,7 +195,7 @@ impl VisibleNames<'_> {
         self.type_of(text).unwrap_or(Type::Any)
     }
 
-    /// As `infer`. An error: a filter such as `sort(attribute='leads')` names an attribute that the items do not have.
+    /// Like `infer_type`, but fails if a filter such as `sort(attribute='leads')` names an unknown attribute.
     pub(super) fn type_of(&self, text: &str) -> Result<Type, NoReference> {
         let mut pieces = pipeline(text).into_iter().map(str::trim);
         let first = pieces.next().filter(|first| is_path(first));
@@ -216,7 +216,7 @@ impl VisibleNames<'_> {
     }
 }
 
-/// Whether a `let` leads to another one.
+/// Whether the `let` variable `from` refers to `to`, directly or indirectly.
 pub(super) fn reaches(runbook: &Runbook, from: &str, to: &str) -> bool {
     let mut open = vec![from.to_owned()];
     let mut known: Vec<String> = Vec::new();
@@ -237,7 +237,7 @@ pub(super) fn reaches(runbook: &Runbook, from: &str, to: &str) -> bool {
     false
 }
 
-/// The one expression that the text is, if it is nothing else. `template`: the text, parsed.
+/// Returns the expression if `text` consists of exactly one `${{ … }}`. `template` must be parsed from `text`.
 pub(super) fn single<'t>(text: &str, template: &'t Template) -> Option<&'t Expr> {
     let mut expressions = template.expressions();
     let (expr, _) = expressions.next()?;
@@ -264,7 +264,7 @@ fn output_field(kind: &'static ActionKind, rest: &[&str], path: &str) -> Result<
     fields(Type::of_output(output.of), below, format!("`{field}`"))
 }
 
-/// The type of a path below a value. `owner`: that value, for messages.
+/// Follows a path of fields and returns its type. `owner` names the starting value in errors.
 fn fields(mut of: Type, below: &[&str], mut owner: String) -> Result<Type, NoReference> {
     for name in below {
         let Some(known) = of.fields() else { return Ok(Type::Any) };
@@ -305,7 +305,7 @@ fn filtered(of: Type, filter: &str) -> Type {
     }
 }
 
-/// The attribute names that a filter is given as plain texts.
+/// The attribute names that are passed to a filter as string literals.
 fn attributes_of(filter: &str) -> Vec<&str> {
     let (name, arguments) = filter.split_once('(').unwrap_or_default();
     let from = match name.trim() {
@@ -322,7 +322,7 @@ fn attributes_of(filter: &str) -> Vec<&str> {
     quoted.map_or_else(Vec::new, |names| names.split(',').map(str::trim).collect())
 }
 
-/// The parts of an expression between its outermost `|`.
+/// Splits an expression at each top-level `|`.
 fn pipeline(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
     let (mut depth, mut start) = (0_usize, 0);

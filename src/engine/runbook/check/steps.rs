@@ -1,4 +1,4 @@
-//! Steps: their names, what they may hold, and what each sees of the steps before it.
+//! Checks the IDs, keys and expressions of steps.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ impl<'a> Checker<'a> {
         self.list(&self.runbook.steps, "/steps", &mut seen, &mut known);
     }
 
-    /// Steps one after another: each sees those before it.
+    /// Checks steps in order, and adds each step's output to the scope of the following ones.
     fn list(&mut self, steps: &'a [Step], pointer: &str, seen: &mut VisibleNames<'a>, known: &mut BTreeSet<&'a str>) {
         for (index, step) in steps.iter().enumerate() {
             let below = child(pointer, &index.to_string());
@@ -29,7 +29,7 @@ impl<'a> Checker<'a> {
             self.misplaced(step, &below);
             let mut inner = seen.clone();
             self.step(step, &below, &mut inner, known);
-            // The result of a loop is unknown outside of it, because each round has its own.
+            // Outputs inside a loop are not visible outside, because each iteration has its own.
             if step.for_each.is_none() {
                 seen.steps = inner.steps;
             }
@@ -57,7 +57,7 @@ impl<'a> Checker<'a> {
             let wrong = ACTION_ONLY.iter().chain(&GROUP_ONLY).copied().chain(["hosts"]);
             ("an include", wrong.collect())
         } else {
-            // The change behind a hold may need permission.
+            // A group with a hold may need `allow` for the hold's action.
             let wrong = ACTION_ONLY.iter().copied().filter(|key| *key != "allow" || step.hold.is_none());
             ("a group", wrong.chain(["with"]).collect())
         };

@@ -1,4 +1,4 @@
-//! Expressions in a runbook's texts: parsed, and each reference resolved, with the column of each mistake.
+//! Checks the templates and expressions of a runbook, and reports each error at its column.
 
 use std::ops::Range;
 
@@ -8,11 +8,10 @@ use crate::base::yaml::Diagnostic;
 use crate::engine::runbook::scope::Type;
 use crate::engine::runbook::shape::Given;
 
-/// The places that allow a secret.
 const SECRET: &str =
     "pass it to a command as an environment variable: `secrets: {NAME: \"${{ … }}\"}`, then `$NAME` in its script";
 
-/// May the value come from an earlier step?
+/// When a value must be known.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Timing {
     /// It must be known when the plan is made.
@@ -22,7 +21,7 @@ pub(super) enum Timing {
 }
 
 impl VisibleNames<'_> {
-    /// Text with `${{ … }}`: what it gives.
+    /// Checks a string that may contain `${{ … }}`, and returns what it evaluates to.
     pub(super) fn template(&self, pointer: &str, text: &str, known: Timing, found: &mut Vec<Diagnostic>) -> Given {
         let template = match Template::parse(text) {
             Ok(template) => template,
@@ -52,7 +51,7 @@ impl VisibleNames<'_> {
         }
     }
 
-    /// A field that is an expression: its type.
+    /// Checks a field such as `when`, in which the braces are optional, and returns its type.
     pub(super) fn bare(&self, pointer: &str, text: &str, found: &mut Vec<Diagnostic>) -> Type {
         let (inner, start) = unwrapped(text);
         if inner.trim_start().starts_with("${{") {
@@ -79,7 +78,7 @@ impl VisibleNames<'_> {
         Diagnostic { hint: error.hint, ..self.place.within(pointer, text, error.range, error.message) }
     }
 
-    /// The mistakes in the references of one expression of the text.
+    /// `start` is the offset of `expr` in `text`.
     fn references(&self, pointer: &str, text: &str, (expr, start): (&Expr, usize), known: Timing) -> Vec<Diagnostic> {
         let mut found = Vec::new();
         let written = expr.as_str().trim();

@@ -1,4 +1,4 @@
-//! The table.
+//! The built-in variables and their fields, with types and documentation.
 
 use super::{Field, Type};
 

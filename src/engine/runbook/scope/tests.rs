@@ -1,4 +1,4 @@
-//! Compares values with the table, also for the tests of planning.
+//! Compares values with their declared types. The planner's tests use this too.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use super::tables::RUN;
 use super::values::STANDS_FOR;
 use super::{Type, entity, plain};
 
-/// The missing or additional parts of a value compared with a type.
+/// Lists the fields that are missing, undeclared or of the wrong type.
 pub(crate) fn differences(value: &Value, of: Type, path: &str) -> Vec<String> {
     if value.is_null() {
         return Vec::new();

@@ -1,18 +1,17 @@
-//! Values that can be used as a name.
+//! Entities are hosts, members and backups, which expressions can use both as objects and as names.
 
 use serde_json::{Map, Value};
 
 /// The hidden field with the name of an object.
 pub(super) const STANDS_FOR: &str = "$is";
 
-/// An object with fields that can also be used as a text: a host or a backup as its name, a member as its ID (or host, before it has an
-/// ID).
+/// Creates an object that becomes `name` where text is expected. A member uses its ID, or its host until it has an ID.
 pub fn entity(stands_for: &str, mut fields: Map<String, Value>) -> Value {
     fields.insert(STANDS_FOR.to_owned(), Value::String(stands_for.to_owned()));
     Value::Object(fields)
 }
 
-/// A computed value as a field gets it: each entity becomes its text.
+/// Recursively replaces each entity with its name.
 pub fn plain(value: Value) -> Value {
     match value {
         Value::Object(mut fields) => match fields.get_mut(STANDS_FOR).map(Value::take) {
@@ -24,7 +23,8 @@ pub fn plain(value: Value) -> Value {
     }
 }
 
-/// The same for a value that stays in place. `None`: it has fields, which the engine orders.
+/// Like [`collapse_entities`], for a borrowed value. Returns `None` for other objects, because the expression engine
+/// determines the order of their fields.
 pub fn plain_of(value: &Value) -> Option<Value> {
     match value {
         Value::Object(fields) => fields.get(STANDS_FOR).cloned(),
