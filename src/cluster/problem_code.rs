@@ -1,4 +1,4 @@
-//! The stable codes of the problems that `health` reports. `docs/problem-codes.md` is generated from them.
+//! The stable codes of the problems that `health` reports. `docs/reference/problem-codes.md` is generated from them.
 
 use std::fmt;
 use std::str::FromStr;

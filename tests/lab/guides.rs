@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/setup.md` and `docs/team.md` in order, from empty accounts.
+//! Runs the commands of `docs/guide/setup.md` and `docs/guide/team.md` in order, from empty accounts.
 
 use super::packages::package;
 use crate::support::lab::{Lab, Workstation};
@@ -27,7 +27,7 @@ impl Guide {
 }
 
 fn follow_setup(station: &Workstation<'_>) {
-    let mut guide = Guide::parse(include_str!("../../docs/setup.md"));
+    let mut guide = Guide::parse(include_str!("../../docs/guide/setup.md"));
     // `lab::dist` and `lab::packages` test the two builds.
     station.run("root", &guide.take("make dist").replace("make dist", "")).good();
     guide.take("cargo install");
@@ -43,7 +43,7 @@ fn follow_setup(station: &Workstation<'_>) {
 
 /// Returns the monitor's commands.
 fn follow_team(station: &Workstation<'_>) -> &'static str {
-    let mut guide = Guide::parse(include_str!("../../docs/team.md"));
+    let mut guide = Guide::parse(include_str!("../../docs/guide/team.md"));
     let as_root = |block: &str, account: &str| station.run("root", &block.replace("ACCOUNT", account)).good();
     let group = guide.take("groupadd");
     for account in ACCOUNTS {

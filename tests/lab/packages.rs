@@ -39,7 +39,7 @@ fn the_package_installs_on_a_bare_host() {
         "/usr/share/bash-completion/completions/etcdops",
         "/usr/share/zsh/vendor-completions/_etcdops",
         "/usr/share/fish/vendor_completions.d/etcdops.fish",
-        "/usr/share/doc/etcdops/docs/recovery.md",
+        "/usr/share/doc/etcdops/docs/guide/recovery.md",
         "/usr/share/doc/etcdops/examples/patch-hosts.yaml",
     ] {
         assert!(files.lines().any(|line| line == file), "{file} is not in\n{files}");
@@ -78,7 +78,7 @@ fn cargo_finds_one_package_in_the_repository() {
     assert_eq!(seen, ["Cargo.toml"]);
 }
 
-/// As `docs/setup.md` describes it, from this checkout's last commit. It is compiled once more: minutes.
+/// As `docs/guide/setup.md` describes it, from this checkout's last commit. It is compiled once more: minutes.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
 fn cargo_installs_it_from_git() {

@@ -288,7 +288,7 @@ fn the_guide_shares_the_inventory_of_init_and_root_stays_its_owner() {
     a.sh("mv etcdops.yaml unused; etcdops init etcd-1 --yes && mv unused etcdops.yaml").good();
     // The bastion shares /etc with the machine that runs the tests.
     let directory = lab.folder().join("team/etc").display().to_string();
-    let guide = include_str!("../../docs/team.md").split_once("## Share the inventory").unwrap().1;
+    let guide = include_str!("../../docs/guide/team.md").split_once("## Share the inventory").unwrap().1;
     let commands = guide.split("```sh\n").nth(2).unwrap().split_once("```").unwrap().0;
     let commands = commands.replace("/etc/etcdops", &directory).replace("ACCOUNT", "operator-a");
     lab.as_root_beside(&a, &format!("set -e\n{commands}")).good();

@@ -122,7 +122,7 @@ fn links_lead_somewhere_and_every_page_is_found_from_the_readme() {
 
 #[test]
 fn inventories_are_read() {
-    for (name, hosts) in [("docs/setup.md", 3), ("docs/inventory.md", 3)] {
+    for (name, hosts) in [("docs/guide/setup.md", 3), ("docs/reference/inventory.md", 3)] {
         let source = page(name).blocks("clusters:").remove(0);
         let inventory =
             Inventory::load(&source).unwrap_or_else(|found| panic!("{}", render(&found, &source, false, None)));
@@ -133,7 +133,7 @@ fn inventories_are_read() {
 
 #[test]
 fn the_runbooks_of_the_guide_are_valid() {
-    for source in page("docs/runbooks.md").blocks("title:") {
+    for source in page("docs/guide/runbooks.md").blocks("title:") {
         let found = match parse(source.clone()) {
             Err(found) => found,
             Ok(document) => check(&document, &Catalogue::embedded()),

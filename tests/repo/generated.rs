@@ -42,7 +42,7 @@ fn is_current(path: &Path, text: &str) -> bool {
 
 #[test]
 fn the_runbook_reference_is_current() {
-    let path = top().join("docs/runbook-reference.md");
+    let path = top().join("docs/reference/runbook-actions.md");
     assert!(
         is_current(&path, &super::reference::markdown()),
         "run: ETCDOPS_BLESS=1 cargo test --test main repo::generated"
@@ -60,7 +60,7 @@ fn the_table_of_problem_codes_is_current() {
         text += &format!("\n## {}\n\n| Code | Meaning |\n|---|---|\n", codes[0].area());
         text.extend(codes.iter().map(|code| format!("| `{code}` | {} |\n", code.meaning())));
     }
-    let path = top().join("docs/problem-codes.md");
+    let path = top().join("docs/reference/problem-codes.md");
     assert!(is_current(&path, &text), "run: ETCDOPS_BLESS=1 cargo test --test main repo::generated");
 }
 

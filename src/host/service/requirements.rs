@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn the_manual_has_every_requirement_and_its_actions() {
         for requirement in REQUIREMENTS {
-            assert!(include_str!("../../../docs/setup.md").contains(requirement.name), "{requirement:?}");
+            assert!(include_str!("../../../docs/platforms/supported-setups.md").contains(requirement.name), "{requirement:?}");
             for action in requirement.actions {
                 assert!(include_str!("../../../runbooks/schema.json").contains(&format!("\"{action}\"")), "{action}");
             }
