@@ -138,7 +138,7 @@ impl RealTransport {
                     done.map(Reply::Library)
                 }
                 None => {
-                    let why = "the cluster has no backup library: name one with `backups: {store: …}`";
+                    let why = "the cluster has no backup store: set one with `backups: {store: …}`";
                     Err(CallError::new(Fault::Missing, op.what(), THIS_MACHINE, why))
                 }
             },
@@ -176,7 +176,7 @@ impl RealTransport {
         });
         // `Hosts` ends the call in time itself, and knows whether anything was sent.
         let ended = tokio::time::timeout(bound + BACKSTOP, call).await;
-        ended.unwrap_or_else(|_| Err(failed(Fault::Timeout, "no answer in time")))
+        ended.unwrap_or_else(|_| Err(failed(Fault::Timeout, "timed out")))
     }
 }
 

@@ -46,10 +46,10 @@ impl FolderDraft {
         let folder = parent.join(format!(".{name}{PART}"));
         if folder.exists() {
             let Some(_lock) = abandoned(&folder) else {
-                let busy = io::Error::new(io::ErrorKind::ResourceBusy, "another etcdops is at work on it");
-                return Err(failed("make the folder", &folder)(busy));
+                let busy = io::Error::new(io::ErrorKind::ResourceBusy, "another etcdops process is using it");
+                return Err(failed("create the directory", &folder)(busy));
             };
-            let remains = ownership::claim(&folder, Kind::Draft).map_err(failed("make the folder", &folder))?;
+            let remains = ownership::claim(&folder, Kind::Draft).map_err(failed("create the directory", &folder))?;
             throw_away(&remains).map_err(failed("remove", &folder))?;
         }
         create_private_dir(&folder)?;
@@ -59,7 +59,7 @@ impl FolderDraft {
             // Lock before marking, because other processes delete drafts that are marked but unlocked.
             Ok((lock, ownership::mark_new_directory(&folder, boot_id().as_bytes())?))
         };
-        let (lock, folder) = begin().map_err(failed("lock the folder", &folder))?;
+        let (lock, folder) = begin().map_err(failed("lock the directory", &folder))?;
         Ok(Self { name: name.to_owned(), folder, _lock: lock, finished: false, group: None })
     }
 
@@ -86,7 +86,7 @@ impl FolderDraft {
             draft.rename_to(&goal)?;
             goal.sync_parent()
         };
-        finish().map_err(failed("name the folder", goal.path()))?;
+        finish().map_err(failed("rename the directory to", goal.path()))?;
         self.finished = true;
         Ok(goal.path().to_owned())
     }

@@ -91,7 +91,7 @@ pub fn create_private_dir(path: &Path) -> Result<(), FileError> {
         }
         Ok(())
     };
-    make().map_err(failed("make the folder", path))
+    make().map_err(failed("create the directory", path))
 }
 
 /// The directories that gain an entry when `path` is created, and so must be synced.

@@ -18,10 +18,10 @@ pub struct Frame {
 /// The output is not in the form that the scripts write.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    #[error("the host's shell did not answer in the expected form: {0}")]
+    #[error("unexpected output from the host's shell: {0}")]
     Malformed(String),
     /// The output stops before the `end` line.
-    #[error("the connection ended before the answer was complete")]
+    #[error("the connection ended before the response was complete")]
     Torn,
 }
 

@@ -62,7 +62,7 @@ pub async fn endpoints(
         })
     };
     let in_time = tokio::time::timeout(bound, query).await;
-    in_time.unwrap_or_else(|_| Err(unanswered(&ssl, &format!("no answer within {}", Span(bound)))))
+    in_time.unwrap_or_else(|_| Err(unanswered(&ssl, &format!("no response within {}", Span(bound)))))
 }
 
 fn unanswered(records: &str, why: &str) -> String {

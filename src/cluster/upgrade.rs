@@ -84,7 +84,7 @@ fn newest(wanted: WantedVersion, to: WantedVersion, available: Option<&[Version]
         let mut sorted = available.to_vec();
         sorted.sort_unstable();
         let known: Vec<String> = sorted.iter().map(ToString::to_string).collect();
-        let on_the_way = if wanted == to { String::new() } else { format!(", which the way to {to} needs,") };
+        let on_the_way = if wanted == to { String::new() } else { format!(", which the upgrade path to {to} needs,") };
         format!("etcd {wanted}{on_the_way} is not available; found: {}", known.join(", "))
     })
 }
@@ -96,7 +96,7 @@ fn newest(wanted: WantedVersion, to: WantedVersion, available: Option<&[Version]
 pub fn path_up(from: Version, to: WantedVersion, available: Option<&[Version]>) -> Result<Vec<WantedVersion>, String> {
     let goal = to.version();
     if goal.major != from.major {
-        return Err(format!("etcdops knows no way from etcd {from} to {to}: choose a version of etcd {}", from.major));
+        return Err(format!("no supported upgrade path from etcd {from} to {to}: choose a version of etcd {}", from.major));
     }
     if goal.series() < from.series() || to.patch.is_some() && goal < from {
         return Err(format!("members run etcd {from} already: etcdops downgrade --to {to}"));
@@ -217,7 +217,7 @@ mod tests {
         let any = path_up("3.4.23".parse().unwrap(), "3.6.16".parse().unwrap(), None);
         assert_eq!(shown(any), "3.5 3.6.16");
         let typo = path_up("3.5.35".parse().unwrap(), "4.6".parse().unwrap(), None);
-        assert_eq!(shown(typo), "etcdops knows no way from etcd 3.5.35 to 4.6: choose a version of etcd 3");
+        assert_eq!(shown(typo), "no supported upgrade path from etcd 3.5.35 to 4.6: choose a version of etcd 3");
     }
 
     #[test]

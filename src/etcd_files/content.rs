@@ -37,7 +37,7 @@ pub fn read<S: ReadAt + ?Sized>(database: &Database<'_, S>, needed: &[&str]) -> 
     }
     let is_missing = |name: &&&str| !buckets.iter().any(|bucket| bucket.name == name.as_bytes());
     if let Some(missing) = needed.iter().find(is_missing) {
-        return Err(Damage::file(format!("no database of etcd: it has no bucket `{missing}`")));
+        return Err(Damage::file(format!("not an etcd database: it has no bucket `{missing}`")));
     }
     database.check_freelist(&mut visited)?;
     reading.finish(database.meta.size())

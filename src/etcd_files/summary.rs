@@ -69,7 +69,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     let buckets = database.buckets(&mut visited)?;
     let find = |name: &str| buckets.iter().find(|bucket| bucket.name == name.as_bytes());
     let needed =
-        |name: &str| find(name).ok_or_else(|| Damage::file(format!("no database of etcd: it has no bucket `{name}`")));
+        |name: &str| find(name).ok_or_else(|| Damage::file(format!("not an etcd database: it has no bucket `{name}`")));
     let mut found =
         Summary { size: database.meta.size(), transaction: database.meta.transaction, ..Summary::default() };
     let first_number = |bytes: Option<Vec<u8>>| bytes.unwrap_or_default().get(..8).and_then(big_endian);

@@ -200,8 +200,8 @@ impl<'a> Survey<'a> {
         for (endpoint, question) in std::mem::take(&mut self.outstanding) {
             let place = &mut self.answers.endpoints[endpoint];
             if question == EndpointQuestion::Status && place.status.is_none() {
-                let text = format!("no answer within {}, while others answered", in_seconds(shortest.max(enough)));
-                place.status = Some(Err(CallError::new(Fault::Timeout, "ask for the status", &place.url, text)));
+                let text = format!("no answer within {}, although other members responded", in_seconds(shortest.max(enough)));
+                place.status = Some(Err(CallError::new(Fault::Timeout, "query the status", &place.url, text)));
             }
         }
         None
@@ -372,5 +372,5 @@ impl<'a> Survey<'a> {
 }
 
 fn another_answer(place: &str) -> CallError {
-    CallError::new(Fault::Garbage, "look", place, "the answer to another question")
+    CallError::new(Fault::Garbage, "query etcd", place, "unexpected response type")
 }

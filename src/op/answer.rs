@@ -34,7 +34,7 @@ pub trait Answer {
 
 /// The error for a response of an unexpected type, which indicates a bug.
 static WRONG_TYPE: LazyLock<CallError> = LazyLock::new(|| {
-    CallError::new(Fault::Garbage, "read the answer", THIS_MACHINE, "nothing of this kind was looked at")
+    CallError::new(Fault::Garbage, "read the response", THIS_MACHINE, "unexpected response type")
 });
 
 impl Observation {

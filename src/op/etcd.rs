@@ -116,7 +116,7 @@ impl EtcdOp {
     /// The operation in a few words, for errors.
     pub fn what(&self) -> &'static str {
         match self {
-            Self::Status => "ask for the status",
+            Self::Status => "query the status",
             Self::MemberList => "list the members",
             Self::LinearizableRead => "read through the quorum",
             Self::HashKv { .. } => "hash the keys",

@@ -150,7 +150,7 @@ pub trait Query: Op + Into<HostOp> {
 
     /// Parses the script's output. For a multi-step query, the transport builds the response instead.
     fn read(_records: &Frame) -> Result<Self::Answer, String> {
-        Err("its answer takes several steps".to_owned())
+        Err("this query needs several steps".to_owned())
     }
 }
 

@@ -22,7 +22,7 @@ use crate::host::service::ServiceSeen;
 pub type Answered<'a, T> = Result<&'a T, &'a CallError>;
 
 static NOT_SEEN_YET: LazyLock<CallError> =
-    LazyLock::new(|| CallError::new(Fault::Missing, "read the answer", THIS_MACHINE, "not seen yet"));
+    LazyLock::new(|| CallError::new(Fault::Missing, "read the response", THIS_MACHINE, "not queried yet"));
 
 /// The executed queries and their results.
 #[derive(Debug, Default)]

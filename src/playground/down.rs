@@ -111,8 +111,8 @@ async fn left_after<T>(timeout: Duration, look: impl Fn() -> Vec<T>) -> Vec<T> {
 
 /// Refuses a directory without a state that holds more than `up` leaves when it is ended early.
 pub(super) fn refuse_foreign_files(root: &Path) -> Result<(), PlaygroundError> {
-    for entry in fs::read_dir(root).map_err(failed("read the folder", root))? {
-        let name = entry.map_err(failed("read the folder", root))?.file_name().to_string_lossy().into_owned();
+    for entry in fs::read_dir(root).map_err(failed("read the directory", root))? {
+        let name = entry.map_err(failed("read the directory", root))?.file_name().to_string_lossy().into_owned();
         // Half-written files of `write_private`.
         if !name.starts_with(".etcdops-") {
             return Err(PlaygroundError::Foreign { path: root.to_owned(), example: name });

@@ -116,7 +116,7 @@ fn inventory(root: &Path, state: &PlaygroundState) -> String {
 /// The configuration that the inventory describes.
 pub fn cluster_config(root: &Path, state: &PlaygroundState) -> ClusterConfig {
     let source = SourceFile::new("inventory.yaml", inventory(root, state));
-    let read = Inventory::load(&source).expect("the inventory of a playground has no mistake");
+    let read = Inventory::load(&source).expect("the playground inventory is valid");
     read.cluster(CLUSTER).expect("the inventory has this cluster alone").config.clone()
 }
 

@@ -85,7 +85,7 @@ impl PlaygroundError {
             }
             Self::BrokenState { path, .. } => {
                 let folder = path.parent().unwrap_or(path).display();
-                return Some(format!("look whether an etcd still runs in {folder}; then remove that folder"));
+                return Some(format!("check that no etcd is running in {folder}, then remove that directory"));
             }
             Self::Different { .. } => "delete the existing playground first: etcdops playground down",
             Self::PortTaken { .. } => {

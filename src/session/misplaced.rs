@@ -42,7 +42,7 @@ pub(crate) fn among(settings: &Settings, hosts: &[Host], observed: &Observed, un
 }
 
 pub(crate) fn failure(cluster: &str, found: &Misplaced) -> Failure {
-    Failure::refused(format!("{}: what is meant for {} would be done to another etcd", found.text, found.host))
+    Failure::refused(format!("{}: changes for {} would affect another etcd", found.text, found.host))
         .cause("nothing was changed")
         .hint(found.advice(cluster))
 }

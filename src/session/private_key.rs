@@ -115,7 +115,7 @@ impl Context {
                 Some(path) => path,
                 None => {
                     self.ui.talk(&why);
-                    let question = format!("File of the private key for {backup} (nothing: stop): ");
+                    let question = format!("Private key file for {backup} (Enter to cancel): ");
                     match prompt.text(&question).await.ok().flatten() {
                         Some(line) if !line.trim().is_empty() => PathBuf::from(line.trim()),
                         _ => break,

@@ -120,7 +120,7 @@ fn note_restore(context: &Context, plan: &Plan, observed: &Observed) -> Option<M
 
 fn write(context: &Context, record: &LastKnown) {
     if let Err(error) = record.write(&folders::records()) {
-        context.ui.detail(&format!("what was seen is not kept: {error}"));
+        context.ui.detail(&format!("failed to save the last known state: {error}"));
     }
 }
 

@@ -115,7 +115,7 @@ fn read(source: &SecretSource) -> Result<Option<Secret<String>>, Failure> {
         SecretSource::Variable(name) => {
             let value = std::env::var(name).ok().filter(|value| !value.is_empty());
             if value.as_ref().is_some_and(|value| value.contains('\n')) {
-                return Err(Failure::usage(format!("${name} has more than one line: a secret has one")));
+                return Err(Failure::usage(format!("${name} must not have more than one line")));
             }
             Ok(value.map(Secret::new))
         }

@@ -108,8 +108,8 @@ pub async fn install(
     };
     let cluster = &settings.cluster.name;
     let question = match task {
-        TimerTask::Backup => format!("Back up {cluster} every {every} by this timer?"),
-        TimerTask::Rehearse => format!("Rehearse a recovery of {cluster} every {every} by this timer?"),
+        TimerTask::Backup => format!("Back up {cluster} every {every} with this timer?"),
+        TimerTask::Rehearse => format!("Rehearse a recovery of {cluster} every {every} with this timer?"),
     };
     if !show_and_confirm(context, &work, options, question).await? {
         return Ok(Exit::Done);
@@ -182,7 +182,7 @@ fn job(
     of_user: bool,
 ) -> Result<Job, Failure> {
     let program = std::env::current_exe()
-        .map_err(|error| Failure::refused("cannot find the program of etcdops").cause(error.to_string()))?;
+        .map_err(|error| Failure::refused("cannot find the etcdops binary").cause(error.to_string()))?;
     let global = &context.global;
     let path = |given: Option<&Path>| given.map(absolute).transpose().map(|path| path.map(PathBuf::from));
     let flags = GlobalOptions {
@@ -232,7 +232,7 @@ fn job(
 fn files(name: &str, of_user: bool, wanted: [Option<String>; 2]) -> Result<Vec<UnitFile>, Failure> {
     let folder = if of_user {
         etcetera::choose_base_strategy()
-            .map_err(|error| Failure::refused("cannot find your home folder").cause(error.to_string()))?
+            .map_err(|error| Failure::refused("cannot find your home directory").cause(error.to_string()))?
             .config_dir()
             .join("systemd/user")
     } else {
@@ -270,7 +270,7 @@ async fn show_and_confirm(
         return Ok(false);
     }
     if !Path::new(BOOTED).exists() {
-        return Err(Failure::refused("systemd does not run this machine; nothing was changed").hint(match work.task {
+        return Err(Failure::refused("systemd is not running on this machine; nothing was changed").hint(match work.task {
             TimerTask::Backup => "let cron call `etcdops backup --yes`: its exit code and its output show the result",
             TimerTask::Rehearse => "let cron call `etcdops rehearse`: its exit code and its output show the result",
         }));

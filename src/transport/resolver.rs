@@ -25,7 +25,7 @@ impl HostAccess<'_> {
         let mut why = format!("{SETTINGS} names no name server");
         for server in name_servers(&String::from_utf8_lossy(&bytes)) {
             let asked = tokio::time::timeout(PATIENCE, self.ask_server(&server, &sent)).await;
-            match asked.unwrap_or_else(|_| Err("no answer in time".to_owned())) {
+            match asked.unwrap_or_else(|_| Err("timed out".to_owned())) {
                 Ok(found) => return Ok(found),
                 Err(error) => why = format!("its name server {server}, over TCP: {error}"),
             }

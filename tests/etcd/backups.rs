@@ -99,7 +99,7 @@ fn damage_is_told_where_it_cannot_be_recorded(cli: &Cli) {
     fs::rename(cli.work().join("elsewhere/by-hand"), &own).unwrap();
     let whole = verified("by-hand");
     assert!(
-        whole.contains("cannot verify 1 backup") && whole.contains("it is whole, but that could not be recorded"),
+        whole.contains("cannot verify 1 backup") && whole.contains("the backup is intact, but the result could not be recorded"),
         "{whole}"
     );
     change(&own.join("snapshot.db"), 5000);
@@ -308,5 +308,5 @@ fn an_empty_library_and_nonsense_are_told_with_the_next_command() {
         assert!(added.stderr.contains("nothing was added"), "{name}: {added:?}");
     }
     assert_eq!(cli.run(["backups", "add", "missing"]).code, 3);
-    let _ = cli.run(["backups", "add", "/dev/zero"]).code(3).says(&["neither a file nor a folder"]);
+    let _ = cli.run(["backups", "add", "/dev/zero"]).code(3).says(&["neither a file nor a directory"]);
 }

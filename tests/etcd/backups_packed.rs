@@ -110,10 +110,10 @@ fn a_file_is_judged_before_its_name() {
 
     // Only then its name.
     zip(&[("s.db", &bytes)], &cli.work().join("s.zip"));
-    let _ = cli.run(["backups", "add", "s.zip"]).code(3).says(&["has it already, as s"]);
+    let _ = cli.run(["backups", "add", "s.zip"]).code(3).says(&["already in the backup store as s"]);
     let (_etcds, other, _) = saved();
     gzip(&fs::read(other).unwrap(), &cli.work().join("s.db.gz"));
-    let _ = cli.run(["backups", "add", "s.db.gz"]).code(3).says(&["another backup that is called s", "--name s-2"]);
+    let _ = cli.run(["backups", "add", "s.db.gz"]).code(3).says(&["another backup named s", "--name s-2"]);
     let _ = cli.run(["backups", "add", "s.db.gz", "--name", "s-2"]).code(0);
     assert_eq!(listed(&cli).len(), 2);
 }

@@ -140,7 +140,7 @@ fn a_copy_beside_the_manifest(lab: &Lab) {
 /// What kubeadm has not done yet is told, and what is told does it.
 fn a_new_host_is_prepared(lab: &Lab) {
     let refused = ends(lab, &["add-member", "etcd-4", "--no-backup", "--yes"], 3);
-    let (_, commands) = refused.split_once("type on etcd-4: ").expect(&refused);
+    let (_, commands) = refused.split_once("run on etcd-4: ").expect(&refused);
     let (commands, _) = commands.split_once(" --dry-run").expect(&refused);
     // The lab has no way out, by which kubeadm would find the host's address.
     let commands = format!("{commands} --dry-run").replace(" && ", " --config /root/kubeadm.yaml && ");

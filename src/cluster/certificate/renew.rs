@@ -54,7 +54,7 @@ impl Authority {
                 let name = Certificate::read(one).map(|read| read.subject).unwrap_or_default();
                 format!("it is not the key of {name}")
             }
-            _ => "it belongs to none of the authorities that are trusted".to_owned(),
+            _ => "it belongs to none of the trusted CAs".to_owned(),
         })?;
         Ok(Self { certificate, key })
     }
@@ -90,7 +90,7 @@ impl Authority {
         let signature = self.key.sign(&signed_part).map_err(|error| error.to_string())?;
         let renewed = element(SEQUENCE, &[&signed_part, algorithm, &element(BITS, &[&[0], &signature])]);
         if !is_signed_by(&renewed, &self.certificate) {
-            return Err("the authority's key does not fit its certificate".to_owned());
+            return Err("the CA key does not match the CA certificate".to_owned());
         }
         Ok(renewed.into())
     }
@@ -173,7 +173,7 @@ fn validity(authority: &X509Certificate<'_>, terms: Terms<'_>) -> Result<Vec<u8>
     let from = from.max(moment(authority.validity().not_before.timestamp())?);
     let until = until.min(moment(authority.validity().not_after.timestamp())?);
     if until <= terms.now {
-        return Err("the authority itself has expired".to_owned());
+        return Err("the CA has expired".to_owned());
     }
     Ok(element(SEQUENCE, &[&time(from), &time(until)]))
 }

@@ -112,7 +112,7 @@ fn keys_are_read_in_the_three_forms_of_openssl() {
     let rsa = std::fs::read(folder.path().join("rsa.key")).unwrap();
     let refused = |among: &str| Authority::of(&rsa, &all(among)).err().unwrap();
     assert_eq!(refused(&other), "it is not the key of other");
-    assert!(refused(&format!("{other}{another}")).contains("none of the authorities"));
+    assert!(refused(&format!("{other}{another}")).contains("none of the trusted CAs"));
     run("pkey -in rsa.key -aes128 -passout pass:secret -out closed.key");
     let closed = std::fs::read(folder.path().join("closed.key")).unwrap();
     assert!(Authority::of(&closed, &[]).err().unwrap().contains("passphrase"));

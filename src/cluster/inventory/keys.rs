@@ -42,7 +42,7 @@ pub(super) const CLUSTER_ONLY: &[Key] = &[
     Key("discovery_srv", Either(&[Text, Mapping(&[DISCOVERY])]), "The domain whose SRV records name the endpoints."),
     Key("auth", Mapping(&[AUTH]), "The user that etcdops logs in as."),
     Key("clients", Mapping(&[CLIENTS]), "Commands on this machine around a recovery."),
-    Key("backups", Mapping(&[BACKUPS]), "The backup library."),
+    Key("backups", Mapping(&[BACKUPS]), "The backup store."),
     Key("health", Mapping(&[HEALTH]), "What `health` raises alerts for."),
     Key("runs", Mapping(&[RUNS]), "The records of runs."),
     Key("install", Mapping(&[INSTALL]), "How another version of etcd gets onto the hosts: exactly one key."),
@@ -53,7 +53,7 @@ pub(super) const CLUSTER_ONLY: &[Key] = &[
     ),
     Key("timeout", Text, "The time limit of each etcd call (default: 5s)."),
     Key("want", Mapping(&[WANT]), "What `converge` brings the cluster to."),
-    Key("tools", Text, "The folder on this machine with etcd's programs (default: on the PATH)."),
+    Key("tools", Text, "The local directory with the etcd binaries (default: on the PATH)."),
 ];
 
 /// The keys that both a cluster and one of its hosts can have.
@@ -72,9 +72,9 @@ pub(super) const HOST_ONLY: &[Key] = &[
 ];
 
 pub(super) const CLUSTER_SSH: &[Key] =
-    &[Key("ssh", Mapping(&[SSH]), "The way to the hosts; your ssh configuration applies.")];
+    &[Key("ssh", Mapping(&[SSH]), "The SSH settings for all hosts. Your ssh configuration applies.")];
 pub(super) const HOST_SSH: &[Key] =
-    &[Key("ssh", Either(&[Text, Mapping(&[DESTINATION, SSH])]), "The way to the host, or only `user@address`.")];
+    &[Key("ssh", Either(&[Text, Mapping(&[DESTINATION, SSH])]), "The SSH settings for the host, or only `user@address`.")];
 pub(super) const DESTINATION: &[Key] = &[Key("destination", Text, "`user@address` (default: the host's name).")];
 
 pub(super) const SSH: &[Key] = &[
@@ -97,7 +97,7 @@ pub(super) const SERVICE: &[Key] = &[
     Key("container", Text, "The name of a container that no unit starts, as with docker compose."),
     Key("engine", Choice(|| words(&Engine::NAMES)), "The engine of that container (default: found on the host)."),
     Key("env_file", Text, "The file with the unit's settings (default: found in the unit)."),
-    Key("process_dir", Text, "For the kind `process`: the folder of the playground's host."),
+    Key("process_dir", Text, "For the kind `process`: the directory of the playground's host."),
 ];
 
 pub(super) const FREEZE: &[Key] = &[
@@ -122,7 +122,7 @@ pub(super) const AUTH: &[Key] = &[
 ];
 
 pub(super) const INSTALL: &[Key] = &[
-    Key("binaries", Text, "A folder on this machine with etcd's programs, or with a folder for each version."),
+    Key("binaries", Text, "A local directory with the etcd binaries, or with a subdirectory for each version."),
     Key("package", Text, "The package of apt that has etcd."),
     Key("command", Text, "A shell command that installs etcd $VERSION on the host."),
 ];
@@ -137,7 +137,7 @@ pub(super) const WANT: &[Key] = &[
 ];
 
 pub(super) const BACKUPS: &[Key] = &[
-    Key("store", Text, "Its folder (default: ~/.local/state/etcdops/backups)."),
+    Key("store", Text, "The directory of the backup store (default: ~/.local/state/etcdops/backups)."),
     Key("group", Either(&[Text, Count]), "The Unix group that shares the store (default: only you can read it)."),
     Key("keep", Mapping(&[KEEP]), "Which backups are kept (default: all)."),
     Key("encrypt", Mapping(&[ENCRYPT]), "Backups are encrypted with age."),

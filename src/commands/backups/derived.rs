@@ -41,7 +41,7 @@ impl BackupCommands<'_> {
         let made = self.perform(op).await.map_err(|error| Failure::of(Exit::Refused, &error).hint(NOTHING_ADDED))?;
         ui.status(None);
         let LibraryAnswer::Found(Some(made)) = made else {
-            return Err(Failure::bug("the library did not say which backup it made"));
+            return Err(Failure::bug("the backup store did not return the new backup"));
         };
         if ui.is_json() {
             ui.json(&made);

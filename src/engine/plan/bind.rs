@@ -31,7 +31,7 @@ impl Earlier {
         let (Some("steps"), Some(id), Some(field)) = (parts.next(), parts.next(), parts.next()) else {
             return Err(format!("`{reference}` names no output: write steps.ID.FIELD"));
         };
-        let (path, hosts) = self.steps.get(id).ok_or_else(|| format!("there is no earlier step `{id}`"))?;
+        let (path, hosts) = self.steps.get(id).ok_or_else(|| format!("earlier step `{id}` not found"))?;
         let on = match (hosts.as_slice(), host) {
             ([], _) => None,
             (hosts, Some(host)) if hosts.iter().any(|known| known == host) => Some(host.to_owned()),
@@ -177,7 +177,7 @@ impl<'a> Scope<'a> {
         let written = expression.as_str().trim();
         if written.starts_with("steps.") {
             if expression.references() != [written] {
-                return Err(format!("`{written}`: an output of a step can be used, not computed with"));
+                return Err(format!("`{written}`: step output cannot be part of a larger expression"));
             }
             return Ok(Value::String(self.earlier.slot(written, self.host())?.text()));
         }
@@ -217,7 +217,7 @@ impl<'a> Scope<'a> {
             return Ok(known);
         }
         if depth >= MOST_NAMES {
-            return Err(format!("`let` names refer to each other in a circle: {name}"));
+            return Err(format!("`let` names form a cycle: {name}"));
         }
         let value = EngineValue::from(self.template(text, depth + 1)?);
         // Deferred values are not cached, because their slots depend on the steps planned so far.

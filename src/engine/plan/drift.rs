@@ -37,18 +37,18 @@ pub fn baseline<'a>(
 pub fn differences(then: &Baseline, now: &Baseline) -> Vec<String> {
     let mut found = Vec::new();
     if then.cluster_id != now.cluster_id {
-        found.push("the cluster ID is another".to_owned());
+        found.push("the cluster ID has changed".to_owned());
     }
     found.extend(membership(&then.model, &now.model));
     // Only compare the alarms of members that responded both times.
     if then.alarms.iter().any(|(member, were)| now.alarms.get(member).is_some_and(|are| are != were)) {
-        found.push("the alarms are others".to_owned());
+        found.push("the alarms have changed".to_owned());
     }
     for (host, was) in &then.services {
         match now.services.get(host) {
             Some(is) if is == was => {}
-            Some(_) => found.push(format!("{host}: the unit or its data directory is another")),
-            None => found.push(format!("{host}: can no longer be asked")),
+            Some(_) => found.push(format!("{host}: the unit or its data directory has changed")),
+            None => found.push(format!("{host}: failed to inspect the service")),
         }
     }
     found
@@ -59,12 +59,12 @@ fn membership(then: &Model, now: &Model) -> Vec<String> {
     for was in &then.members {
         match now.members.iter().find(|is| is.id == was.id) {
             None => found.push(format!("{} is no longer a member", was.name)),
-            Some(is) if is.peer_urls != was.peer_urls => found.push(format!("{} has other peer URLs", was.name)),
+            Some(is) if is.peer_urls != was.peer_urls => found.push(format!("{} has different peer URLs", was.name)),
             Some(is) if is.learner != was.learner => {
                 found.push(format!("{} changed between learner and voter", was.name));
             }
             Some(is) if is.version != was.version && is.version.is_some() && was.version.is_some() => {
-                found.push(format!("{} runs another version", was.name));
+                found.push(format!("{} runs a different version", was.name));
             }
             Some(is) if is.up != was.up => {
                 found.push(format!("{} was {}, now it is {}", was.name, up(was.up), up(is.up)));
@@ -122,7 +122,7 @@ mod tests {
             })
         };
         for (told, expected) in [
-            (after(|now| now.cluster_id = Some(Id(8))), "the cluster ID is another"),
+            (after(|now| now.cluster_id = Some(Id(8))), "the cluster ID has changed"),
             (after(|now| drop(now.model.members.pop())), "etcd-3 is no longer a member"),
             (
                 after(|now| {
@@ -139,14 +139,14 @@ mod tests {
             ),
             (
                 after(|now| now.model.members[0].peer_urls = vec!["http://other:2380".to_owned()]),
-                "etcd-1 has other peer URLs",
+                "etcd-1 has different peer URLs",
             ),
             (after(|now| now.model.members[1].learner = true), "etcd-2 changed between learner and voter"),
-            (after(|now| now.model.members[1].version = Some(Version::new(3, 5, 35))), "etcd-2 runs another version"),
+            (after(|now| now.model.members[1].version = Some(Version::new(3, 5, 35))), "etcd-2 runs a different version"),
             (after(|now| now.model.members[2].up = false), "etcd-3 was healthy, now it is not healthy"),
-            (after(|now| drop(now.alarms.insert("1".to_owned(), vec!["NOSPACE".to_owned()]))), "the alarms are others"),
-            (service("/etc/etcd.service||/var/lib/etcd"), "etcd-1: the unit or its data directory is another"),
-            (after(|now| now.services.clear()), "etcd-1: can no longer be asked"),
+            (after(|now| drop(now.alarms.insert("1".to_owned(), vec!["NOSPACE".to_owned()]))), "the alarms have changed"),
+            (service("/etc/etcd.service||/var/lib/etcd"), "etcd-1: the unit or its data directory has changed"),
+            (after(|now| now.services.clear()), "etcd-1: failed to inspect the service"),
         ] {
             assert_eq!(told, expected);
         }

@@ -109,7 +109,7 @@ fn bind_one(
             }
             if value.is_null() && text.trim() != "none" {
                 let why =
-                    format!("parameter `{name}` is needed: --set {name}=… (its default, `{text}`, is nothing here)");
+                    format!("parameter `{name}` is needed: --set {name}=… (its default, `{text}`, evaluates to none)");
                 return Err(why.into());
             }
             value
@@ -172,7 +172,7 @@ fn typed(name: &str, parameter: &Parameter, value: &Value, cache: &ExpressionCac
             if parameter.values.contains(&text) {
                 return Ok(Value::String(text));
             }
-            wrong(&format!("choice; one of: {}", parameter.values.join(", ")))
+            wrong(&format!("one of: {}", parameter.values.join(", ")))
         }
         ParameterType::Host => known_host(name, &text, cache),
         ParameterType::Backup => known_backup(&text, cache),

@@ -28,7 +28,7 @@ pub fn action_kind(name: &str) -> Option<&'static ActionKind> {
 
 /// Builds an action from its name and bound parameters.
 pub fn action(named: &Named) -> Result<Box<dyn Action>, String> {
-    let kind = action_kind(&named.name).ok_or_else(|| format!("there is no action `{}`", named.name))?;
+    let kind = action_kind(&named.name).ok_or_else(|| format!("unknown action `{}`", named.name))?;
     (kind.build)(&named.with).map_err(|why| format!("{}: {why}", named.name))
 }
 
@@ -128,7 +128,7 @@ const HOST_MARK: &str = "x-host";
 
 /// Builds a condition from its name and bound parameters.
 pub fn condition(named: &Named) -> Result<Box<dyn Condition>, String> {
-    let kind = condition_kind(&named.name).ok_or_else(|| format!("there is no condition `{}`", named.name))?;
+    let kind = condition_kind(&named.name).ok_or_else(|| format!("unknown condition `{}`", named.name))?;
     (kind.build)(&named.with).map_err(|why| format!("{}: {why}", named.name))
 }
 

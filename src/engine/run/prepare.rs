@@ -163,7 +163,7 @@ impl<'a> Gathering<'a> {
             None => return self.begin_guess(known),
         };
         let down = late.into_iter().map(|look| {
-            let error = CallError::new(Fault::Timeout, "look at the unit", "the host", "no answer yet");
+            let error = CallError::new(Fault::Timeout, "inspect the unit", "the host", "no response yet");
             (look.clone(), Observation::Blind(error))
         });
         if let Built::Missing(missing) = build(self.request, &known.all().cloned().chain(down).chain(guess).collect()) {

@@ -60,7 +60,7 @@ impl State {
             return Err("the run had ended before and was not resumed".to_owned());
         }
         match kind {
-            EventKind::Consented { .. } if self.phase != Phase::Open => Err("it was agreed to before".to_owned()),
+            EventKind::Consented { .. } if self.phase != Phase::Open => Err("the plan was already confirmed".to_owned()),
             EventKind::Locked { hosts, .. } => self.allows_lock(plan, hosts),
             EventKind::StepStarted { step } => self.allows_step(plan, step),
             EventKind::CallStarted { step, host, attempt, .. } => {
@@ -91,7 +91,7 @@ impl State {
 
     fn allows_lock(&self, plan: &Plan, hosts: &[String]) -> Result<(), String> {
         if self.phase != Phase::Agreed {
-            return Err("hosts are locked between the consent and the first step".to_owned());
+            return Err("hosts can only be locked between the confirmation and the first step".to_owned());
         }
         match hosts.iter().find(|host| plan.cluster.host(host).is_none()) {
             Some(host) => Err(format!("{host} is not a host of {}", plan.cluster.name)),
@@ -101,7 +101,7 @@ impl State {
 
     fn allows_step(&self, plan: &Plan, path: &str) -> Result<(), String> {
         if !matches!(self.phase, Phase::Agreed | Phase::Locked | Phase::Working) {
-            return Err(format!("step {path} begins without consent"));
+            return Err(format!("step {path} begins without confirmation"));
         }
         // An interrupted step has no record of its end.
         if let Some(open) = self.open.as_ref().filter(|_| !self.stopping) {
@@ -146,14 +146,14 @@ impl State {
         let (_, step) = planned(plan, path)?;
         let whole = step.calls.iter().all(|call| self.is_call_done(path, call));
         if whole != (outcome == Outcome::Done) {
-            return Err(format!("the end of step {path} does not fit the ends of its calls"));
+            return Err(format!("the outcome of step {path} does not match the outcomes of its calls"));
         }
         Ok(())
     }
 
     fn allows_loss(&self, path: &str, host: Option<&str>) -> Result<(), String> {
         if !matches!(self.phase, Phase::Agreed | Phase::Locked) {
-            return Err("what an earlier process did is looked at before the first step".to_owned());
+            return Err("a finished call can only be reset between the confirmation and the first step".to_owned());
         }
         match self.call(path, host).and_then(CallState::output) {
             Some(_) => Ok(()),

@@ -51,7 +51,7 @@ pub(super) fn read<S: ReadAt + ?Sized>(source: &S) -> Result<Meta, Damage> {
         (Ok(meta), Err(_)) | (Err(_), Ok(meta)) => Ok(meta),
         (Err(unreadable), Err(_)) if unreadable.unreadable => Err(unreadable),
         (Err(one), Err(other)) => Err(Damage::file(format!(
-            "no database of etcd: neither meta page is whole (page 0: {}; page 1: {})",
+            "not an etcd database: both meta pages are corrupt (page 0: {}; page 1: {})",
             one.why, other.why
         ))),
     }

@@ -9,7 +9,7 @@ pub(crate) fn impossible(service: &ServiceSeen) -> Option<String> {
         return Some("since etcd 3.5 the level is read at start only: use service.override".to_owned());
     }
     (service.setting("logger") == Some("zap")).then(|| {
-        "etcd runs with `logger=zap`: it would answer 204 and do nothing; restart it with the level set".to_owned()
+        "etcd runs with `logger=zap`: it would return 204 and do nothing; restart it with the level set".to_owned()
     })
 }
 

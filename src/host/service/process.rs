@@ -53,7 +53,7 @@ impl ServiceManager for Process {
         let why = match action {
             "host.reboot" => "it is a process of this machine, which etcdops does not reboot",
             "etcd.upgrade" => {
-                "it runs a program of this machine: etcdops playground up --etcd FOLDER chooses another one"
+                "it runs a local binary: select another one with etcdops playground up --etcd DIR"
             }
             _ => return None,
         };
@@ -61,7 +61,7 @@ impl ServiceManager for Process {
     }
 
     fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
-        ("`env` in its folder", None)
+        ("`env` in its directory", None)
     }
 
     fn how_to_start(&self, host: &Host) -> String {

@@ -292,7 +292,7 @@ impl ServiceSeen {
         }
         if !self.ports_open.is_empty() {
             let ports: Vec<String> = self.ports_open.iter().map(u16::to_string).collect();
-            found.push(format!("port {} still answers", ports.join(", ")));
+            found.push(format!("port {} is still open", ports.join(", ")));
         }
         (!self.proved_stopped()).then(|| format!("unit is {}, but {}", self.active, found.join("; ")))
     }

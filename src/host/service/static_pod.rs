@@ -162,7 +162,7 @@ fn blocked(live: &[&ConfigText], kubelet: bool) -> Option<Blocked> {
         let others: Vec<&str> = others.map(|file| file.path.as_str()).collect();
         return Some(Blocked {
             says: format!(
-                "kubelet runs every file in its folder, and {} defines etcd as well as {}: which one runs is left to chance",
+                "kubelet runs every file in its manifest directory, and {} defines etcd as well as {}: either one may run",
                 others.join(" and "),
                 right.path
             ),

@@ -312,7 +312,7 @@ fn escape_for_command(value: &str) -> String {
 
 /// The error for text that cannot be edited without guessing.
 fn unclear(what: impl fmt::Display) -> String {
-    format!("{what} is written in a way that cannot be changed for sure")
+    format!("{what} uses syntax that cannot be edited safely")
 }
 
 /// `initial-cluster` → `ETCD_INITIAL_CLUSTER`.

@@ -265,7 +265,7 @@ fn other_data_dir(config: &ConfigSeen, ground: &Ground) -> Option<StartTrouble> 
         if next.is_some_and(|next| next.path == *now) {
             return other_wal_dir(config, ground);
         }
-        let to = next.map_or("a folder named after the member", |next| next.path.as_str());
+        let to = next.map_or("a directory named after the member", |next| next.path.as_str());
         let holds = match next {
             Some(next) if next.filled => "holds other data",
             _ => "holds nothing",
@@ -306,7 +306,7 @@ fn other_wal_dir(config: &ConfigSeen, ground: &Ground) -> Option<StartTrouble> {
             "{}={to}: etcd writes its log to {now}, the next start looks for it in {to}",
             name_in_source(config, LOG)
         ),
-        None => format!("no wal-dir is set any more: etcd writes its log to {now}, the next start looks in {to}"),
+        None => format!("wal-dir is no longer set: etcd writes its WAL to {now}, but the next start would use {to}"),
     };
     let remedy = format!("set it back to {now}, or stop etcd and move the log first");
     Some(StartTrouble::fatal(config.place_of(LOG), says, remedy))

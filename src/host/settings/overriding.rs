@@ -181,7 +181,7 @@ impl Override {
         }
         if let Some((container, option)) = seen.container.as_ref().zip(option) {
             self.edit_command(seen, |command| container.add_option(command, &option))
-                .ok_or("the unit's command line cannot be changed for sure")?;
+                .ok_or("the unit's command line cannot be edited safely")?;
         }
         Ok(())
     }

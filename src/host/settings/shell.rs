@@ -95,7 +95,7 @@ impl StartLine {
 fn doubt_about(variable: &str, place: Option<Place>) -> Doubt {
     let why = match place {
         Some(_) => format!("sets {variable}"),
-        None => format!("ExecStart= sets {variable} on its way to etcd"),
+        None => format!("ExecStart= sets {variable} before it starts etcd"),
     };
     Doubt { place, why, about: About::Variable(variable.to_owned()) }
 }

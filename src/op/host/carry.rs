@@ -20,7 +20,7 @@ pub struct Carry {
 
 impl Op for Carry {
     fn what(&self) -> String {
-        format!("carry {} over from {}", self.file, self.from)
+        format!("copy {} from {}", self.file, self.from)
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {

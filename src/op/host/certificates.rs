@@ -177,7 +177,7 @@ pub fn read(named: &[NamedFile], settings: &BTreeMap<String, Setting>, frame: &F
             Some(text) => relevant_validity(text, setting.ends_with("ca-file"), now).ok_or("holds no certificate"),
             None if gone.contains(path) => Err("does not exist"),
             None if closed.contains(path) => Err("cannot be read"),
-            None => Err("was not looked at"),
+            None => Err("was not checked"),
         };
         let (not_before, not_after) = found.unwrap_or_default();
         CertificateSeen {

@@ -36,7 +36,7 @@ impl Query for Disk {
         let number = |from_end: usize| -> Option<u64> { fields.get(fields.len().checked_sub(from_end)?)?.parse().ok() };
         // Device, total, used, available, share, mount point.
         let (Some(free), Some(total)) = (number(3), number(5)) else {
-            return Err(format!("`df` said: {text}"));
+            return Err(format!("unexpected output from `df`: {text}"));
         };
         let device = records.text("device").map(|device| device.trim().to_owned());
         Ok(DiskSeen { free, total, device: device.filter(|device| !device.is_empty()) })

@@ -12,7 +12,7 @@ pub struct DropOverride {
 
 impl Op for DropOverride {
     fn what(&self) -> String {
-        format!("take away the override {}", self.name)
+        format!("remove the override {}", self.name)
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {

@@ -7,7 +7,7 @@ pub struct FindAuthority(pub AuthorityKey);
 
 impl Op for FindAuthority {
     fn what(&self) -> String {
-        "look for the key of the certificate authority".to_owned()
+        "find the CA key".to_owned()
     }
 }
 

@@ -39,7 +39,7 @@ impl Op for MoveAside {
         let Self { path, to } = self;
         Some(vec![
             join(["mv", "-n", "-T", path, to]),
-            "# of a folder that etcd needs an empty one stays:".to_owned(),
+            "# if etcd needs the directory, recreate it:".to_owned(),
             join(["mkdir", path]),
             join(["chown", "--reference", to, path]),
             join(["chmod", "--reference", to, path]),

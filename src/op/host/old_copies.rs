@@ -16,7 +16,7 @@ pub struct OldCopies {
 
 impl Op for OldCopies {
     fn what(&self) -> String {
-        "look for old copies of data".to_owned()
+        "list old data directories".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
@@ -37,7 +37,7 @@ impl Query for OldCopies {
 
     fn read(records: &Frame) -> Result<OldCopiesSeen, String> {
         let copies = records.all("copy").iter().map(|text| copy(text)).collect::<Option<_>>();
-        Ok(OldCopiesSeen { copies: copies.ok_or("the host lists copies of data in another way")? })
+        Ok(OldCopiesSeen { copies: copies.ok_or("the host returned an invalid list of old data directories")? })
     }
 }
 

@@ -10,7 +10,7 @@ pub struct Reload;
 
 impl Op for Reload {
     fn what(&self) -> String {
-        "let systemd read its files again".to_owned()
+        "reload systemd".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {

@@ -13,7 +13,7 @@ pub struct RemoveCopies {
 
 impl Op for RemoveCopies {
     fn what(&self) -> String {
-        "remove old copies of data".to_owned()
+        "remove old data directories".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {

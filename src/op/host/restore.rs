@@ -150,7 +150,7 @@ fn typed(restore: &Restore) -> Vec<String> {
         words.extend([format!("--bump-revision={}", restore.bump), "--mark-compacted".to_owned()]);
     }
     // Never skip the hash check for a snapshot. It is the only integrity check in a manual restore.
-    let restored = format!("{}  # of a bare database also --skip-hash-check", join(words));
+    let restored = format!("{}  # for a bare database, add --skip-hash-check", join(words));
     if restore.pack {
         let packed = join(["tar", "-C", &made, "-cf", &restore.into, "./member"]);
         return vec![restored, packed, join(["rm", "-r", &made])];

@@ -37,7 +37,7 @@ pub fn certificate_mismatch(files: &[CertificateSeen], shown: &[ShownSeen]) -> O
         }
         let fingerprint = port.fingerprint.as_ref()?;
         let own = Certificate::first(&file.pem)?.fingerprint;
-        (*fingerprint != own).then(|| format!("{} shows another certificate than that of {}", port.url, file.path))
+        (*fingerprint != own).then(|| format!("{} does not serve the certificate in {}", port.url, file.path))
     })
 }
 
@@ -64,7 +64,7 @@ mod tests {
         let judged = |port| certificate_mismatch(std::slice::from_ref(&file), &[port]);
         assert_eq!(judged(port(Some(sha256_hex(made.der())), None)), None);
         assert_eq!(judged(port(None, None)), None, "etcd does not run");
-        assert!(judged(port(Some("00".to_owned()), None)).unwrap().contains("another certificate"));
+        assert!(judged(port(Some("00".to_owned()), None)).unwrap().contains("does not serve"));
         assert!(judged(port(None, Some("refused"))).unwrap().contains("refused"));
     }
 }

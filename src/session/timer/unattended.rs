@@ -10,7 +10,7 @@ use crate::transport::process;
 const AGENT: &str = "SSH_AUTH_SOCK";
 
 fn refused(what: String) -> Failure {
-    Failure::usage(what).cause("a timer cannot ask questions; nothing was changed")
+    Failure::usage(what).cause("a timer cannot prompt; nothing was changed")
 }
 
 /// Refuses a password that the timer could not read.
@@ -23,7 +23,7 @@ pub(super) fn check_password(settings: &Settings) -> Result<(), Failure> {
         PasswordSource::Known(_, origin) => format!("the password comes from {origin}, which the timer will not have"),
         PasswordSource::Ask => {
             let user = settings.cluster.auth.user.as_deref().unwrap_or_default();
-            format!("the password of the etcd user {user} would have to be asked for")
+            format!("the password of the etcd user {user} requires a prompt")
         }
     };
     Err(refused(what).hint("put it into a file of mode 600, and give `--password-file FILE`"))
@@ -48,7 +48,7 @@ pub(super) fn check_copy_credentials(context: &Context, settings: &Settings) -> 
     if !uses_variables || context.surroundings().environment.get(KEY).is_none() {
         return Ok(());
     }
-    let what = format!("the credentials for copies of backups come from ${KEY}, which the timer will not have");
+    let what = format!("the credentials for off-site copies come from ${KEY}, which the timer will not have");
     Err(Failure::usage(what)
         .cause("nothing was changed")
         .hint(format!("put them into ~/.aws/credentials (`aws configure` does), then: unset {KEY}")))
@@ -71,13 +71,13 @@ pub(super) async fn check_without_agent(
     let mut words = vec!["env", "-u", AGENT];
     words.extend(backup[..flags].iter().map(String::as_str));
     words.push("members");
-    ui.status(Some("asks the members without this shell's ssh agent"));
+    ui.status(Some("Checking the members without this shell's ssh agent"));
     let ended = process::run(&words, &[], BOUND).await;
     ui.status(None);
     if ended.is_ok_and(|ended| ended.code == Some(0)) {
         return Ok(());
     }
-    let what = "no member answers without this shell's ssh agent, which the timer will not have";
+    let what = "no member is reachable without this shell's ssh agent, which the timer will not have";
     Err(Failure::refused(what).cause("nothing was changed").hint(format!(
         "give ssh a key without a passphrase (`IdentityFile` in ~/.ssh/config) until this works: env -u {AGENT} etcdops members"
     )))

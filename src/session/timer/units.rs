@@ -46,7 +46,7 @@ impl Job {
         );
         for (name, value) in &self.environment {
             let said = assignment(&format!("{name}={value}"));
-            let said = said.ok_or_else(|| format!("${name} has a line feed, which no unit can say"))?;
+            let said = said.ok_or_else(|| format!("${name} contains a newline, which unit files do not support"))?;
             service.push_str(&format!("Environment={said}\n"));
         }
         service.push_str(&format!("ExecStart={}\n", self.command()?));
@@ -63,11 +63,11 @@ impl Job {
         let plain = |c: char| c.is_ascii_alphanumeric() || "_@+=:,./-~".contains(c);
         if let Some(program) = self.argv.first().filter(|path| !path.chars().all(plain)) {
             return Err(format!(
-                "systemd cannot start a program with such a path: {program}; put etcdops into /usr/local/bin and call it from there"
+                "systemd cannot start a binary at {program}. Install etcdops in /usr/local/bin and run it from there"
             ));
         }
         let said: Option<Vec<String>> = self.argv.iter().map(|word| argument(word)).collect();
-        let said = said.ok_or("one of the paths has a line feed, which no unit can say")?;
+        let said = said.ok_or("one of the paths contains a newline, which unit files do not support")?;
         Ok(said.join(" "))
     }
 

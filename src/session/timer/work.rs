@@ -101,9 +101,9 @@ impl Work {
         for (nth, command) in self.commands.iter().enumerate() {
             let argv: Vec<&str> = command.iter().map(String::as_str).collect();
             let failed = |why: String| {
-                Failure::new(Exit::Failed, format!("`{}` did not work", join(command))).cause(why).hint(
+                Failure::new(Exit::Failed, format!("`{}` failed", join(command))).cause(why).hint(
                     if self.of_user {
-                        "is this a session of systemd? `loginctl enable-linger` makes one that stays"
+                        "if you have no systemd user session, run: loginctl enable-linger"
                     } else {
                         "run the same command again to continue"
                     },
@@ -134,9 +134,9 @@ impl Work {
         ui.say(&format!("{done} every {every} by {}.timer.", self.name));
         let user = if self.of_user { "--user " } else { "" };
         let service = quote(&format!("{}.service", self.name));
-        ui.say(&format!("  begin one now:    systemctl {user}start {service}"));
-        ui.say(&format!("  how it went:      journalctl {user}-u {service}"));
-        ui.say(&format!("  when it is next:  systemctl {user}list-timers {}", quote(&format!("{}.timer", self.name))));
+        ui.say(&format!("  run it now:  systemctl {user}start {service}"));
+        ui.say(&format!("  view logs:   journalctl {user}-u {service}"));
+        ui.say(&format!("  next run:    systemctl {user}list-timers {}", quote(&format!("{}.timer", self.name))));
         let asked = ["loginctl", "show-user", "--property=Linger", "--value"];
         let uid = rustix::process::geteuid().as_raw().to_string();
         let asked = [&asked[..], &[uid.as_str()]].concat();

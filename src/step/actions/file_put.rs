@@ -90,7 +90,7 @@ impl Action for FilePut {
     fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
         match (&self.backup, &self.tool, &self.local, &self.sha256) {
             (Some(_), None, None, None) | (None, Some(_), None, None) | (None, None, Some(_), Some(_)) => Ok(()),
-            (Some(_), None, None, Some(_)) => Err("file.put of a backup takes its digest from the library".to_owned()),
+            (Some(_), None, None, Some(_)) => Err("file.put of a backup takes its digest from the backup store".to_owned()),
             (None, None, Some(local), None) => Err(format!("file.put needs `sha256`: type `sha256sum {local}`")),
             _ => Err("file.put needs exactly one of `backup`, `tool` and `local`".to_owned()),
         }

@@ -72,13 +72,13 @@ impl Action for HttpRequestAction {
 
     fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let Some(request) = self.request().filter(|request| !request.change) else {
-            return not_yet("no good answer yet");
+            return not_yet("no successful response yet");
         };
         let answer = seen.http(request)?;
         if good(answer, &self.status) {
             return Ok(json!({ "status": answer.status, "body": answer.body }));
         }
-        not_yet(format!("it answers {}", answer.status))
+        not_yet(format!("the response has status {}", answer.status))
     }
 
     fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {

@@ -66,7 +66,7 @@ impl Condition for CommandSays {
         let mut texts = [&ran.stdout, &ran.stderr].into_iter();
         let last = texts.find_map(|text| text.trim().lines().last());
         let last = last.map(|line| format!(": {line}")).unwrap_or_default();
-        let saw = format!("it ended with {}{last}", ran.code);
+        let saw = format!("the command exited with status {}{last}", ran.code);
         if ran.code == self.code && found {
             return Ok(saw);
         }

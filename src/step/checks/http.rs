@@ -44,7 +44,7 @@ impl Condition for HttpAnswers {
         match seen.http(request) {
             Ok(answer) => {
                 let found = self.contains.as_ref().is_none_or(|text| answer.body.contains(text.as_str()));
-                let saw = format!("it answers {}", answer.status);
+                let saw = format!("the response has status {}", answer.status);
                 if good(answer, &self.status) && found {
                     return Ok(saw);
                 }

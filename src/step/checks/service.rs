@@ -190,7 +190,7 @@ fn cannot_begin(host: &str, service: &ServiceSeen) -> Option<Verdict> {
 /// How to prepare a kubeadm control plane node, even without an API server. The commands only write the manifest, and
 /// etcdops starts etcd.
 const KUBEADM: &str = "while the API server works, `kubeadm join … --control-plane` adds the host, its etcd included (remove a dead member first); otherwise copy ca.crt \
-    and ca.key from /etc/kubernetes/pki/etcd of a member to the same folder there, and type on HOST: kubeadm init phase certs etcd-server && \
+    and ca.key from /etc/kubernetes/pki/etcd of a member to the same directory there, and run on HOST: kubeadm init phase certs etcd-server && \
     kubeadm init phase certs etcd-peer && kubeadm init phase certs etcd-healthcheck-client && \
     KUBEADM_INIT_DRYRUN_DIR=FOLDER.etcdops kubeadm init phase etcd local --dry-run";
 

@@ -222,7 +222,7 @@ impl Hosts {
         };
         tokio::time::timeout(bound, connection.forward(target, port, bound))
             .await
-            .unwrap_or_else(|_| Err(ssh::not_sent_error(Fault::Timeout, &what, host, "no answer in time")))
+            .unwrap_or_else(|_| Err(ssh::not_sent_error(Fault::Timeout, &what, host, "timed out")))
     }
 
     /// Closes all ssh connections. Otherwise they close after a minute of inactivity.

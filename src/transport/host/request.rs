@@ -203,7 +203,7 @@ impl HostCall<'_> {
             }
             Err(_) => Err(CallError {
                 maybe_done: self.change && sent.load(Ordering::Relaxed),
-                ..self.error(Fault::Timeout, "no answer in time")
+                ..self.error(Fault::Timeout, "timed out")
             }),
         }
     }
@@ -274,7 +274,7 @@ impl HostCall<'_> {
                 self.not_sent(Fault::Sudo, format!("{said}; {hint}"))
             }
             ExchangeError::NotStarted(said) if said.is_empty() => {
-                self.not_sent(Fault::Connect, "the host's shell said nothing")
+                self.not_sent(Fault::Connect, "the host's shell produced no output")
             }
             // Whatever the text says, the host has sent it after the login.
             ExchangeError::NotStarted(said) => self.not_sent(Fault::Connect, said).with_symptom(Symptom::SshRestricted),

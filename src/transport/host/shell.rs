@@ -113,7 +113,7 @@ impl Scripts<'_> {
     fn name_tag(&self, text: &mut String, tag: &Tag) -> Result<(), String> {
         let safe = |c: char| c.is_ascii_alphanumeric() || "_.,@+=-".contains(c);
         if tag.key.is_empty() || tag.key.starts_with('.') || tag.key.len() > 150 || !tag.key.chars().all(safe) {
-            return Err(format!("`{}` is not a valid folder name for the host", tag.key));
+            return Err(format!("`{}` is not a valid directory name for the host", tag.key));
         }
         // An `@` would make the unit an instance of a template.
         let unit = tag.key.replace(|c: char| !c.is_ascii_alphanumeric() && !"-._".contains(c), "_");

@@ -347,7 +347,7 @@ impl Exchange<'_> {
                 return Err(if begun { ExchangeError::Disconnected } else { ExchangeError::NotStarted(last_line) });
             }
             if output.len() > LONGEST_ANSWER {
-                return Err(ExchangeError::Malformed("the answer is too long".to_owned()));
+                return Err(ExchangeError::Malformed("the response is too long".to_owned()));
             }
         }
     }

@@ -119,7 +119,7 @@ impl Builder<'_> {
                         (None, Some(_), Some(only)) => name_steps_host(&mut named, only),
                         (None, Some(parameter), None) => {
                             return Err(format!(
-                                "`{}` asks a host, and this step has several: name it, `{parameter}: …`",
+                                "`{}` needs a single host, so set `{parameter}: …`",
                                 named.name
                             ));
                         }

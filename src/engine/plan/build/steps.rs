@@ -288,7 +288,7 @@ impl<'a> Builder<'a> {
         work: impl FnOnce(&mut Self, &Runbook, &mut Scope<'a>),
     ) -> Result<(), String> {
         if self.including.iter().any(|known| known == name) {
-            return Err(format!("runbooks include each other in a circle: {} → {name}", self.including.join(" → ")));
+            return Err(format!("includes form a cycle: {} → {name}", self.including.join(" → ")));
         }
         let runbook = (self.request.includes)(name)?;
         let mut given = std::collections::BTreeMap::new();

@@ -95,7 +95,7 @@ impl<'a> Checker<'a> {
         }
         for (index, argument) in self.runbook.command.iter().flat_map(|command| &command.arguments).enumerate() {
             if !self.runbook.parameters.contains_key(&argument.parameter) {
-                let message = format!("there is no parameter `{}`", argument.parameter);
+                let message = format!("unknown parameter `{}`", argument.parameter);
                 self.wrong_value(
                     &format!("/command/arguments/{index}/parameter"),
                     message,

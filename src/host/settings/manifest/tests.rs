@@ -218,7 +218,7 @@ fn data_without_a_single_host_directory_is_reported() {
 fn a_manifest_on_one_line_is_not_changed() {
     let on_one_line = "spec: {containers: [{command: [etcd, --name=a]}]}";
     let refused = edits("etcd", &seen(on_one_line), &wanted(&[], &["name"])).unwrap_err();
-    assert!(refused.why.contains("cannot be changed for sure"), "{refused:?}");
+    assert!(refused.why.contains("cannot be edited safely"), "{refused:?}");
 }
 
 #[test]

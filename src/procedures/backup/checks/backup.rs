@@ -70,7 +70,7 @@ impl BackupIs {
             return format!("to recover the readable data: etcdops backups salvage {}", damaged.name);
         }
         if !site.cluster.backups.copies.is_empty() {
-            return format!("bring a whole copy of it back: etcdops backups fetch {}", damaged.name);
+            return format!("download an intact copy: etcdops backups fetch {}", damaged.name);
         }
         // The newest comes first.
         let library = library.filter(|_| self.restorable);

@@ -75,7 +75,7 @@ impl Library {
                 .map_err(|error| BootFailure::Failed(disk_error(WHAT, draft.folder(), &error)))?;
         }
         let kept = &StoredBackup::new(kept.manifest.clone(), file.display().to_string());
-        watch.line("restores it into a throw-away folder");
+        watch.line("restoring the backup into a temporary directory");
         process::restore(kept, draft.folder(), &tools).await?;
         watch.line("starts etcd from it");
         let mut etcd = process::BootedEtcd::from(draft.folder(), &tools)?;

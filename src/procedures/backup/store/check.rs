@@ -46,7 +46,7 @@ impl Library {
             }
             (None, Ok(())) => Ok(()),
             (None, Err(error)) => Err(CallError {
-                message: format!("it is whole, but that could not be recorded: {}", error.message),
+                message: format!("the backup is intact, but the result could not be recorded: {}", error.message),
                 ..error
             }),
         }

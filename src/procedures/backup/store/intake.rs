@@ -117,9 +117,9 @@ impl Library {
             return shelf::not_a_name(name);
         }
         match twin {
-            Some(twin) => format!("the library has it already, as {}", twin.manifest.name),
+            Some(twin) => format!("it is already in the backup store as {}", twin.manifest.name),
             None => {
-                format!("the library has another backup that is called {name}: add --name {}", free(&self.folder, name))
+                format!("the backup store has another backup named {name}: add --name {}", free(&self.folder, name))
             }
         }
     }
@@ -150,7 +150,7 @@ impl Library {
         }
         // A pipe or a device may never end.
         if !metadata.is_file() {
-            return Err("it is neither a file nor a folder: write it to a file first".to_owned());
+            return Err("it is neither a file nor a directory: write it to a file first".to_owned());
         }
         let file = directory::open(from).map_err(|error| error.to_string())?;
         at_rest(&file)?;

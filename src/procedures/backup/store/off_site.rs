@@ -32,7 +32,7 @@ impl Library {
             let answer = async { self.list_bucket(&self.bucket(place).await?).await };
             let listing = match tokio::time::timeout(bound, answer).await {
                 Ok(answer) => answer.map_err(|error| error.message),
-                Err(_) => Err(format!("no answer within {} s", bound.as_secs())),
+                Err(_) => Err(format!("no response within {} s", bound.as_secs())),
             };
             let abandoned = listing.as_ref().map(|listing| listing.abandoned(clock::now())).unwrap_or_default();
             OffSiteCopies { to: place.to.clone(), found: listing.map(|listing| listing.shelf), abandoned }
@@ -204,7 +204,7 @@ impl Library {
                 Err(error) => _ = failed.get_or_insert(error),
             }
         }
-        let missing = || CallError::new(Fault::Missing, what, "the copies", "no place has such a backup");
+        let missing = || CallError::new(Fault::Missing, what, "the copies", "the backup was not found in any off-site location");
         Err(failed.unwrap_or_else(missing))
     }
 
@@ -227,7 +227,7 @@ impl Library {
         let manifest = copy.manifest;
         let known = stored_sha256(&manifest);
         if digest != *known {
-            let why = format!("the SHA-256 of what came is {digest}, not {known}: the copy is damaged");
+            let why = format!("the SHA-256 of the download is {digest}, not {known}: the copy is damaged");
             return Err(CallError::new(Fault::Refused, what, copy.path, why));
         }
         self.remove_corrupt(name)?;

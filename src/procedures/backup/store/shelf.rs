@@ -127,7 +127,7 @@ pub(super) fn parse(text: &[u8], name: &str, place: &str) -> Result<Manifest, St
         .map_err(|why| format!("{place}: {why}"))?;
     let manifest: Manifest = serde_json::from_slice(text).map_err(wrong)?;
     if manifest.name != name || !is_name(name) || !is_name(&manifest.file) {
-        return Err(format!("{place} is that of backup {}: give the folder this name again", manifest.name));
+        return Err(format!("{place} belongs to backup {}: rename the directory to match", manifest.name));
     }
     Ok(manifest)
 }
@@ -215,6 +215,6 @@ mod tests {
             panic!("{shelf:?}");
         };
         assert_eq!(name, "before the upgrade");
-        assert!(why.contains("is that of backup b: give the folder this name again"), "{why}");
+        assert!(why.contains("belongs to backup b: rename the directory to match"), "{why}");
     }
 }

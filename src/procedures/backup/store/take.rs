@@ -98,7 +98,7 @@ async fn current(
 }
 
 fn unexpected_answer(take: &TakeSnapshot, answer: &EtcdAnswer) -> CallError {
-    let why = format!("an answer of another kind: {answer:?}");
+    let why = format!("unexpected response: {answer:?}");
     CallError::new(Fault::Garbage, WHAT, &take.endpoint, why)
 }
 

@@ -80,7 +80,7 @@ fn a_backup_of_etcdops_from_elsewhere_keeps_what_is_known_of_it() {
         assert!(there.manifest.source.cluster_id.is_some() && there.manifest.damage.is_none());
     }
     let again = add(&usb.path().join("b"), "b", false).unwrap_err();
-    assert!(again.message.contains("has it already, as b"), "{again}");
+    assert!(again.message.contains("already in the backup store as b"), "{again}");
     assert_eq!(add(&usb.path().join("b"), "b", true).unwrap().manifest.name, "b");
     put(usb.path(), "c", 3);
     rot(usb.path(), "c");

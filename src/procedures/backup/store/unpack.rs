@@ -172,7 +172,7 @@ impl<'a> Unpacker<'a> {
     fn too_large(&self) -> String {
         let (room, folder) = (bytes(self.room), self.folder.display());
         format!(
-            "it unpacks to more than {room}: the disk of {folder} has no room for it, because {} must stay free",
+            "it unpacks to more than {room}: not enough disk space in {folder}, because {} must stay free",
             bytes(SPARE)
         )
     }

@@ -162,7 +162,7 @@ impl AskedMember<'_> {
     }
 
     fn unexpected_answer(self, what: &str) -> CallError {
-        CallError::new(Fault::Garbage, what, self.endpoint, "an answer of another kind")
+        CallError::new(Fault::Garbage, what, self.endpoint, "unexpected response")
     }
 }
 

@@ -33,7 +33,7 @@ impl Room {
 
 impl Condition for Room {
     fn text(&self, _site: &Site<'_>) -> String {
-        format!("the databases have room for {} more", bytes(self.more))
+        format!("the databases have space for {} more", bytes(self.more))
     }
 
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {

@@ -142,7 +142,7 @@ pub fn several_clusters(clusters: &[ClusterCopies]) -> String {
 /// The members dial peer URLs that no host has any more.
 pub fn peer_urls_gone(urls: &[String]) -> Explanation {
     Explanation::new(
-        format!("the members look for each other at {}, which no host has any more", urls.join(", ")),
+        format!("the members try to reach each other at {}, which no host has any more", urls.join(", ")),
         "keep all data and use the new addresses: etcdops recover --from-copy",
     )
 }

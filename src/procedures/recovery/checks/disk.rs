@@ -191,7 +191,7 @@ impl Condition for DiskSpace {
             (self.free, "for data"),
             (self.log, "for its log"),
             (self.own, "for uploads and copies"),
-            (self.programs, "for programs"),
+            (self.programs, "for binaries"),
         ];
         let parts = parts.iter().filter(|(bytes, _)| *bytes > 0.0);
         let parts: Vec<String> = parts.map(|(bytes, what)| format!("{} {what}", readable(*bytes))).collect();
@@ -207,7 +207,7 @@ impl Condition for DiskSpace {
         if let Some((keeper, folder)) = self.keeper() {
             let leaving = self.leaving.join(", ");
             text.push_str(&format!(
-                ", once the old data of {leaving} has left them, for which {keeper} has room in {folder}"
+                ", once the old data of {leaving} has left them, for which {keeper} has space in {folder}"
             ));
         }
         text
@@ -247,8 +247,8 @@ impl Condition for DiskSpace {
             return refuse(
                 short.join("; "),
                 match &self.hint {
-                    Some(other) => format!("make room there, then try again; {other}"),
-                    None => "make room there, then try again".to_owned(),
+                    Some(other) => format!("free up disk space, then try again; {other}"),
+                    None => "free up disk space, then try again".to_owned(),
                 },
             );
         }

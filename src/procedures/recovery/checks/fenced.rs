@@ -51,7 +51,7 @@ impl Condition for Fenced {
             match service {
                 Ok(service) if service.fenced => {
                     let why = service.why_not_stopped();
-                    not_fenced.extend(why.map(|why| format!("{host} is fenced, but not proved stopped: {why}")));
+                    not_fenced.extend(why.map(|why| format!("{host} is fenced, but etcd may still be running: {why}")));
                 }
                 Ok(_) => not_fenced.push(format!("{host} is not fenced")),
                 Err(error) => blind.push(error.to_string()),

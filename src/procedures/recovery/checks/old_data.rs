@@ -64,7 +64,7 @@ impl OldDataMovable {
         let plain = |part: &str| !part.is_empty() && part != "." && part != "..";
         match folder.strip_prefix('/') {
             Some(rest) if rest.trim_end_matches('/').split('/').all(plain) => Ok(folder.trim_end_matches('/')),
-            _ => Err(format!("`{folder}` is not an absolute path of a folder on {}, as in /srv/old", self.on)),
+            _ => Err(format!("`{folder}` is not an absolute path of a directory on {}, such as /srv/old", self.on)),
         }
     }
 
@@ -77,8 +77,8 @@ impl OldDataMovable {
             None => {
                 return Err(format!("{place} does not exist: make it, for root alone (mkdir -m 700)"));
             }
-            Some("link") => return Err(format!("{place} is a symbolic link: name the folder that it leads to")),
-            Some(_) => return Err(format!("{place} is not a folder")),
+            Some("link") => return Err(format!("{place} is a symbolic link: specify its target directory")),
+            Some(_) => return Err(format!("{place} is not a directory")),
         }
         let (data, log) = places(site, &self.found, &self.on);
         match data.into_iter().chain(log).find(|own| is_within(folder, own)) {
@@ -99,7 +99,7 @@ impl Condition for OldDataMovable {
     }
 
     fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let another = "name an existing folder of a host that answers: --old-data-to HOST:PATH";
+        let another = "specify an existing directory on a reachable host: --old-data-to HOST:PATH";
         if site.dead.contains(&self.on) {
             return refuse(format!("{} is declared dead", self.on), another);
         }
@@ -123,7 +123,7 @@ impl Condition for OldDataMovable {
         if refused.is_empty() {
             Ok(held.join(", "))
         } else {
-            refuse(refused.join("; "), "make room there in another way, and go without --old-data-to")
+            refuse(refused.join("; "), "free up disk space manually, and omit --old-data-to")
         }
     }
 }
@@ -191,7 +191,7 @@ mod tests {
             let without = &Site { dead: &dead, ..*site };
             for (site, condition, answers, words) in [
                 (site, &condition, &[stat("")][..], "etcd-4:/srv/old does not exist"),
-                (site, &condition, &[stat("file")][..], "is not a folder"),
+                (site, &condition, &[stat("file")][..], "is not a directory"),
                 (site, &condition, &[stat("link")][..], "is a symbolic link"),
                 (site, &condition, &linked, "etcd-1: /var/lib/etcd is a symbolic link"),
                 (without, &condition, &good, "etcd-4 is declared dead"),

@@ -64,7 +64,7 @@ impl EtcdForce {
             return Ok(false);
         }
         if known(observed.cluster_id) != self.cluster {
-            return Err(format!("cluster {} answers, not {}", known(observed.cluster_id), self.cluster));
+            return Err(format!("the cluster ID is {}, expected {}", known(observed.cluster_id), self.cluster));
         }
         let ids: Vec<String> = observation::members(observed).map(|member| member.id.to_string()).collect();
         Ok(ids.as_slice() == [self.member.as_str()])

@@ -108,7 +108,7 @@ pub(super) fn restore_probe(
             SAYS: summary(&restore, service.tools.iter().find_map(|(name, version)| (service.tool_command(name) == restore.tool).then_some(version))),
         })),
         Some(_) if old_proof.kind.is_some() => not_yet(format!(
-            "{} was restored by an older etcdops, whose proof etcd's account could have written: it is put aside, and restored again",
+            "{} was restored by an older etcdops and cannot be verified, so it is moved aside and restored again",
             restore.into
         )),
         Some(_) => conflict(format!("{} already exists, and no restore of this run made it", restore.into)),

@@ -44,7 +44,7 @@ pub(super) fn in_use(service: &ServiceSeen, data_dir: &str, wal_dir: Option<&str
         return Some("etcd is not fenced there".to_owned());
     }
     if let Some(why) = service.why_not_stopped() {
-        return Some(format!("etcd is not proved stopped there: {why}"));
+        return Some(format!("etcd may still be running there: {why}"));
     }
     let same = |used: Option<&str>, given: Option<&str>| {
         used.map(|path| path.trim_end_matches('/')) == given.map(|path| path.trim_end_matches('/'))
@@ -159,7 +159,7 @@ mod tests {
             assert!(matches!(probe(StatSeen::default(), &stopped), Err(Undone::NotYet(_))));
             for (service, words) in [
                 (ServiceSeen { fenced: false, ..stopped.clone() }, "not fenced"),
-                (ServiceSeen { active: "active".to_owned(), ..stopped.clone() }, "not proved stopped"),
+                (ServiceSeen { active: "active".to_owned(), ..stopped.clone() }, "may still be running"),
                 (ServiceSeen { holders: vec!["7 etcd".to_owned()], ..stopped.clone() }, "held by 7 etcd"),
                 (ServiceSeen { data_dir: Some("/srv/etcd".to_owned()), ..stopped.clone() }, "another directory"),
                 (ServiceSeen { wal_dir: Some("/srv/wal".to_owned()), ..stopped.clone() }, "another directory"),

@@ -118,7 +118,7 @@ impl HostCall<'_> {
                 }
                 if old.far {
                     copy.notes.push(format!(
-                        "{} has whole data of this member, on another file system: copy it with its times (cp -a) to {data}.1 and it can be put back",
+                        "{} has intact data of this member, on another file system: copy it with its times (cp -a) to {data}.1 and it can be put back",
                         old.path
                     ));
                 } else {

@@ -84,7 +84,7 @@ async fn hashed_at(folder: &Path, revision: u64) -> Result<Option<Hashed>, Strin
     }
     let body = format!("{{\"revision\":{revision}}}");
     let answer = get((folder, PEER), "/members/hashkv", &body, HASH_BOUND).await;
-    let (status, text) = answer.ok_or("it did not answer")?;
+    let (status, text) = answer.ok_or("no response")?;
     if status == 404 {
         return Ok(None);
     }

@@ -54,7 +54,7 @@ pub(super) async fn restore(kept: &StoredBackup, folder: &Path, tools: &Tools) -
     if ended.code == Some(0) && data.join("member/snap/db").exists() {
         return Ok(());
     }
-    let last = ended.stderr.lines().last().unwrap_or("it said nothing");
+    let last = ended.stderr.lines().last().unwrap_or("no output");
     Err(BootFailure::said(&format!("{program} cannot restore it"), &ended.stderr, last))
 }
 
@@ -139,7 +139,7 @@ impl<'a> BootedEtcd<'a> {
         if log.contains("is lower than determined cluster version") {
             let version = self.tools.version;
             return BootFailure::NotTried(format!(
-                "etcd {version} here is older than the backup's data, as it says itself"
+                "etcd {version} here is older than the backup's data, according to its log"
             ));
         }
         let what = format!("etcd {} ended at its start ({status})", self.tools.version);
@@ -170,6 +170,6 @@ fn log(folder: &Path) -> String {
 /// Why etcd ended: the message of a panic rather than the last line, which is a place in its code.
 fn last_line(log: &str) -> String {
     let panic = log.lines().rfind(|line| line.starts_with("panic:"));
-    let line = panic.or_else(|| log.lines().last()).unwrap_or("it said nothing");
+    let line = panic.or_else(|| log.lines().last()).unwrap_or("no output");
     line.chars().take(300).collect()
 }
