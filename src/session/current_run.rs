@@ -88,10 +88,10 @@ async fn is_left(stored: &Stored, left: &Left<'_>, cluster: &ClusterConfig, tran
     let (Some(_), Ok(action)) = (&left.call.host, registry::action(&left.proof.action)) else {
         return true;
     };
-    let site = stored.plan.site(left.step, left.proof);
-    let looks = Observations::wanted(|seen| action.probe(&site, None, seen));
+    let context = stored.plan.context(left.step, left.proof);
+    let looks = Observations::wanted(|seen| action.probe(&context, None, seen));
     let seen = join_all(looks.iter().map(|look| observe::see(look, cluster, transport, BRIEF))).await;
-    match action.probe(&site, None, &looks.into_iter().zip(seen).collect()) {
+    match action.probe(&context, None, &looks.into_iter().zip(seen).collect()) {
         Ok(_) => !left.proof_is_end,
         Err(Undone::NotYet(_) | Undone::Conflict(_)) => left.proof_is_end,
         Err(Undone::Unknown(_)) => true,

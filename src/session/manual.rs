@@ -30,15 +30,15 @@ pub(crate) fn manual(plan: &Plan, step: &PlannedStep, call: &PlannedCall, units:
     let Ok(action) = registry::action(&call.action) else {
         return Vec::new();
     };
-    let site = plan.site(step, call);
+    let context = plan.context(step, call);
     let unit = call.host.as_ref().and_then(|host| units.get(host));
-    let typed = action.by_hand(&site);
+    let typed = action.by_hand(&context);
     if let Some(line) = leader_move(plan, call) {
         return vec![line];
     }
     if typed.is_empty() && action.risk() > Risk::Look {
         // The command depends on the result of an earlier step or query.
-        return vec![format!("# {}", plan.in_names(&action.describe(&site)))];
+        return vec![format!("# {}", plan.in_names(&action.describe(&context)))];
     }
     let lines = typed.iter();
     lines

@@ -1,6 +1,6 @@
 //! The log level of a running etcd, read from its log.
 
-use super::Site;
+use super::StepContext;
 use crate::base::clock::rfc3339;
 use crate::host::service::ServiceSeen;
 use crate::host::service::log_level::to_set;
@@ -20,8 +20,8 @@ const START_TOLERANCE: i64 = 1;
 const FIRST_LINES_WITHIN: i64 = 10;
 
 /// The newest log lines about a change of the level.
-pub(crate) fn log<'s>(site: &Site<'_>, seen: &'s Observations) -> Answered<'s, LogSeen> {
-    seen.ask(site.host_name(), query())
+pub(crate) fn log<'s>(context: &StepContext<'_>, seen: &'s Observations) -> Answered<'s, LogSeen> {
+    seen.ask(context.host_name(), query())
 }
 
 /// The query for log lines about level changes.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Site;
+use super::StepContext;
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::inventory::address::address;
@@ -29,21 +29,21 @@ pub(crate) fn is_healthy_voter(seen: &MemberSeen) -> bool {
 }
 
 /// A call to the leader, or to any healthy voter if no leader is known.
-pub(crate) fn through_leader(site: &Site<'_>, seen: &Observations, op: EtcdOp) -> Option<Call> {
+pub(crate) fn through_leader(context: &StepContext<'_>, seen: &Observations, op: EtcdOp) -> Option<Call> {
     let observed = seen.cluster().ok()?;
     let leader = observed.leader.and_then(|leader| observed.by_id(leader));
     let healthy = |seen: &&MemberSeen| is_healthy_voter(seen);
     let through = leader.filter(healthy).or_else(|| observed.members.iter().find(healthy))?;
-    Some(site.call(To::Etcd { endpoint: through.endpoint.clone(), op }))
+    Some(context.call(To::Etcd { endpoint: through.endpoint.clone(), op }))
 }
 
 /// The call as shown by `--manual`. It lists all endpoints, because the first may be down.
-pub(crate) fn by_hand(site: &Site<'_>, op: EtcdOp) -> Vec<Call> {
-    let endpoint = match site.cluster.endpoints.as_slice() {
+pub(crate) fn by_hand(context: &StepContext<'_>, op: EtcdOp) -> Vec<Call> {
+    let endpoint = match context.cluster.endpoints.as_slice() {
         [] => "ENDPOINTS".to_owned(),
         some => some.join(","),
     };
-    vec![site.call(To::Etcd { endpoint, op })]
+    vec![context.call(To::Etcd { endpoint, op })]
 }
 
 /// Returns a message and a hint for a member that was added but never started.
@@ -147,13 +147,13 @@ pub(crate) fn ends_after_start(error: &CallError) -> Option<Span> {
 
 /// `name=url` for the peer URLs of these members, in the initial cluster of a new member with the name `own`. etcd compares only the URLs,
 /// but requires unique names: members that share a name, or have none yet, get the names of their hosts.
-pub fn named_urls(site: &Site<'_>, members: &[&Member], own: &str) -> Vec<String> {
+pub fn named_urls(context: &StepContext<'_>, members: &[&Member], own: &str) -> Vec<String> {
     let with_name = |name: &str| members.iter().filter(|member| member.name == name).count();
     let unique_name = |member: &Member| {
         if member.started() && member.name != own && with_name(&member.name) == 1 {
             return member.name.clone();
         }
-        let host = member.peer_urls.iter().find_map(|url| site.cluster.host_of_url(url));
+        let host = member.peer_urls.iter().find_map(|url| context.cluster.host_of_url(url));
         let host = host.filter(|host| host.name != own && with_name(&host.name) == 0);
         host.map_or_else(|| member.id.to_string(), |host| host.name.clone())
     };
@@ -183,19 +183,19 @@ pub(crate) mod tests {
     use crate::cluster::observed::{MemberSeen, Observed, OwnList, Role, Standing};
     use crate::cluster::version::Version;
     use crate::op::{Call, Look, Observation, Observations};
-    use crate::step::{Action, Probe, Site};
+    use crate::step::{Action, Probe, StepContext};
 
     fn host(number: u64) -> Host {
         Host { peer_url: Some(format!("http://etcd-{number}:2380")), ..Host::named(&format!("etcd-{number}")) }
     }
 
-    pub(crate) fn site_of(test: impl FnOnce(&Site<'_>)) {
+    pub(crate) fn with_context(test: impl FnOnce(&StepContext<'_>)) {
         let cluster = ClusterConfig {
             hosts: (1..=4).map(host).collect(),
             ..crate::cluster::inventory::ClusterEntry::empty("c").config
         };
         let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1);
-        test(&Site {
+        test(&StepContext {
             cluster: &cluster,
             host: None,
             run: &run,
@@ -214,25 +214,25 @@ pub(crate) mod tests {
 
     /// Runs an action against canned responses, given in the order of its probe's queries.
     pub(crate) trait WithAnswers: Action {
-        fn asks(&self, site: &Site<'_>) -> Vec<Look> {
-            Observations::wanted(|seen| self.probe(site, None, seen))
+        fn asks(&self, context: &StepContext<'_>) -> Vec<Look> {
+            Observations::wanted(|seen| self.probe(context, None, seen))
         }
 
-        fn probed(&self, site: &Site<'_>, before: Option<&Value>, answers: &[Observation]) -> Probe {
-            self.probe(site, before, &answering(self.asks(site), answers))
+        fn probed(&self, context: &StepContext<'_>, before: Option<&Value>, answers: &[Observation]) -> Probe {
+            self.probe(context, before, &answering(self.asks(context), answers))
         }
 
-        fn called(&self, site: &Site<'_>, answers: &[Observation]) -> Option<Call> {
-            self.call(site, &answering(self.asks(site), answers))
+        fn called(&self, context: &StepContext<'_>, answers: &[Observation]) -> Option<Call> {
+            self.call(context, &answering(self.asks(context), answers))
         }
     }
 
     impl<A: Action> WithAnswers for A {}
 
-    pub(crate) fn site_on(host: &str, test: impl FnOnce(&Site<'_>)) {
+    pub(crate) fn with_host_context(host: &str, test: impl FnOnce(&StepContext<'_>)) {
         let host = Host::named(host);
-        site_of(|site| {
-            test(&Site { host: Some(&host), ..*site });
+        with_context(|context| {
+            test(&StepContext { host: Some(&host), ..*context });
         });
     }
 

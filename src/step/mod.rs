@@ -50,7 +50,7 @@ pub enum Risk {
 
 /// The context of an action or condition, in addition to its parameters.
 #[derive(Clone, Copy, Debug)]
-pub struct Site<'a> {
+pub struct StepContext<'a> {
     pub cluster: &'a ClusterConfig,
     /// `None`: a step on the cluster as a whole.
     pub host: Option<&'a Host>,
@@ -67,7 +67,7 @@ pub struct Site<'a> {
     pub last_attempt: u32,
 }
 
-impl Site<'_> {
+impl StepContext<'_> {
     /// The name of the step's host, or "" for a step on the whole cluster. `runbooks check` refuses such a step if its action needs a host.
     pub fn host_name(&self) -> &str {
         self.host.map_or("", |host| host.name.as_str())
@@ -161,14 +161,14 @@ pub trait Action: Send + Sync {
         Risk::Change
     }
     /// The planned change in one line, shown next to the host's name.
-    fn describe(&self, site: &Site<'_>) -> String;
+    fn describe(&self, context: &StepContext<'_>) -> String;
     /// Describes what a `Risk::Destroy` action will lose, for the confirmation prompt.
-    fn loses(&self, _site: &Site<'_>) -> Option<String> {
+    fn loses(&self, _context: &StepContext<'_>) -> Option<String> {
         None
     }
     /// Why the inventory makes this action a no-op, regardless of host state. The plan omits such a hold and shows the
     /// reason once.
-    fn nothing_to_do(&self, _site: &Site<'_>) -> Option<&'static str> {
+    fn nothing_to_do(&self, _context: &StepContext<'_>) -> Option<&'static str> {
         None
     }
     /// Why this hold is unnecessary given the service's state. It is then neither applied nor reverted on that host.
@@ -181,37 +181,42 @@ pub trait Action: Send + Sync {
     }
     /// For an action that deletes backups: its parameters with the names of these backups, so that the plan shows them and the run deletes
     /// no others.
-    fn name_deletions(&self, _site: &Site<'_>, _upcoming: &Upcoming, _seen: &Observations) -> Option<NamedDeletions> {
+    fn name_deletions(
+        &self,
+        _context: &StepContext<'_>,
+        _upcoming: &Upcoming,
+        _seen: &Observations,
+    ) -> Option<NamedDeletions> {
         None
     }
     /// Simulates the action during planning. An error rejects the plan.
-    fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
+    fn effect(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
         Ok(())
     }
     /// Refuses a change that could lose data while the members' data is in doubt. Every plan checks this, whatever its runbook requires.
-    fn check_majority(&self, _site: &Site<'_>, _model: &Model, _seen: &Observations) -> Result<(), DataRisk> {
+    fn check_majority(&self, _context: &StepContext<'_>, _model: &Model, _seen: &Observations) -> Result<(), DataRisk> {
         Ok(())
     }
     /// Checks whether the goal is already reached. Like `capture_before` and `next_call`, it makes all queries through
     /// `observations`. `before` is the result of `capture_before`, once a call has been started.
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe;
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe;
     /// Data to record before the first call, which the probe needs later to recognize its effect (such as an InvocationID).
-    fn before(&self, _site: &Site<'_>, _seen: &Observations) -> Value {
+    fn before(&self, _context: &StepContext<'_>, _seen: &Observations) -> Value {
         Value::Null
     }
     /// Returns the next call, or `None` to only probe again. The probe runs after each call. A different call may
     /// follow (stop, then fence), but the same call is not repeated.
-    fn call(&self, _site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, _context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
         None
     }
     /// The host has accepted an earlier call and is still completing it. Meanwhile only the probe is repeated: no call is made, and an error
     /// that the earlier call reported does not fail the step.
-    fn is_under_way(&self, _site: &Site<'_>, _seen: &Observations) -> bool {
+    fn is_under_way(&self, _context: &StepContext<'_>, _seen: &Observations) -> bool {
         false
     }
     /// The calls that `--manual` prints. No observations are available.
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        self.call(site, &Observations::default()).into_iter().collect()
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        self.call(context, &Observations::default()).into_iter().collect()
     }
     /// The action that reverts this one at the end of a hold.
     fn release(&self) -> Option<(ReleaseWhen, Named)> {
@@ -222,7 +227,7 @@ pub trait Action: Send + Sync {
         None
     }
     /// Whether a query can verify the effect, in which case a reply alone does not count as success.
-    fn is_checked(&self, _site: &Site<'_>) -> bool {
+    fn is_checked(&self, _context: &StepContext<'_>) -> bool {
         false
     }
     /// The call may be repeated without harm if its outcome is unknown.
@@ -256,7 +261,7 @@ pub trait Action: Send + Sync {
     }
     /// Describes what a failed call left behind and the command that removes it. The observations are from the probe
     /// after the call.
-    fn left_behind(&self, _site: &Site<'_>, _error: &CallError, _seen: &Observations) -> Option<String> {
+    fn left_behind(&self, _context: &StepContext<'_>, _error: &CallError, _seen: &Observations) -> Option<String> {
         None
     }
     /// A command to suggest if the probe cannot determine the state. `None` selects the default hint.

@@ -8,11 +8,11 @@ use crate::host::service::ServiceSeen;
 use crate::op::host::{DetachedState, HostOp};
 use crate::op::{self, Answered, Call, Observations, Tag, To};
 
-use super::{Site, Undone};
+use super::{StepContext, Undone};
 
 /// Returns the service on the step's host, or a conflict if its unit is missing.
-pub(crate) fn unit<'s>(site: &Site<'_>, seen: &'s Observations) -> Result<&'s ServiceSeen, Undone> {
-    let service = seen.service(site.host_name())?;
+pub(crate) fn unit<'s>(context: &StepContext<'_>, seen: &'s Observations) -> Result<&'s ServiceSeen, Undone> {
+    let service = seen.service(context.host_name())?;
     service.lacks_unit().map_or(Ok(service), |why| Err(Undone::Conflict(why)))
 }
 
@@ -22,15 +22,15 @@ pub fn members(observed: &Observed) -> impl Iterator<Item = &Member> {
 }
 
 /// The state of the last call on the step's host. `None`: no call was started.
-pub fn last_call<'s>(site: &Site<'_>, seen: &'s Observations) -> Option<Answered<'s, DetachedState>> {
-    let host = site.host.filter(|_| site.attempts > 0)?;
-    let tag = Tag::of(site.run, site.step, Some(&host.name), site.last_attempt);
+pub fn last_call<'s>(context: &StepContext<'_>, seen: &'s Observations) -> Option<Answered<'s, DetachedState>> {
+    let host = context.host.filter(|_| context.attempts > 0)?;
+    let tag = Tag::of(context.run, context.step, Some(&host.name), context.last_attempt);
     Some(seen.ask(&host.name, op::Detached { tag }))
 }
 
 /// Whether the last call on the step's host has ended successfully.
-pub fn last_call_succeeded(site: &Site<'_>, seen: &Observations) -> bool {
-    matches!(last_call(site, seen), Some(Ok(DetachedState::Ended(ran))) if ran.code == 0)
+pub fn last_call_succeeded(context: &StepContext<'_>, seen: &Observations) -> bool {
+    matches!(last_call(context, seen), Some(Ok(DetachedState::Ended(ran))) if ran.code == 0)
 }
 
 /// Finds a member by hex ID, host or name. A host match takes precedence.
@@ -45,13 +45,13 @@ pub fn member_to_change<'a>(observed: &'a Observed, word: &str) -> Result<Option
 }
 
 /// A call on the step's host.
-pub fn on_host(site: &Site<'_>, op: impl Into<HostOp>) -> Call {
-    site.call(To::Host { host: site.host_name().to_owned(), op: op.into(), tag: None })
+pub fn on_host(context: &StepContext<'_>, op: impl Into<HostOp>) -> Call {
+    context.call(To::Host { host: context.host_name().to_owned(), op: op.into(), tag: None })
 }
 
 /// A call on the step's host that may take longer: its timeout is at least `at_least`.
-pub fn slow_on_host(site: &Site<'_>, op: impl Into<HostOp>, at_least: Span) -> Call {
-    Call { timeout: site.timeout.max(at_least), ..on_host(site, op) }
+pub fn slow_on_host(context: &StepContext<'_>, op: impl Into<HostOp>, at_least: Span) -> Call {
+    Call { timeout: context.timeout.max(at_least), ..on_host(context, op) }
 }
 
 /// The member's host, name or endpoint, followed by the cause if it is unhealthy.

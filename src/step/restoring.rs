@@ -1,6 +1,6 @@
 //! What restoring a snapshot needs: the host's tool, the initial cluster, and the file that marks a complete restore.
 
-use super::Site;
+use super::StepContext;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceSeen;
@@ -52,6 +52,6 @@ pub(crate) fn tool_for(version: Option<Version>) -> &'static str {
 }
 
 /// The path of the marker file that records a complete restore to `into`.
-pub(crate) fn proof(site: &Site<'_>, into: &str) -> String {
-    Restore::proof(&site.host.map(Host::state_root).unwrap_or_default(), into)
+pub(crate) fn proof(context: &StepContext<'_>, into: &str) -> String {
+    Restore::proof(&context.host.map(Host::state_root).unwrap_or_default(), into)
 }

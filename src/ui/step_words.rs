@@ -73,8 +73,8 @@ pub(super) fn only_waits(call: &PlannedCall) -> bool {
 
 /// The description of the condition, or its name if it has none yet.
 pub(super) fn wording(plan: &Plan, step: &PlannedStep, call: &PlannedCall, condition: &Named) -> String {
-    let site = plan.site(step, call);
-    let words = registry::condition(condition).map(|condition| condition.text(&site));
+    let context = plan.context(step, call);
+    let words = registry::condition(condition).map(|condition| condition.text(&context));
     harmless(&plan.in_names(&words.unwrap_or_else(|_| late_wording(condition))))
 }
 

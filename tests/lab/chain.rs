@@ -8,27 +8,27 @@ mod steps;
 use std::env;
 use std::time::Instant;
 
-use site::Site;
+use site::StepContext;
 use steps::{STEPS, Step};
 
 use crate::support::soak;
 
 /// Runs the selected steps on a setup, which is a layout followed by its conditions.
 fn run(setup: &str, options: &[&str], is_selected: impl Fn(&Step) -> bool) {
-    let mut current: Option<Site> = None;
+    let mut current: Option<StepContext> = None;
     let (mut row, mut failures) = (Vec::new(), Vec::new());
     for step in STEPS.iter().filter(|step| is_selected(step)) {
-        let mut site = current.take().unwrap_or_else(|| Site::up(setup, options));
-        if step.name != "init" && !site.has_inventory() {
-            site.init_or_use_the_labs_inventory();
+        let mut context = current.take().unwrap_or_else(|| StepContext::up(setup, options));
+        if step.name != "init" && !context.has_inventory() {
+            context.init_or_use_the_labs_inventory();
         }
         let began = Instant::now();
-        let result = (step.run)(&mut site).and_then(|outcome| site.verify().map(|()| outcome));
+        let result = (step.run)(&mut context).and_then(|outcome| context.verify().map(|()| outcome));
         let verdict = result.as_ref().map_or("FAILED", |outcome| outcome.label());
         row.push(format!("{} {verdict} ({} s)", step.name, began.elapsed().as_secs()));
         // The next step gets a new lab if this one may have left the cluster broken.
         if result.is_ok() || !step.changes_cluster {
-            current = Some(site);
+            current = Some(context);
         }
         if let Err(failure) = result {
             println!("FAILED {}: {failure}", step.name);

@@ -43,8 +43,8 @@ fn one_of_two_sites_continues_and_the_other_rejoins_after_the_repair() {
     wait_for_lost_quorum(&lab);
     let output = flat(&ends(&lab, &FULL, 0));
     assert!(output.contains("Only 2 of 4 voters serve afterwards"), "{output}");
-    let site = if output.contains("etcd-3 and etcd-4 are cut off") { near } else { far };
-    assert_eq!(lab.keys_of_voters(&site), keys);
+    let context = if output.contains("etcd-3 and etcd-4 are cut off") { near } else { far };
+    assert_eq!(lab.keys_of_voters(&context), keys);
 
     for host in near {
         lab.heal(host);

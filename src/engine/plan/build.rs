@@ -36,7 +36,7 @@ use crate::etcd_files::Shelf;
 use crate::op::{CallError, Look};
 use crate::procedures::recovery::assess::LossLimit;
 use crate::step::actions::service_inspect::gave_up;
-use crate::step::{Named, Risk, Site};
+use crate::step::{Named, Risk, StepContext};
 
 use super::bind::{Roots, Scope};
 use super::scope::{ExpressionCache, NO_LIBRARY, ValueSources};
@@ -263,8 +263,8 @@ impl<'a> Builder<'a> {
         cache
     }
 
-    fn site<'s>(&'s self, host: Option<&str>, step: &'s str) -> Site<'s> {
-        Site {
+    fn context<'s>(&'s self, host: Option<&str>, step: &'s str) -> StepContext<'s> {
+        StepContext {
             cluster: self.request.cluster,
             host: host.and_then(|name| self.request.cluster.host(name)),
             run: self.request.run,

@@ -226,7 +226,7 @@ fn restored(plan: &Plan, step: &PlannedStep, swap: &PlannedCall) -> Data {
     let mut expected = plan.calls().flat_map(|(_, call)| &call.expect);
     let backup = expected.find(|condition| condition.name == "content" && condition.with["backup"].is_string());
     Data::Recovered {
-        cluster_id: members.and_then(|members| etcd_restore::cluster_id(&plan.site(step, swap), members)),
+        cluster_id: members.and_then(|members| etcd_restore::cluster_id(&plan.context(step, swap), members)),
         revision: backup.and_then(|backup| backup.with["revision"].as_u64()).map(|revision| revision.max(1)),
         keys: backup.and_then(|backup| backup.with["keys"].as_u64()),
     }

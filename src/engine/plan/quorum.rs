@@ -4,7 +4,7 @@ use super::scope::word;
 use crate::base::counted::and_list;
 use crate::cluster::model::Model;
 use crate::engine::runbook::types::Allow;
-use crate::step::{Action, Site};
+use crate::step::{Action, StepContext};
 
 /// The effect on the model.
 #[derive(Debug)]
@@ -29,13 +29,13 @@ pub enum Impossible {
 /// Why the step must not be planned.
 pub fn simulate(
     model: &Model,
-    calls: &[(&dyn Action, Site<'_>)],
+    calls: &[(&dyn Action, StepContext<'_>)],
     at_once: Option<u32>,
     allow: &[Allow],
 ) -> Result<Simulated, Impossible> {
     let mut after = model.clone();
-    for (action, site) in calls {
-        action.effect(site, &mut after).map_err(Impossible::Effect)?;
+    for (action, context) in calls {
+        action.effect(context, &mut after).map_err(Impossible::Effect)?;
     }
     let during = worst_moment(model, &after, calls, at_once);
     if !model.has_quorum() || after.is_served_elsewhere() || after.has_quorum() && during.has_quorum() {
@@ -57,13 +57,18 @@ pub fn simulate(
 }
 
 /// The model while the calls run. The members of all calls that run in parallel are down together.
-fn worst_moment(before: &Model, after: &Model, calls: &[(&dyn Action, Site<'_>)], at_once: Option<u32>) -> Model {
+fn worst_moment(
+    before: &Model,
+    after: &Model,
+    calls: &[(&dyn Action, StepContext<'_>)],
+    at_once: Option<u32>,
+) -> Model {
     let mut moment = if after.healthy_voters() < before.healthy_voters() { after.clone() } else { before.clone() };
     // The order of the hosts is unspecified, so assume that healthy voters go down first.
     let votes = |host: &&str| before.on_host(host).is_some_and(|member| member.up && !member.learner);
     let going = calls.iter().filter(|(action, _)| action.takes_member_down());
     let limit = at_once.map_or(usize::MAX, |limit| limit as usize);
-    for host in going.map(|(_, site)| site.host_name()).filter(votes).take(limit) {
+    for host in going.map(|(_, context)| context.host_name()).filter(votes).take(limit) {
         if let Some(member) = moment.on_host_mut(host) {
             member.up = false;
         }
@@ -79,7 +84,7 @@ mod tests {
     use crate::cluster::observed::Standing;
     use crate::engine::registry::action;
     use crate::step::Named;
-    use crate::step::membership::tests::{member, observed, site_on};
+    use crate::step::membership::tests::{member, observed, with_host_context};
 
     #[test]
     fn a_restart_of_one_host_at_a_time_is_judged_by_the_worst_of_them() {
@@ -90,8 +95,8 @@ mod tests {
             members[3].standing = if is_down { Standing::Unreachable } else { Standing::Healthy };
             let model = observed(members.clone()).model();
             let mut found = None;
-            site_on("etcd-1", |learner| {
-                site_on("etcd-2", |voter| {
+            with_host_context("etcd-1", |learner| {
+                with_host_context("etcd-2", |voter| {
                     let calls = [(restart.as_ref(), *learner), (restart.as_ref(), *voter)];
                     found = Some(simulate(&model, &calls, Some(1), &[]).err());
                 });

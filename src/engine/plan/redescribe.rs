@@ -24,19 +24,19 @@ impl Plan {
             let mut actions = Vec::new();
             for (call, new_call) in step.calls.iter().zip(&mut new.calls) {
                 let action = registry::action(&call.action).map_err(|why| format!("{}: {why}", step.path))?;
-                let site = self.site(step, call);
-                let is_idle = action.nothing_to_do(&site).is_some();
+                let context = self.context(step, call);
+                let is_idle = action.nothing_to_do(&context).is_some();
                 new.risk = new.risk.max(if is_idle { Risk::Look } else { action.risk() });
-                new_call.describe = self.in_names(&action.describe(&site));
-                new_call.loses = action.loses(&site).map(|loses| self.in_names(&loses));
+                new_call.describe = self.in_names(&action.describe(&context));
+                new_call.loses = action.loses(&context).map(|loses| self.in_names(&loses));
                 new_call.takes_member_down = action.takes_member_down();
-                actions.push((action, site));
+                actions.push((action, context));
             }
             new.title = None;
             if new.risk == Risk::Look {
                 continue;
             }
-            let calls: Vec<_> = actions.iter().map(|(action, site)| (action.as_ref(), *site)).collect();
+            let calls: Vec<_> = actions.iter().map(|(action, context)| (action.as_ref(), *context)).collect();
             // The loss of the quorum is always allowed here, so that the operator is asked about it.
             let simulated = match quorum::simulate(&model, &calls, step.at_once, &[Allow::QuorumLoss]) {
                 Ok(simulated) => simulated,

@@ -16,7 +16,7 @@ use crate::cluster::model::Model;
 use crate::engine::registry;
 use crate::engine::runbook::types::Allow;
 use crate::procedures::recovery::assess::LossLimit;
-use crate::step::{Named, ReleaseWhen, Risk, Site};
+use crate::step::{Named, ReleaseWhen, Risk, StepContext};
 
 /// The format version of plans in files and journals. Version 2 omits the inventory's commands, and refers to secrets
 /// by their source.
@@ -200,8 +200,8 @@ impl Plan {
     }
 
     /// The context of a call that has not been made yet.
-    pub fn site<'p>(&'p self, step: &'p PlannedStep, call: &PlannedCall) -> Site<'p> {
-        Site {
+    pub fn context<'p>(&'p self, step: &'p PlannedStep, call: &PlannedCall) -> StepContext<'p> {
+        StepContext {
             cluster: &self.cluster,
             host: call.host.as_deref().and_then(|name| self.cluster.host(name)),
             run: &self.run,

@@ -22,7 +22,7 @@ use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::op::host::Tag;
 use crate::op::{Call, CallError, FIND_OUT, Look, Observations, To};
-use crate::step::{Action, Named, Probe, Site, Undone, deferred};
+use crate::step::{Action, Named, Probe, StepContext, Undone, deferred};
 
 use self::doubt::is_change_on_host;
 use self::guards::{EarlyGuards, not_begun};
@@ -135,9 +135,9 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         }
     }
 
-    fn site(&self) -> Site<'d> {
+    fn context(&self) -> StepContext<'d> {
         let (attempts, last_attempt) = self.with_so_far(|so_far| (so_far.attempts, so_far.last_attempt()));
-        Site { attempts, last_attempt, ..self.driver.plan.site(self.step, self.call) }
+        StepContext { attempts, last_attempt, ..self.driver.plan.context(self.step, self.call) }
     }
 
     fn so_far(&self) -> CallState {
@@ -154,10 +154,11 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
     /// Runs the probe. If the action is not done, also requests the queries for the next call, so that both use the
     /// same observations.
     fn ask(&self, before: Option<&Value>, seen: &Observations) -> Probe {
-        let site = self.site();
-        let probe = self.action.probe(&site, before, seen);
+        let context = self.context();
+        let probe = self.action.probe(&context, before, seen);
         if probe.is_err() {
-            let _asked = (self.action.call(&site, seen), self.action.before(&site, seen), self.service_to_start(seen));
+            let _asked =
+                (self.action.call(&context, seen), self.action.before(&context, seen), self.service_to_start(seen));
         }
         probe
     }
@@ -223,7 +224,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         seen: &Observations,
         early_guards: Option<EarlyGuards<'d>>,
     ) -> Result<Turn, Halt> {
-        if self.action.is_under_way(&self.site(), seen) {
+        if self.action.is_under_way(&self.context(), seen) {
             return Ok(self.wait_for_effect(&saw));
         }
         if let Some(error) = self.failure.take() {
@@ -238,7 +239,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
             self.waiting(&format!("{saw}; an earlier attempt may still take effect"));
             return Ok(Turn::Again);
         }
-        let next = self.action.call(&self.site(), seen);
+        let next = self.action.call(&self.context(), seen);
         match next.filter(|next| self.last_call.as_ref() != Some(next)) {
             Some(call) if self.unanswered && is_change_on_host(&call) => {
                 let why = format!("{saw}; an earlier attempt may still be running on {}", self.place());
@@ -279,7 +280,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
             return Ok(Turn::End(not_begun(refusal)));
         }
         let attempt = so_far.last_attempt() + 1;
-        let before = so_far.before.clone().unwrap_or_else(|| self.action.before(&self.site(), seen));
+        let before = so_far.before.clone().unwrap_or_else(|| self.action.before(&self.context(), seen));
         let (step, host) = (self.step.path.clone(), self.call.host.clone());
         self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before })?;
         if let Some(end) = self.record_on_hosts().await? {
@@ -300,7 +301,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         if is_new {
             self.deadline = self.new_deadline();
         }
-        let is_checked = self.action.is_checked(&self.site());
+        let is_checked = self.action.is_checked(&self.context());
         match check_exit_status(reply, &tagged, &self.call.describe, &self.place()) {
             Ok(reply) => {
                 if let Some(output) = self.action.output_from_reply(&reply).filter(|_| !is_checked) {

@@ -203,8 +203,8 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
             "failed" | "inactive" => STOPPED_AFTER,
             _ => return None,
         };
-        let site = self.driver.plan.site(self.step, self.step.calls.first()?);
-        let obstacle = Watch { site: &site, seen, watched: seen }.exited(host, unit);
+        let context = self.driver.plan.context(self.step, self.step.calls.first()?);
+        let obstacle = Watch { context: &context, seen, watched: seen }.exited(host, unit);
         Some(Failure { host: host.to_owned(), is_host_dead: false, grace, why: obstacle.text, hint: obstacle.hint })
     }
 

@@ -2,7 +2,7 @@
 
 use super::steps::{backup_copy, backup_fetch, backup_salvage, backup_take};
 use crate::base::files::safe_name;
-use crate::step::{Named, Site};
+use crate::step::{Named, StepContext};
 
 /// Leaves space for the run ID and for suffixes such as `-db` in a file name.
 const MAX_PURPOSE: usize = 100;
@@ -10,8 +10,8 @@ const MAX_PURPOSE: usize = 100;
 /// The name of the backup that a step creates. A resumed run computes the same name.
 ///
 /// Plans of 0.2.0 and older have no purpose. Their backups are named after the step.
-pub(super) fn name(site: &Site<'_>, purpose: Option<&str>) -> String {
-    format!("{}-{}", site.run, safe_name(purpose.unwrap_or(site.step)))
+pub(super) fn name(context: &StepContext<'_>, purpose: Option<&str>) -> String {
+    format!("{}-{}", context.run, safe_name(purpose.unwrap_or(context.step)))
 }
 
 /// The purpose of a backup if the runbook gives none. `None`: the action creates no backup.
@@ -56,7 +56,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::step::membership::tests::site_on;
+    use crate::step::membership::tests::with_host_context;
 
     #[test]
     fn a_purpose_is_sanitized_and_unique() {
@@ -78,10 +78,10 @@ mod tests {
 
     #[test]
     fn a_plan_without_a_purpose_keeps_the_name_of_its_step() {
-        site_on("etcd-1", |site| {
-            let site = Site { step: "out/backup/take", ..*site };
-            assert_eq!(name(&site, None), format!("{}-out_backup_take", site.run));
-            assert_eq!(name(&site, Some("cold-etcd-1")), format!("{}-cold-etcd-1", site.run));
+        with_host_context("etcd-1", |context| {
+            let context = StepContext { step: "out/backup/take", ..*context };
+            assert_eq!(name(&context, None), format!("{}-out_backup_take", context.run));
+            assert_eq!(name(&context, Some("cold-etcd-1")), format!("{}-cold-etcd-1", context.run));
         });
     }
 }

@@ -9,7 +9,7 @@ use crate::host::service::ServiceSeen;
 use crate::host::settings::writer::{self, Edit, WantedSettings};
 use crate::host::settings::{ConfigSeen, catalog, quota};
 use crate::op::{self, CallError, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 
 pub(super) const RETENTION: &str = "auto-compaction-retention";
 pub(super) const MODE: &str = "auto-compaction-mode";
@@ -27,14 +27,14 @@ pub(super) struct MemberChange<'a> {
 
 impl<'a> MemberChange<'a> {
     pub(super) fn of(
-        site: &Site<'a>,
+        context: &StepContext<'a>,
         host: &'a str,
         change: &'a Change,
         seen: &'a Observations,
     ) -> Result<Self, &'a CallError> {
         let (service, config) = (seen.service(host), seen.ask(host, op::ReadConfig));
         let status = seen.cluster().ok().and_then(|observed| observed.on_host(host));
-        let unit = site.cluster.host(host).map_or("etcd", |host| host.service.unit.as_str());
+        let unit = context.cluster.host(host).map_or("etcd", |host| host.service.unit.as_str());
         Ok(Self { host, unit, change, service: service?, config: config?, status })
     }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::cluster::host::Clients;
 use crate::op::{Call, Observations, Reply, To};
-use crate::step::{Action, ActionKind, Named, Probe, ReleaseWhen, Site, not_yet};
+use crate::step::{Action, ActionKind, Named, Probe, ReleaseWhen, StepContext, not_yet};
 
 /// The note of a plan for a cluster without `clients` commands.
 pub const NOT_CONFIGURED: &str =
@@ -41,20 +41,20 @@ impl ClientsGoal {
         }
     }
 
-    fn describe(self, site: &Site<'_>) -> String {
+    fn describe(self, context: &StepContext<'_>) -> String {
         let verb = match self {
             Self::Stopped => "stop",
             Self::Started => "start",
         };
-        match &site.cluster.clients {
+        match &context.cluster.clients {
             // The command is not shown, because it may contain a password.
             Some(_) => format!("{verb} the clients with the inventory's `clients.{verb}` command"),
             None => format!("{verb} the clients (skipped: no `clients` commands in the inventory)"),
         }
     }
 
-    fn probe(self, site: &Site<'_>, seen: &Observations) -> Probe {
-        let Some(clients) = &site.cluster.clients else {
+    fn probe(self, context: &StepContext<'_>, seen: &Observations) -> Probe {
+        let Some(clients) = &context.cluster.clients else {
             return Ok(json!({}));
         };
         let Some(check) = &clients.check else {
@@ -68,35 +68,35 @@ impl ClientsGoal {
         }
     }
 
-    fn call(self, site: &Site<'_>) -> Option<Call> {
-        let clients = site.cluster.clients.as_ref()?;
+    fn call(self, context: &StepContext<'_>) -> Option<Call> {
+        let clients = context.cluster.clients.as_ref()?;
         let to = To::Bastion { command: self.command(clients).to_owned(), change: true };
-        Some(Call { to, timeout: site.timeout.max(Span::seconds(300)) })
+        Some(Call { to, timeout: context.timeout.max(Span::seconds(300)) })
     }
 }
 
 macro_rules! clients {
     ($kind:ty, $wanted:expr, $release:expr) => {
         impl Action for $kind {
-            fn describe(&self, site: &Site<'_>) -> String {
-                $wanted.describe(site)
+            fn describe(&self, context: &StepContext<'_>) -> String {
+                $wanted.describe(context)
             }
 
-            fn nothing_to_do(&self, site: &Site<'_>) -> Option<&'static str> {
-                let none = site.cluster.clients.is_none();
+            fn nothing_to_do(&self, context: &StepContext<'_>) -> Option<&'static str> {
+                let none = context.cluster.clients.is_none();
                 none.then_some(NOT_CONFIGURED)
             }
 
-            fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-                $wanted.probe(site, seen)
+            fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+                $wanted.probe(context, seen)
             }
 
-            fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
-                $wanted.call(site)
+            fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+                $wanted.call(context)
             }
 
-            fn is_checked(&self, site: &Site<'_>) -> bool {
-                site.cluster.clients.as_ref().is_some_and(|clients| clients.check.is_some())
+            fn is_checked(&self, context: &StepContext<'_>) -> bool {
+                context.cluster.clients.as_ref().is_some_and(|clients| clients.check.is_some())
             }
 
             /// Without a `check` command, the reply is the only evidence of success.

@@ -10,7 +10,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::FreezeCommands;
 use crate::op::host::Command;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, Site, not_yet, observation, unknown};
+use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, StepContext, not_yet, observation, unknown};
 
 /// The note of a plan for hosts without `freeze` commands.
 pub const NOT_CONFIGURED: &str =
@@ -40,12 +40,12 @@ pub const CONFIG_THAW: ActionKind =
 /// The maximum time in seconds to wait for the end of an agent's run.
 const AGENT_RUN: u64 = 15 * 60;
 
-fn commands<'a>(site: &Site<'a>) -> Option<&'a FreezeCommands> {
-    site.host.and_then(|host| host.freeze.as_ref())
+fn commands<'a>(context: &StepContext<'a>) -> Option<&'a FreezeCommands> {
+    context.host.and_then(|host| host.freeze.as_ref())
 }
 
-fn described(site: &Site<'_>, verb: &str, more: &str) -> String {
-    if commands(site).is_none() {
+fn described(context: &StepContext<'_>, verb: &str, more: &str) -> String {
+    if commands(context).is_none() {
         return format!("{verb} configuration management (skipped: no `freeze` commands in the inventory)");
     }
     format!("{verb} configuration management{more}")
@@ -64,26 +64,26 @@ struct FreezeState {
 }
 
 /// If `waits` is set, also checks whether the agent is running.
-fn read(site: &Site<'_>, seen: &Observations, waits: bool) -> FreezeState {
-    let (host, freeze) = (site.host_name(), commands(site));
+fn read(context: &StepContext<'_>, seen: &Observations, waits: bool) -> FreezeState {
+    let (host, freeze) = (context.host_name(), commands(context));
     let frozen = freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| seen.ask(host, op::FreezeCheck));
     let busy = freeze.filter(|_| waits).and_then(FreezeCommands::busy_command);
     let busy = busy.map(|busy| seen.ask(host, op::RunLook { command: Command::Script(busy), become_root: true }));
-    let last = freeze.and_then(|_| observation::last_call(site, seen));
+    let last = freeze.and_then(|_| observation::last_call(context, seen));
     let error = last.and_then(Result::err).or(busy.and_then(Result::err)).or(frozen.and_then(Result::err));
     FreezeState {
         frozen: frozen.and_then(Result::ok).copied(),
-        succeeded: last.is_some() && observation::last_call_succeeded(site, seen),
+        succeeded: last.is_some() && observation::last_call_succeeded(context, seen),
         busy: matches!(busy, Some(Ok(ran)) if ran.code == 0),
         error: error.map(ToString::to_string),
     }
 }
 
-fn probe(site: &Site<'_>, seen: &Observations, wanted: bool) -> Probe {
-    if commands(site).is_none() {
+fn probe(context: &StepContext<'_>, seen: &Observations, wanted: bool) -> Probe {
+    if commands(context).is_none() {
         return Ok(json!({ "frozen": false }));
     }
-    let found = read(site, seen, wanted);
+    let found = read(context, seen, wanted);
     let at_end = match (found.frozen, found.error) {
         (Some(frozen), _) if frozen == wanted => Some(frozen),
         // Another tool has frozen the host before this run: the freeze stays.
@@ -101,30 +101,30 @@ fn probe(site: &Site<'_>, seen: &Observations, wanted: bool) -> Probe {
 }
 
 impl Action for ConfigFreeze {
-    fn describe(&self, site: &Site<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         let limit = self.at_most.map(|span| format!(", for at most {span}")).unwrap_or_default();
-        let waits = commands(site).is_some_and(|freeze| freeze.busy_command().is_some());
+        let waits = commands(context).is_some_and(|freeze| freeze.busy_command().is_some());
         let waits = if waits { ", and wait for its current run to finish" } else { "" };
-        described(site, "freeze", &format!("{limit}{waits}"))
+        described(context, "freeze", &format!("{limit}{waits}"))
     }
 
-    fn nothing_to_do(&self, site: &Site<'_>) -> Option<&'static str> {
-        commands(site).is_none().then_some(NOT_CONFIGURED)
+    fn nothing_to_do(&self, context: &StepContext<'_>) -> Option<&'static str> {
+        commands(context).is_none().then_some(NOT_CONFIGURED)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        probe(site, seen, true)
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        probe(context, seen, true)
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         // If the host is frozen already, the step only waits for the end of the agent's run.
-        let now = read(site, seen, true);
+        let now = read(context, seen, true);
         let frozen = now.frozen.unwrap_or(now.succeeded);
-        (!frozen).then(|| observation::on_host(site, op::Freeze { at_most: self.at_most }))
+        (!frozen).then(|| observation::on_host(context, op::Freeze { at_most: self.at_most }))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        vec![observation::on_host(site, op::Freeze { at_most: self.at_most })]
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        vec![observation::on_host(context, op::Freeze { at_most: self.at_most })]
     }
 
     fn release(&self) -> Option<(ReleaseWhen, Named)> {
@@ -142,20 +142,20 @@ impl Action for ConfigFreeze {
 }
 
 impl Action for ConfigThaw {
-    fn nothing_to_do(&self, site: &Site<'_>) -> Option<&'static str> {
-        ConfigFreeze { at_most: None }.nothing_to_do(site)
+    fn nothing_to_do(&self, context: &StepContext<'_>) -> Option<&'static str> {
+        ConfigFreeze { at_most: None }.nothing_to_do(context)
     }
 
-    fn describe(&self, site: &Site<'_>) -> String {
-        described(site, "thaw", ", unless it was frozen before")
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        described(context, "thaw", ", unless it was frozen before")
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        probe(site, seen, false)
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        probe(context, seen, false)
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
-        Some(observation::on_host(site, op::Thaw))
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+        Some(observation::on_host(context, op::Thaw))
     }
 
     fn repeatable(&self) -> bool {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::op::Observations;
 use crate::step::kind::build;
-use crate::step::{Action, ActionKind, Named, Probe, Risk, Site};
+use crate::step::{Action, ActionKind, Named, Probe, Risk, StepContext};
 
 /// Adds a warning to the plan, before the confirmation prompt.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -136,11 +136,11 @@ macro_rules! declares {
                 Risk::Look
             }
 
-            fn describe(&self, _site: &Site<'_>) -> String {
+            fn describe(&self, _context: &StepContext<'_>) -> String {
                 "add text to the plan".to_owned()
             }
 
-            fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, _seen: &Observations) -> Probe {
+            fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, _seen: &Observations) -> Probe {
                 Ok(json!({}))
             }
         }

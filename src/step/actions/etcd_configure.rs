@@ -16,7 +16,7 @@ use crate::host::settings::next_start::SharedPort;
 use crate::host::settings::writer::{self, Edit, Refused};
 use crate::op::host::{Command, FileState};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, StepContext, conflict, not_yet, observation};
 
 pub(super) use wanted::only_loopback;
 
@@ -64,30 +64,30 @@ pub enum ClusterState {
 
 impl EtcdConfigure {
     /// A summary of the planned edits. If they are impossible, the error has the lines to change by hand.
-    pub fn outlook(&self, site: &Site<'_>, seen: &ConfigSeen) -> Result<String, String> {
-        self.edits(site, seen).map(|edits| summary(&edits))
+    pub fn outlook(&self, context: &StepContext<'_>, seen: &ConfigSeen) -> Result<String, String> {
+        self.edits(context, seen).map(|edits| summary(&edits))
     }
 
-    fn edits(&self, site: &Site<'_>, seen: &ConfigSeen) -> Result<Vec<Edit>, String> {
-        let wanted = wanted::of(self, site, seen)?;
+    fn edits(&self, context: &StepContext<'_>, seen: &ConfigSeen) -> Result<Vec<Edit>, String> {
+        let wanted = wanted::of(self, context, seen)?;
         let next = |key: &str| wanted.set.get(key).map(String::as_str).or_else(|| seen.value(key));
         if wanted.set.keys().any(|key| key.starts_with("listen-"))
             && let Some(shared) = SharedPort::find(next)
         {
             return Err(format!("{shared}: etcd would not start; nothing was written"));
         }
-        let unit = site.host.map_or("etcd", |host| host.service.unit.as_str());
+        let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
         writer::edits(unit, seen, &wanted).map_err(|mut refused| {
             // The writer's lines depend on the present settings, both in their values and in their form.
             if seen.not_understood().is_some() && self.for_version.is_none() {
-                refused.lines = self.asked(site).iter().map(|(key, value)| format!("{key}={value}")).collect();
+                refused.lines = self.asked(context).iter().map(|(key, value)| format!("{key}={value}")).collect();
                 refused.lines.push("(each as a flag or as a variable, wherever etcd gets its settings)".to_owned());
             }
             if seen.container.is_some() || seen.not_understood().is_some() {
-                let (why, host, lines) = (refused.why, site.host_name(), refused.lines.join("\n"));
+                let (why, host, lines) = (refused.why, context.host_name(), refused.lines.join("\n"));
                 return format!("{why}. Change by hand on {host}:\n{lines}");
             }
-            refusal(site.host_name(), &refused)
+            refusal(context.host_name(), &refused)
         })
     }
 }
@@ -106,7 +106,7 @@ fn refusal(host: &str, refused: &Refused) -> String {
 }
 
 impl Action for EtcdConfigure {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let mut parts = Vec::new();
         if let Some(state) = self.state {
             parts.push(match state {
@@ -128,16 +128,16 @@ impl Action for EtcdConfigure {
         format!("configure etcd: {}", parts.join(", "))
     }
 
-    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         let members = self.initial_cluster.as_ref().and_then(Deferred::known);
         match members.filter(|_| self.state == Some(ClusterState::New)) {
-            Some(members) => etcd_swap::replace_cluster(site, model, members),
+            Some(members) => etcd_swap::replace_cluster(context, model, members),
             None => Ok(()),
         }
     }
 
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let config = seen.ask(site.host_name(), op::ReadConfig)?;
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let config = seen.ask(context.host_name(), op::ReadConfig)?;
         if !config.exists {
             return conflict(NO_UNIT);
         }
@@ -145,7 +145,7 @@ impl Action for EtcdConfigure {
         if config.stale {
             return not_yet("systemd has not reloaded the unit yet");
         }
-        match self.edits(site, config) {
+        match self.edits(context, config) {
             Err(why) => conflict(why),
             Ok(edits) if edits.is_empty() => Ok(before
                 .cloned()
@@ -159,20 +159,20 @@ impl Action for EtcdConfigure {
     }
 
     /// Records the step's output in advance, because the diff cannot be computed after the edits.
-    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
-        let config = seen.ask(site.host_name(), op::ReadConfig).ok();
-        let edits = config.and_then(|config| self.edits(site, config).ok()).unwrap_or_default();
+    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
+        let config = seen.ask(context.host_name(), op::ReadConfig).ok();
+        let edits = config.and_then(|config| self.edits(context, config).ok()).unwrap_or_default();
         let paths: Vec<&str> = edits.iter().map(|edit| edit.path.as_str()).collect();
         let diff: Vec<String> = edits.iter().flat_map(Edit::diff).collect();
         json!({ "files": paths, "diff": diff.join("\n"), SAYS: summary(&edits) })
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let config = seen.ask(site.host_name(), op::ReadConfig).ok()?;
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let config = seen.ask(context.host_name(), op::ReadConfig).ok()?;
         if config.stale {
-            return Some(observation::on_host(site, op::Reload));
+            return Some(observation::on_host(context, op::Reload));
         }
-        let edit = self.edits(site, config).ok()?.into_iter().next()?;
+        let edit = self.edits(context, config).ok()?.into_iter().next()?;
         let later = config.later.as_ref();
         let there = later.map_or_else(
             || config.files.iter().any(|file| file.target == edit.path && file.there),
@@ -185,21 +185,21 @@ impl Action for EtcdConfigure {
             mode: later.map(|_| "600".to_owned()),
             owner: None,
         };
-        Some(observation::on_host(site, op))
+        Some(observation::on_host(context, op))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        let named = site.host.and_then(|host| host.service.env_file.as_deref());
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let named = context.host.and_then(|host| host.service.env_file.as_deref());
         let (place, afterwards) =
-            site.host.map_or_else(|| service::of_kind(ServiceKind::Systemd), service::manager).settings_by_hand();
+            context.host.map_or_else(|| service::of_kind(ServiceKind::Systemd), service::manager).settings_by_hand();
         let place = named.unwrap_or(place);
         let removed = self.unset.iter().map(|name| format!("remove {name}"));
-        let lines = self.lines_by_hand(site).into_iter().chain(removed).map(|line| format!("# in {place}: {line}"));
+        let lines = self.lines_by_hand(context).into_iter().chain(removed).map(|line| format!("# in {place}: {line}"));
         lines
             .chain(afterwards.map(str::to_owned))
             .map(|line| {
                 let op = op::Run { command: Command::Script(line), become_root: true };
-                observation::on_host(site, op)
+                observation::on_host(context, op)
             })
             .collect()
     }
@@ -209,7 +209,7 @@ impl Action for EtcdConfigure {
 mod tests {
     use super::*;
     use crate::host::settings::{Setting, SettingFrom};
-    use crate::step::membership::tests::site_on;
+    use crate::step::membership::tests::with_host_context;
 
     #[test]
     fn settings_with_which_etcd_would_open_a_port_twice_are_not_written() {
@@ -223,7 +223,7 @@ mod tests {
             let settings = [(key.to_owned(), value.to_owned())].into();
             let action = EtcdConfigure { settings, ..EtcdConfigure::default() };
             let mut outlook = None;
-            site_on("etcd-3", |site| outlook = Some(action.outlook(site, &seen)));
+            with_host_context("etcd-3", |context| outlook = Some(action.outlook(context, &seen)));
             outlook.unwrap().unwrap_err()
         };
         for (key, url) in

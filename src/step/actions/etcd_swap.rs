@@ -10,7 +10,7 @@ use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::step::membership::unstarted;
 use crate::step::restoring::{parse_initial_cluster, proof};
-use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, StepContext, Undone, conflict, not_yet, observation};
 
 /// Replaces the data directory with a restored one, which starts a new cluster. The old directory is renamed. For a
 /// mount point, its contents are moved.
@@ -44,16 +44,16 @@ pub(super) struct DirectorySwap<'a> {
 }
 
 impl<'a> DirectorySwap<'a> {
-    pub(super) fn new(site: &Site<'_>, path: &'a str, new: &'a str) -> Self {
-        let old = format!("{}.etcdops-{}.old", path.trim_end_matches('/'), site.run);
+    pub(super) fn new(context: &StepContext<'_>, path: &'a str, new: &'a str) -> Self {
+        let old = format!("{}.etcdops-{}.old", path.trim_end_matches('/'), context.run);
         Self { path, new, old }
     }
 
     /// Whether the new directory is in its place.
-    pub(super) fn is_swapped(&self, site: &Site<'_>, seen: &Observations) -> Result<bool, Undone> {
+    pub(super) fn is_swapped(&self, context: &StepContext<'_>, seen: &Observations) -> Result<bool, Undone> {
         // The swap script stages the contents for a mount point under this name.
         let temporary = format!("{}.in", self.new);
-        let [new, temporary, path] = [self.new, &temporary, self.path].map(|path| seen.stat(site.host_name(), path));
+        let [new, temporary, path] = [self.new, &temporary, self.path].map(|path| seen.stat(context.host_name(), path));
         let (new, temporary, path) = (new?, temporary?, path?);
         if new.kind.is_some() || temporary.kind.is_some() {
             return Ok(false);
@@ -71,12 +71,12 @@ impl<'a> DirectorySwap<'a> {
 
 impl EtcdSwap {
     /// The WAL is swapped first, so the step is done once the data directory is in place.
-    fn places<'a>(&'a self, site: &Site<'_>) -> Vec<DirectorySwap<'a>> {
+    fn places<'a>(&'a self, context: &StepContext<'_>) -> Vec<DirectorySwap<'a>> {
         let wal = self.wal_dir.as_deref().zip(self.new_wal.as_deref());
         // A WAL inside the data directory moves with it.
         let wal = wal.filter(|(path, _)| inside(path, self.data_dir.trim_end_matches('/')).is_none());
         let data = (self.data_dir.as_str(), self.new.as_str());
-        wal.into_iter().chain([data]).map(|(path, new)| DirectorySwap::new(site, path, new)).collect()
+        wal.into_iter().chain([data]).map(|(path, new)| DirectorySwap::new(context, path, new)).collect()
     }
 }
 
@@ -90,14 +90,18 @@ fn relative_to<'a>(path: &str, other: &'a str) -> &'a str {
 }
 
 /// Replaces the members in the model by those of a new cluster on these hosts.
-pub(super) fn replace_cluster(site: &Site<'_>, model: &mut Model, initial_cluster: &str) -> Result<(), String> {
+pub(super) fn replace_cluster(
+    context: &StepContext<'_>,
+    model: &mut Model,
+    initial_cluster: &str,
+) -> Result<(), String> {
     let versions: Vec<_> = model.members.iter().map(|member| (member.host.clone(), member.version)).collect();
     model.cluster_id = None;
     model.members = parse_initial_cluster(initial_cluster)?
         .into_iter()
         .map(|(name, peer_urls)| {
-            let host = peer_urls.iter().find_map(|url| site.cluster.host_of_url(url));
-            let host = host.or_else(|| site.cluster.host(&name)).map(|host| host.name.clone());
+            let host = peer_urls.iter().find_map(|url| context.cluster.host_of_url(url));
+            let host = host.or_else(|| context.cluster.host(&name)).map(|host| host.name.clone());
             let version = versions.iter().find(|(known, _)| *known == host).and_then(|(_, version)| *version);
             ModelMember { name, host, peer_urls, version, ..unstarted(false) }
         })
@@ -106,9 +110,9 @@ pub(super) fn replace_cluster(site: &Site<'_>, model: &mut Model, initial_cluste
 }
 
 impl Action for EtcdSwap {
-    fn describe(&self, site: &Site<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         let words: Vec<String> = self
-            .places(site)
+            .places(context)
             .iter()
             .map(|place| {
                 let (old, new) = (relative_to(place.path, &place.old), relative_to(place.path, place.new));
@@ -118,14 +122,14 @@ impl Action for EtcdSwap {
         format!("{} (of a mount point: its contents)", words.join("; "))
     }
 
-    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
-        replace_cluster(site, model, &self.initial_cluster)
+    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+        replace_cluster(context, model, &self.initial_cluster)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let places = self.places(site);
-        let proof = seen.stat(site.host_name(), &proof(site, &self.new));
-        let swapped: Vec<_> = places.iter().map(|place| place.is_swapped(site, seen)).collect();
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let places = self.places(context);
+        let proof = seen.stat(context.host_name(), &proof(context, &self.new));
+        let swapped: Vec<_> = places.iter().map(|place| place.is_swapped(context, seen)).collect();
         let proof = proof?;
         if let Some(Err(unknown)) = swapped.iter().find(|one| matches!(one, Err(Undone::Unknown(_)))) {
             return Err(unknown.clone());
@@ -133,7 +137,7 @@ impl Action for EtcdSwap {
         let swapped: Result<Vec<bool>, Undone> = swapped.into_iter().collect();
         // Require the marker of a complete restore, unless this step has already finished the swap. Version 1 markers
         // are not accepted.
-        let begun = site.attempts > 0 && swapped.as_ref().is_ok_and(|all| all.iter().all(|done| *done));
+        let begun = context.attempts > 0 && swapped.as_ref().is_ok_and(|all| all.iter().all(|done| *done));
         if proof.kind.is_none() && !begun {
             return conflict(format!("{} is not the result of a complete restore", self.new));
         }
@@ -143,15 +147,15 @@ impl Action for EtcdSwap {
         Ok(json!({ "path": self.data_dir, "old": places.last().map(|place| &place.old) }))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let places = self.places(site);
-        let open = places.iter().find(|place| place.is_swapped(site, seen) == Ok(false));
-        open.map(|place| observation::slow_on_host(site, place.swap(), Span::seconds(120)))
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let places = self.places(context);
+        let open = places.iter().find(|place| place.is_swapped(context, seen) == Ok(false));
+        open.map(|place| observation::slow_on_host(context, place.swap(), Span::seconds(120)))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        let places = self.places(site);
-        places.iter().map(|place| observation::on_host(site, place.swap())).collect()
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let places = self.places(context);
+        places.iter().map(|place| observation::on_host(context, place.swap())).collect()
     }
 
     fn repeatable(&self) -> bool {

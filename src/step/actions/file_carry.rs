@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::op::{self, Call, CallError, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet, observation, unknown};
 
 /// Streams a file from another host through this machine, which keeps no copy. The file is renamed into place after
 /// its digest is verified.
@@ -27,22 +27,22 @@ const OUTPUT: &[Output] =
     &[Output::text("path", "The file's path on this host."), Output::text("sha256", "The SHA-256 digest.")];
 
 impl FileCarry {
-    fn path(&self, site: &Site<'_>) -> Option<String> {
-        site.own_file(self.file.known()?.rsplit('/').next()?)
+    fn path(&self, context: &StepContext<'_>) -> Option<String> {
+        context.own_file(self.file.known()?.rsplit('/').next()?)
     }
 }
 
 impl Action for FileCarry {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let file = self.file.named("file");
         format!("copy {file} from {} through this machine", self.from)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let Some(path) = self.path(site) else {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let Some(path) = self.path(context) else {
             return unknown("the path is not known yet");
         };
-        let there = seen.stat(site.host_name(), &path)?;
+        let there = seen.stat(context.host_name(), &path)?;
         if there.kind.as_deref() == Some("dir") {
             return conflict("the path is a directory");
         }
@@ -52,25 +52,25 @@ impl Action for FileCarry {
         not_yet("not there")
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
         let op = op::Carry {
             from: self.from.clone(),
             file: self.file.known()?.clone(),
-            path: self.path(site)?,
+            path: self.path(context)?,
             sha256: self.sha256.known()?.clone(),
         };
-        Some(observation::slow_on_host(site, op, Span::seconds(600)))
+        Some(observation::slow_on_host(context, op, Span::seconds(600)))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         let file = self.file.to_string();
         let op = op::Carry {
             from: self.from.clone(),
-            path: self.path(site).unwrap_or_else(|| file.clone()),
+            path: self.path(context).unwrap_or_else(|| file.clone()),
             file,
             sha256: self.sha256.to_string(),
         };
-        vec![observation::on_host(site, op)]
+        vec![observation::on_host(context, op)]
     }
 
     fn repeatable(&self) -> bool {

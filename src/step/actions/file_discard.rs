@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet, observation, unknown};
 
 /// Deletes a file that this run put in its own directory on the host. It deletes nothing else.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -18,34 +18,34 @@ pub const KIND: ActionKind =
     ActionKind::on_hosts::<FileDiscard>("file.discard").gives(&[Output::text("path", "The path of the removed file.")]);
 
 impl Action for FileDiscard {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("clean up {}", self.path.named("file"))
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let Some(path) = self.path.known() else {
             return unknown("the path is not known yet");
         };
-        let own = site.own_file("").unwrap_or_default();
+        let own = context.own_file("").unwrap_or_default();
         let name = path.strip_prefix(&own).unwrap_or_default();
         if own.is_empty() || name.is_empty() || name.contains('/') || name == ".." {
             return conflict(format!("{path} is not a file of this run: only those in {own} are ever removed"));
         }
-        match seen.stat(site.host_name(), path)?.kind.as_deref() {
+        match seen.stat(context.host_name(), path)?.kind.as_deref() {
             None => Ok(json!({ "path": path })),
             Some("file") => not_yet("still there"),
             Some(other) => conflict(format!("{path} is not a file but: {other}")),
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
         let path = self.path.known()?.clone();
-        Some(observation::on_host(site, op::Discard { path }))
+        Some(observation::on_host(context, op::Discard { path }))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         let path = self.path.to_string();
-        vec![observation::on_host(site, op::Discard { path })]
+        vec![observation::on_host(context, op::Discard { path })]
     }
 
     fn repeatable(&self) -> bool {
@@ -59,22 +59,22 @@ mod tests {
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, StatSeen};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, site_on};
+    use crate::step::membership::tests::{WithAnswers, with_host_context};
 
     #[test]
     fn nothing_but_files_of_the_run_is_removed() {
-        site_on("etcd-1", |site| {
+        with_host_context("etcd-1", |context| {
             let probe = |path: &str, kind: Option<&str>| {
                 let action = FileDiscard { path: Deferred::Known(path.to_owned()) };
                 let stat = StatSeen { kind: kind.map(str::to_owned), ..StatSeen::default() };
-                action.probed(site, None, &[Observation::Host(HostAnswer::Stat(stat))])
+                action.probed(context, None, &[Observation::Host(HostAnswer::Stat(stat))])
             };
-            let own = site.own_file("x.tar").unwrap();
+            let own = context.own_file("x.tar").unwrap();
             assert!(matches!(probe(&own, Some("file")), Err(Undone::NotYet(_))));
             assert!(probe(&own, None).is_ok());
             assert!(matches!(probe(&own, Some("dir")), Err(Undone::Conflict(_))));
-            let up = site.own_file("../../x").unwrap();
-            let folder = site.own_file("").unwrap();
+            let up = context.own_file("../../x").unwrap();
+            let folder = context.own_file("").unwrap();
             for other in ["/var/lib/etcd/default", "/etc/passwd", &up, &folder] {
                 assert!(matches!(probe(other, Some("file")), Err(Undone::Conflict(_))), "{other}");
             }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet, observation, unknown};
 
 /// Renames a file or directory. It never overwrites.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -20,15 +20,15 @@ pub const KIND: ActionKind =
     ActionKind::on_hosts::<FileMove>("file.move").gives(&[Output::text("path", "The new path.")]);
 
 impl Action for FileMove {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("rename {} to {}", self.from, self.to)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (Some(from), Some(to)) = (self.from.known(), self.to.known()) else {
             return unknown("the paths are not known yet");
         };
-        let [from, to] = [from, to].map(|path| seen.stat(site.host_name(), path));
+        let [from, to] = [from, to].map(|path| seen.stat(context.host_name(), path));
         match (from?.kind.is_some(), to?.kind.is_some()) {
             (false, true) => Ok(json!({ "path": self.to.known() })),
             (true, false) => not_yet("not renamed yet"),
@@ -37,8 +37,8 @@ impl Action for FileMove {
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
         let op = op::Rename { from: self.from.known()?.clone(), to: self.to.known()?.clone() };
-        Some(observation::on_host(site, op))
+        Some(observation::on_host(context, op))
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet, observation, unknown};
 
 /// Renames a path without deleting anything. The contents of a mount point are moved into a subdirectory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -24,10 +24,10 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<FileMoveAside>("file.move_as
     .gives(&[Output::text("path", "The new path; none if there was nothing to move.")]);
 
 impl FileMoveAside {
-    fn to(&self, site: &Site<'_>) -> Option<String> {
+    fn to(&self, context: &StepContext<'_>) -> Option<String> {
         match &self.to {
             Some(to) => to.known().cloned(),
-            None => Some(format!("{}.etcdops-{}.old", self.path.known()?.trim_end_matches('/'), site.run)),
+            None => Some(format!("{}.etcdops-{}.old", self.path.known()?.trim_end_matches('/'), context.run)),
         }
     }
 
@@ -37,33 +37,33 @@ impl FileMoveAside {
     }
 
     /// The destination if `path` is a mount point.
-    fn inside(&self, site: &Site<'_>) -> Option<String> {
-        let to = self.to(site)?;
+    fn inside(&self, context: &StepContext<'_>) -> Option<String> {
+        let to = self.to(context)?;
         let name = to.trim_end_matches('/').rsplit('/').next()?;
         Some(format!("{}/{name}", self.path.known()?.trim_end_matches('/')))
     }
 }
 
 impl Action for FileMoveAside {
-    fn describe(&self, site: &Site<'_>) -> String {
-        let to = self.to(site).map(|to| format!(" to {to}")).unwrap_or_default();
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        let to = self.to(context).map(|to| format!(" to {to}")).unwrap_or_default();
         format!("move {} aside{to}", self.path)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let paths = [self.path.known().cloned(), self.to(site), self.inside(site), self.empty()];
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let paths = [self.path.known().cloned(), self.to(context), self.inside(context), self.empty()];
         let [Some(path), Some(to), Some(inside), Some(empty)] =
-            paths.map(|path| Some(seen.stat(site.host_name(), &path?)))
+            paths.map(|path| Some(seen.stat(context.host_name(), &path?)))
         else {
             return unknown("the paths are not known yet");
         };
-        let has_succeeded = observation::last_call_succeeded(site, seen);
+        let has_succeeded = observation::last_call_succeeded(context, seen);
         let (path, to, inside) = (path?, to?, inside?);
         let done = |new_path: Option<String>| Ok(json!({ "path": new_path }));
         if path.is_mount {
             return match (inside.kind.is_some(), path.empty) {
                 (_, true) => done(None),
-                (true, _) if has_succeeded => done(self.inside(site)),
+                (true, _) if has_succeeded => done(self.inside(context)),
                 (true, _) => not_yet("moved in part, or by another run"),
                 (false, _) => not_yet("a mount point with contents"),
             };
@@ -74,17 +74,17 @@ impl Action for FileMoveAside {
         }
         let emptied = path.kind.as_deref() == Some("dir") && path.empty;
         match (path.kind.is_some() && !(emptied && to.kind.is_some()), to.kind.is_some()) {
-            (false, true) => done(self.to(site)),
+            (false, true) => done(self.to(context)),
             // Nothing was there to be moved.
             (false, false) => done(None),
             (true, false) => not_yet("still there"),
-            (true, true) => conflict(format!("{} already exists", self.to(site).unwrap_or_default())),
+            (true, true) => conflict(format!("{} already exists", self.to(context).unwrap_or_default())),
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
-        let op = op::MoveAside { path: self.path.known()?.trim_end_matches('/').to_owned(), to: self.to(site)? };
-        Some(observation::on_host(site, op))
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+        let op = op::MoveAside { path: self.path.known()?.trim_end_matches('/').to_owned(), to: self.to(context)? };
+        Some(observation::on_host(context, op))
     }
 
     fn repeatable(&self) -> bool {

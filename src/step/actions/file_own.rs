@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::file_write::{same_mode, same_owner};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet, observation, unknown};
 
 /// Sets the owner and mode of a path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -24,16 +24,17 @@ pub const KIND: ActionKind =
     ActionKind::on_hosts::<FileOwn>("file.own").gives(&[Output::text("path", "The path of the file or directory.")]);
 
 impl Action for FileOwn {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let mode = self.mode.as_ref().map(|mode| format!(", mode {mode}")).unwrap_or_default();
         format!("give {} to {}{mode}", self.path, self.owner)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (Some(path), Some(owner)) = (self.path.known(), self.owner.known()) else {
             return unknown("the path is not known yet");
         };
-        let (there, has_succeeded) = (seen.stat(site.host_name(), path), observation::last_call_succeeded(site, seen));
+        let (there, has_succeeded) =
+            (seen.stat(context.host_name(), path), observation::last_call_succeeded(context, seen));
         let there = there?;
         if there.kind.is_none() {
             return conflict(format!("{path} does not exist"));
@@ -47,10 +48,10 @@ impl Action for FileOwn {
         not_yet(format!("it belongs to {} with mode {}", there.owner, there.mode))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
         let op =
             op::Own { path: self.path.known()?.clone(), owner: self.owner.known()?.clone(), mode: self.mode.clone() };
-        Some(observation::on_host(site, op))
+        Some(observation::on_host(context, op))
     }
 
     fn repeatable(&self) -> bool {

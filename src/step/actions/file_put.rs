@@ -9,7 +9,9 @@ use crate::cluster::model::Model;
 use crate::etcd_files::{Manifest, StoredBackup};
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, Undone, conflict, not_yet, observation, unknown};
+use crate::step::{
+    Action, ActionKind, Deferred, Output, Probe, StepContext, Undone, conflict, not_yet, observation, unknown,
+};
 
 /// Uploads a file to the host. The file is renamed into place after its digest is verified.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -39,7 +41,7 @@ const OUTPUT: &[Output] =
     &[Output::text("path", "The file's path on the host."), Output::text("sha256", "The SHA-256 digest.")];
 
 impl FilePut {
-    fn path(&self, site: &Site<'_>) -> Option<String> {
+    fn path(&self, context: &StepContext<'_>) -> Option<String> {
         match &self.path {
             Some(path) => path.known().cloned(),
             None => {
@@ -48,7 +50,7 @@ impl FilePut {
                     (None, Some(tool)) => tool.clone(),
                     (None, None) => self.local.as_deref()?.rsplit('/').next().unwrap_or_default().to_owned(),
                 };
-                site.own_file(&name)
+                context.own_file(&name)
             }
         }
     }
@@ -78,29 +80,31 @@ impl FilePut {
 }
 
 impl Action for FilePut {
-    fn describe(&self, site: &Site<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         let what = match (&self.backup, &self.local) {
             (Some(backup), _) => format!("backup {backup}"),
             (None, local) => local.clone().or_else(|| self.tool.clone()).unwrap_or_default(),
         };
-        let path = self.path(site).map(|path| format!(" to {path}")).unwrap_or_default();
+        let path = self.path(context).map(|path| format!(" to {path}")).unwrap_or_default();
         format!("send {what}{path}")
     }
 
-    fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
+    fn effect(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
         match (&self.backup, &self.tool, &self.local, &self.sha256) {
             (Some(_), None, None, None) | (None, Some(_), None, None) | (None, None, Some(_), Some(_)) => Ok(()),
-            (Some(_), None, None, Some(_)) => Err("file.put of a backup takes its digest from the backup store".to_owned()),
+            (Some(_), None, None, Some(_)) => {
+                Err("file.put of a backup takes its digest from the backup store".to_owned())
+            }
             (None, None, Some(local), None) => Err(format!("file.put needs `sha256`: type `sha256sum {local}`")),
             _ => Err("file.put needs exactly one of `backup`, `tool` and `local`".to_owned()),
         }
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let Some(path) = self.path(site) else {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let Some(path) = self.path(context) else {
             return unknown("the path is not known yet");
         };
-        let (there, source) = (seen.stat(site.host_name(), &path), self.source(seen));
+        let (there, source) = (seen.stat(context.host_name(), &path), self.source(seen));
         let there = there?;
         let (_, sha256) = source.map_err(Undone::Conflict)?;
         if there.kind.as_deref() == Some("dir") {
@@ -117,34 +121,34 @@ impl Action for FilePut {
         Ok(json!({ "path": path, "sha256": there.sha256 }))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let (local, sha256) = self.source(seen).ok()?;
-        let op = self.put(local, self.path(site)?, sha256);
-        Some(observation::slow_on_host(site, op, Span::seconds(600)))
+        let op = self.put(local, self.path(context)?, sha256);
+        Some(observation::slow_on_host(context, op, Span::seconds(600)))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         let local = match &self.backup {
             Some(backup) => format!("LIBRARY/{backup}/snapshot.db"),
             None => self.local.clone().or_else(|| self.tool.clone()).unwrap_or_default(),
         };
-        let path = self.path(site).unwrap_or_default();
+        let path = self.path(context).unwrap_or_default();
         let op = self.put(local, path, self.sha256.clone().unwrap_or_default());
-        vec![observation::on_host(site, op)]
+        vec![observation::on_host(context, op)]
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     #[test]
     fn a_step_sends_exactly_one_file() {
         let is_accepted = |with: Value| {
             let put: FilePut = serde_json::from_value(with).unwrap();
             let mut effect = None;
-            site_of(|site| effect = Some(put.effect(site, &mut Model::default())));
+            with_context(|context| effect = Some(put.effect(context, &mut Model::default())));
             effect.unwrap().is_ok()
         };
         assert!(is_accepted(json!({ "backup": "b-1" })));

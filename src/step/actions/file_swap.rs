@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::etcd_swap::DirectorySwap;
 use crate::base::duration::Span;
 use crate::op::{Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, StepContext, not_yet, observation};
 
 /// Replaces a directory with another one. The old directory is renamed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -22,26 +22,26 @@ pub const KIND: ActionKind =
     ActionKind::on_hosts::<FileSwap>("file.swap").gives(&[Output::text("path", "The path of the replaced directory.")]);
 
 impl FileSwap {
-    fn place(&self, site: &Site<'_>) -> DirectorySwap<'_> {
-        DirectorySwap::new(site, &self.path, &self.new)
+    fn place(&self, context: &StepContext<'_>) -> DirectorySwap<'_> {
+        DirectorySwap::new(context, &self.path, &self.new)
     }
 }
 
 impl Action for FileSwap {
-    fn describe(&self, site: &Site<'_>) -> String {
-        let old = self.place(site).old;
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        let old = self.place(context).old;
         format!("keep {} as {old}, put {} in its place", self.path, self.new)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        if self.place(site).is_swapped(site, seen)? {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        if self.place(context).is_swapped(context, seen)? {
             return Ok(json!({ "path": self.path }));
         }
         not_yet(format!("{} is not in its place yet", self.new))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
-        Some(observation::slow_on_host(site, self.place(site).swap(), Span::seconds(120)))
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+        Some(observation::slow_on_host(context, self.place(context).swap(), Span::seconds(120)))
     }
 
     fn repeatable(&self) -> bool {

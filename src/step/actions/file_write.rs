@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::hash::sha256_hex;
 use crate::op::host::FileState;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet, observation, unknown};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet, observation, unknown};
 
 /// Writes a file. The previous version is kept in the run's directory on the host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -28,15 +28,15 @@ pub const KIND: ActionKind =
     ActionKind::on_hosts::<FileWrite>("file.write").gives(&[Output::text("path", "The file's path.")]);
 
 impl Action for FileWrite {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("write {}", self.path)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (Some(path), Some(content)) = (self.path.known(), self.content.known()) else {
             return unknown("the path or the content is not known yet");
         };
-        let there = seen.stat(site.host_name(), path)?;
+        let there = seen.stat(context.host_name(), path)?;
         match there.kind.as_deref() {
             Some("dir") => return conflict(format!("{path} is a directory")),
             None => return not_yet("not there"),
@@ -54,8 +54,8 @@ impl Action for FileWrite {
         Ok(json!({ "path": path }))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let there = seen.stat(site.host_name(), self.path.known()?).ok()?;
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let there = seen.stat(context.host_name(), self.path.known()?).ok()?;
         let op = op::WriteFile {
             was: match (&there.kind, &there.sha256) {
                 (None, _) => Some(FileState::Nothing),
@@ -66,7 +66,7 @@ impl Action for FileWrite {
             mode: self.mode.clone(),
             owner: self.owner.clone(),
         };
-        Some(observation::on_host(site, op))
+        Some(observation::on_host(context, op))
     }
 }
 

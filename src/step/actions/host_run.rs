@@ -9,7 +9,7 @@ use crate::base::secret::{SecretSource, is_name};
 use crate::cluster::model::Model;
 use crate::op::host::{Command, DetachedState, RunOutput};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict, not_yet, observation, unknown};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, conflict, not_yet, observation, unknown};
 
 /// Runs a command on the host. Declare its risk, whether it is repeatable, and its effect on the member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -110,7 +110,7 @@ impl Action for HostRun {
         self.risk
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let text = match &self.script {
             Some(script) => script.trim().to_owned(),
             None => crate::base::quote::join(&self.argv),
@@ -118,7 +118,7 @@ impl Action for HostRun {
         format!("run: {text}{}", with_secrets(&self.secrets))
     }
 
-    fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
+    fn effect(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
         check_secrets(&self.secrets)?;
         if self.script.is_some() == self.argv.is_empty() {
             return Ok(());
@@ -126,20 +126,21 @@ impl Action for HostRun {
         Err("host.run needs exactly one of `argv` and `script`".to_owned())
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         if self.risk == Risk::Look {
-            let ran = seen.ask(site.host_name(), op::RunLook { command: self.command(), become_root: self.as_root })?;
+            let ran =
+                seen.ask(context.host_name(), op::RunLook { command: self.command(), become_root: self.as_root })?;
             return if ran.code == 0 { Ok(output(ran)) } else { conflict(ran.failure()) };
         }
-        match observation::last_call(site, seen) {
+        match observation::last_call(context, seen) {
             None => not_yet("not run yet"),
             Some(state) => self.ended(state?),
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
         (self.risk > Risk::Look)
-            .then(|| observation::on_host(site, op::Run { command: self.command(), become_root: self.as_root }))
+            .then(|| observation::on_host(context, op::Run { command: self.command(), become_root: self.as_root }))
     }
 
     fn repeatable(&self) -> bool {
@@ -169,7 +170,7 @@ mod tests {
     use super::*;
     use crate::op::{HostAnswer, Observation};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, site_of};
+    use crate::step::membership::tests::{WithAnswers, with_context};
 
     fn parsed(with: Value) -> HostRun {
         serde_json::from_value(with).unwrap()
@@ -179,7 +180,7 @@ mod tests {
     fn a_command_is_a_change_unless_its_author_says_otherwise() {
         assert_eq!(parsed(json!({ "argv": ["true"] })).risk(), Risk::Change);
         let look = parsed(json!({ "script": "cat /proc/uptime", "risk": "look" }));
-        site_of(|site| assert_eq!((look.asks(site).len(), look.called(site, &[])), (1, None)));
+        with_context(|context| assert_eq!((look.asks(context).len(), look.called(context, &[])), (1, None)));
         assert!(serde_json::from_value::<HostRun>(json!({ "argv": ["x"], "sudo": true })).is_err());
     }
 
@@ -188,9 +189,10 @@ mod tests {
         let stderr =
             "tar: /backups/a.tar: Cannot open: No such file or directory\ntar: Error is not recoverable: exiting now\n";
         let ran = RunOutput { code: 2, stdout: "begins\n".to_owned(), stderr: stderr.to_owned() };
-        crate::step::membership::tests::site_of(|site| {
+        crate::step::membership::tests::with_context(|context| {
             let seen = [Observation::Host(HostAnswer::Ran(ran.clone()))];
-            let Err(Undone::Conflict(why)) = parsed(json!({ "argv": ["x"], "risk": "look" })).probed(site, None, &seen)
+            let Err(Undone::Conflict(why)) =
+                parsed(json!({ "argv": ["x"], "risk": "look" })).probed(context, None, &seen)
             else {
                 panic!()
             };

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::op::http::HttpRequest;
 use crate::op::{Call, HttpAnswer, Observations, Reply, To};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Risk, Site, not_yet};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, Risk, StepContext, not_yet};
 
 /// Sends an HTTP request from this machine. The request may be retried, so it must be idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -66,11 +66,11 @@ impl Action for HttpRequestAction {
         if self.changes() { Risk::Change } else { Risk::Look }
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("{} {}", self.method.to_ascii_uppercase(), self.url)
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let Some(request) = self.request().filter(|request| !request.change) else {
             return not_yet("no successful response yet");
         };
@@ -81,9 +81,9 @@ impl Action for HttpRequestAction {
         not_yet(format!("the response has status {}", answer.status))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
         let request = self.request().filter(|request| request.change)?;
-        Some(site.call(To::Http(request)))
+        Some(context.call(To::Http(request)))
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {

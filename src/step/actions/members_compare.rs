@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::op::Observations;
 use crate::step::majority::Majority;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, observation};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, observation};
 
 /// Compares the voters' hashes during a CORRUPT alarm, after hashes have differed, and after a data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -30,11 +30,11 @@ impl Action for MembersCompare {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "compare the members' hashes if their data is in doubt".to_owned()
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = seen.cluster()?;
         let Some(majority) = Majority::of(seen) else {
             return Ok(json!({ "alarm": false, "outsiders": [], "agreement": null, SAYS: "The data is not in doubt" }));

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Named, Probe, Risk, Site};
+use crate::step::{Action, ActionKind, Named, Probe, Risk, StepContext};
 
 /// Waits for the step's `expect` conditions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -108,12 +108,12 @@ macro_rules! only_words {
                 Risk::Look
             }
 
-            fn describe(&self, _site: &Site<'_>) -> String {
+            fn describe(&self, _context: &StepContext<'_>) -> String {
                 let words: fn(&$kind) -> String = $describe;
                 words(self)
             }
 
-            fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, _seen: &Observations) -> Probe {
+            fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, _seen: &Observations) -> Probe {
                 Ok(json!({}))
             }
         }

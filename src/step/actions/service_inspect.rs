@@ -14,7 +14,7 @@ use crate::host::settings::manifest;
 use crate::op::host::LogSeen;
 use crate::op::{Answered, Observations};
 use crate::step::restoring::tool;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, conflict, unknown};
 
 pub(crate) use member::name;
 use member::{as_member, is_configured};
@@ -83,28 +83,28 @@ impl Action for ServiceInspect {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "inspect the service".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (service, log) =
-            (seen.service(site.host_name()), self.log_level.then(|| crate::step::log_level::log(site, seen)));
+            (seen.service(context.host_name()), self.log_level.then(|| crate::step::log_level::log(context, seen)));
         let service = service?;
         if let Some(why) = service.process_unread.as_ref().filter(|_| self.process) {
             return unknown(why.clone());
         }
-        if let Some(host) = site.host.filter(|_| self.required && !service.exists && service.masked.is_none()) {
+        if let Some(host) = context.host.filter(|_| self.required && !service.exists && service.masked.is_none()) {
             let missing = ServiceName::of(&host.service, host.service.kind);
             return conflict(format!("{missing} was not found on {}; run `etcdops config check`", host.name));
         }
         if self.by_unit {
             if let Some(why) = service.why_masked().filter(|_| !service.proved_stopped()) {
-                return conflict(format!("{}: {why}", site.host_name()));
+                return conflict(format!("{}: {why}", context.host_name()));
             }
             // A unit that is stopping still has its process.
             if service.main_pid.is_none() && !service.is_active() && !service.ports_open.is_empty() {
-                return conflict(outside_the_unit(service, site));
+                return conflict(outside_the_unit(service, context));
             }
         }
         let level = level(service, log);
@@ -126,11 +126,11 @@ impl Action for ServiceInspect {
             "wal_dir": service.wal_dir,
             "wal_dir_is_mount": service.wal_dir_is_mount,
             "wal_inside": service.log_inside(),
-            "restore_into": restore_into(service, site),
-            "restore_wal_into": restore_wal_into(service, site),
-            "name": name(service, site),
-            "as_member": as_member(service, site),
-            "configured": is_configured(service, site),
+            "restore_into": restore_into(service, context),
+            "restore_wal_into": restore_wal_into(service, context),
+            "name": name(service, context),
+            "as_member": as_member(service, context),
+            "configured": is_configured(service, context),
             "unit_file": service.unit_file,
             "fenced": service.fenced,
             "overrides": service.overrides.keys().collect::<Vec<_>>(),
@@ -140,31 +140,31 @@ impl Action for ServiceInspect {
             "max_learners": max_learners(service),
             "log_level": level,
             "debug_until_restart": debug_until_restart(service),
-            "can_restore": tool(service, site.host_name()).is_ok(),
-            "can_bump": tool(service, site.host_name()).is_ok_and(|(_, version)| version.restore_can_bump()),
+            "can_restore": tool(service, context.host_name()).is_ok(),
+            "can_bump": tool(service, context.host_name()).is_ok_and(|(_, version)| version.restore_can_bump()),
             "kind": service.kind.name(),
             "ready_within": service.config.manifest().and_then(|file| manifest::ready_within(file.text.as_deref()?)),
-            SAYS: summary(service, site.host_name(), &level),
+            SAYS: summary(service, context.host_name(), &level),
         }))
     }
 }
 
 /// The path for a data directory that this run restores: next to the present one, or inside it if it is a mount point.
-fn restore_into(service: &ServiceSeen, site: &Site<'_>) -> Option<String> {
-    Some(new_place(service.data_dir.as_deref()?, service.data_dir_is_mount, site))
+fn restore_into(service: &ServiceSeen, context: &StepContext<'_>) -> Option<String> {
+    Some(new_place(service.data_dir.as_deref()?, service.data_dir_is_mount, context))
 }
 
 /// The path for a restored WAL directory, or `None` for the default location.
-fn restore_wal_into(service: &ServiceSeen, site: &Site<'_>) -> Option<String> {
+fn restore_wal_into(service: &ServiceSeen, context: &StepContext<'_>) -> Option<String> {
     match service.log_inside() {
-        Some(inside) => Some(format!("{}/{inside}", restore_into(service, site)?)),
-        None => Some(new_place(service.wal_dir.as_deref()?, service.wal_dir_is_mount, site)),
+        Some(inside) => Some(format!("{}/{inside}", restore_into(service, context)?)),
+        None => Some(new_place(service.wal_dir.as_deref()?, service.wal_dir_is_mount, context)),
     }
 }
 
-fn new_place(path: &str, is_mount: bool, site: &Site<'_>) -> String {
+fn new_place(path: &str, is_mount: bool, context: &StepContext<'_>) -> String {
     let inside = if is_mount { "/restored" } else { "" };
-    format!("{path}{inside}.etcdops-{}.new", site.run)
+    format!("{path}{inside}.etcdops-{}.new", context.run)
 }
 
 /// The number of learners that the member accepts at a time: etcd 3.6 knows the setting by two names.
@@ -174,9 +174,9 @@ fn max_learners(service: &ServiceSeen) -> u64 {
 }
 
 /// The message about a process that listens on etcd's ports but does not belong to the unit.
-fn outside_the_unit(service: &ServiceSeen, site: &Site<'_>) -> String {
+fn outside_the_unit(service: &ServiceSeen, context: &StepContext<'_>) -> String {
     let ports: Vec<String> = service.ports_open.iter().map(u16::to_string).collect();
-    let unit = site.host.map_or("etcd", |host| host.service.unit.as_str());
+    let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
     let state = if service.exists {
         format!("its unit `{unit}` is {}", service.active)
     } else {
@@ -186,7 +186,7 @@ fn outside_the_unit(service: &ServiceSeen, site: &Site<'_>) -> String {
         "something listens on port {} of {}, and {state}: if etcd runs in another unit there, the inventory must name it (service: \
          {{unit: …}}); if not, stop it there first",
         ports.join(" and "),
-        site.host_name()
+        context.host_name()
     )
 }
 

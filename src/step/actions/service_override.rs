@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, Site, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, StepContext, conflict, not_yet, observation};
 
 /// Writes temporary etcd settings to `/run`. It does not restart etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -35,9 +35,9 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceOverride>("service.ov
 const TURN: u64 = 15;
 
 /// Arms the host's timer that reverts `name`. Hosts take turns in the order of the inventory.
-pub(crate) fn arm_lease(site: &Site<'_>, name: &str, after: Span) -> HostOp {
-    let hosts = &site.cluster.hosts;
-    let place = hosts.iter().position(|host| host.name == site.host_name());
+pub(crate) fn arm_lease(context: &StepContext<'_>, name: &str, after: Span) -> HostOp {
+    let hosts = &context.cluster.hosts;
+    let place = hosts.iter().position(|host| host.name == context.host_name());
     op::ArmLease {
         name: name.to_owned(),
         after,
@@ -48,7 +48,7 @@ pub(crate) fn arm_lease(site: &Site<'_>, name: &str, after: Span) -> HostOp {
 }
 
 impl Action for ServiceOverride {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         if self.off {
             return format!("remove the override {}", self.name);
         }
@@ -57,8 +57,8 @@ impl Action for ServiceOverride {
         format!("override {} under /run{}", settings.join(" "), lease.unwrap_or_default())
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = seen.service(site.host_name())?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = seen.service(context.host_name())?;
         let lease = service.leases.get(&self.name);
         if self.off {
             return match (service.overrides.contains_key(&self.name), lease) {
@@ -72,7 +72,7 @@ impl Action for ServiceOverride {
         }
         // Replace the revert timer of an earlier run, which could fire too early.
         let armed = service.lease_is_armed(&self.name);
-        if self.lease.is_some() && (!armed || site.attempts == 0) {
+        if self.lease.is_some() && (!armed || context.attempts == 0) {
             return not_yet("the host's timer is not armed");
         }
         if service.overrides.get(&self.name) != Some(&self.settings) {
@@ -81,26 +81,26 @@ impl Action for ServiceOverride {
         Ok(json!({ "lease_ends": lease }))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(site.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(context.host_name()).ok()?;
         let name = self.name.clone();
         let armed = service.lease_is_armed(&self.name);
         let op: HostOp = match (self.off, self.lease) {
             (true, _) if service.leases.contains_key(&self.name) => op::DisarmLease { name }.into(),
             (true, _) => op::DropOverride { name }.into(),
             // The timer is armed before the override, so that the host reverts it in any case.
-            (false, Some(after)) if !armed || site.attempts == 0 => arm_lease(site, &name, after),
+            (false, Some(after)) if !armed || context.attempts == 0 => arm_lease(context, &name, after),
             (false, _) => op::SetOverride { name, settings: self.settings.clone() }.into(),
         };
-        Some(observation::on_host(site, op))
+        Some(observation::on_host(context, op))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         let name = self.name.clone();
         let settings = self.settings.clone();
         let op: HostOp =
             if self.off { op::DropOverride { name }.into() } else { op::SetOverride { name, settings }.into() };
-        vec![observation::on_host(site, op)]
+        vec![observation::on_host(context, op)]
     }
 
     fn release(&self) -> Option<(ReleaseWhen, Named)> {

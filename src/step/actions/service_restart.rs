@@ -8,7 +8,7 @@ use super::service_start;
 use crate::host::service::ServiceSeen;
 use crate::op::host::upgrade::OFTEN;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// Restarts etcd on the host once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -28,17 +28,17 @@ fn is_between_processes(service: &ServiceSeen) -> bool {
 }
 
 /// Whether systemd is still working on a restart that this step has requested.
-pub(crate) fn is_being_restarted(site: &Site<'_>, seen: &Observations) -> bool {
-    site.attempts > 0 && seen.service(site.host_name()).is_ok_and(is_between_processes)
+pub(crate) fn is_being_restarted(context: &StepContext<'_>, seen: &Observations) -> bool {
+    context.attempts > 0 && seen.service(context.host_name()).is_ok_and(is_between_processes)
 }
 
 impl Action for ServiceRestart {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "restart etcd".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = observation::unit(site, seen)?;
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = observation::unit(context, seen)?;
         if service.fenced {
             return conflict("etcd is fenced on this host, so a restart would leave it stopped");
         }
@@ -52,27 +52,27 @@ impl Action for ServiceRestart {
             return Ok(json!({ "invocation": service.invocation }));
         }
         if !is_between_processes(service) {
-            service_start::check_not_ended(site, seen, service, before)?;
+            service_start::check_not_ended(context, seen, service, before)?;
         }
         not_yet(service.pod_state().unwrap_or_else(|| format!("unit is {} ({})", service.active, service.sub)))
     }
 
     /// systemd restarts a unit after the call has returned. A second call would stop the new process.
-    fn is_under_way(&self, site: &Site<'_>, seen: &Observations) -> bool {
-        is_being_restarted(site, seen)
+    fn is_under_way(&self, context: &StepContext<'_>, seen: &Observations) -> bool {
+        is_being_restarted(context, seen)
     }
 
-    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
-        seen.service(site.host_name()).map_or(Value::Null, |service| json!({ "invocation": service.invocation }))
+    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
+        seen.service(context.host_name()).map_or(Value::Null, |service| json!({ "invocation": service.invocation }))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
         // An abandoned upgrade may have left this override, and nothing else removes it.
-        Some(observation::on_host(site, op::RestartWithout { name: OFTEN.to_owned() }))
+        Some(observation::on_host(context, op::RestartWithout { name: OFTEN.to_owned() }))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        vec![observation::on_host(site, op::Restart)]
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        vec![observation::on_host(context, op::Restart)]
     }
 
     fn takes_member_down(&self) -> bool {
@@ -86,7 +86,7 @@ mod tests {
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, site_of};
+    use crate::step::membership::tests::{WithAnswers, with_context};
 
     fn unit(active: &str, sub: &str, invocation: &str) -> [Observation; 1] {
         [Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn a_restart_in_progress_is_not_requested_again() {
         let restart = ServiceRestart {};
-        site_of(|site| {
+        with_context(|context| {
             for (attempts, active, sub, waits) in [
                 (1, "deactivating", "stop-sigterm", true),
                 (1, "activating", "start-pre", true),
@@ -110,9 +110,9 @@ mod tests {
                 (1, "inactive", "dead", false),
                 (0, "deactivating", "stop-sigterm", false),
             ] {
-                let site = Site { attempts, ..*site };
-                let seen: Observations = restart.asks(&site).into_iter().zip(unit(active, sub, "old")).collect();
-                assert_eq!(restart.is_under_way(&site, &seen), waits, "{active} ({sub}) after {attempts} calls");
+                let context = StepContext { attempts, ..*context };
+                let seen: Observations = restart.asks(&context).into_iter().zip(unit(active, sub, "old")).collect();
+                assert_eq!(restart.is_under_way(&context, &seen), waits, "{active} ({sub}) after {attempts} calls");
             }
         });
     }
@@ -129,8 +129,8 @@ mod tests {
     #[test]
     fn a_new_process_has_failed_only_once_its_unit_has_stopped() {
         let before = json!({ "invocation": "old" });
-        site_of(|site| {
-            let probe = |active, sub| ServiceRestart {}.probed(site, Some(&before), &unit(active, sub, "new"));
+        with_context(|context| {
+            let probe = |active, sub| ServiceRestart {}.probed(context, Some(&before), &unit(active, sub, "new"));
             assert!(matches!(probe("deactivating", "stop-sigterm"), Err(Undone::NotYet(_))));
             assert!(matches!(probe("failed", "failed"), Err(Undone::Conflict(_))));
         });

@@ -10,7 +10,7 @@ use crate::host::service::ServiceSeen;
 use crate::op::{self, Call, Observations};
 use crate::step::condition::progress::Watch;
 use crate::step::explain::{for_member, how_it_ended, specific_cause};
-use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, StepContext, Undone, conflict, not_yet, observation};
 
 /// The step fails after this many restarts, even if the cause is unknown.
 const MOST_RESTARTS: u32 = 3;
@@ -31,14 +31,14 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStart>("service.start
     .gives(&[Output::text("invocation", "The ID of this start of the service.")]);
 
 impl ServiceStart {
-    fn start(&self, site: &Site<'_>, unfence: bool) -> Call {
+    fn start(&self, context: &StepContext<'_>, unfence: bool) -> Call {
         let enable = self.enable;
-        observation::on_host(site, op::Start { enable, unfence })
+        observation::on_host(context, op::Start { enable, unfence })
     }
 }
 
 impl Action for ServiceStart {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let mut text = "start etcd".to_owned();
         if self.unfence {
             text = "unfence and start etcd".to_owned();
@@ -49,16 +49,16 @@ impl Action for ServiceStart {
         text
     }
 
-    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
-        if let Some(member) = model.on_host_mut(site.host_name()) {
+    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+        if let Some(member) = model.on_host_mut(context.host_name()) {
             member.up = true;
         }
-        model.stopped.remove(site.host_name());
+        model.stopped.remove(context.host_name());
         Ok(())
     }
 
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = observation::unit(site, seen)?;
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = observation::unit(context, seen)?;
         if service.fenced && !self.unfence {
             return conflict(
                 "etcd is fenced by an unfinished or abandoned run. To unfence it if no data would be lost: etcdops recover --start",
@@ -73,12 +73,12 @@ impl Action for ServiceStart {
         if service.is_active() && service.main_pid.is_some() && service.directories.to_create().is_empty() {
             return Ok(json!({ "invocation": service.invocation }));
         }
-        check_not_ended(site, seen, service, before)?;
-        not_yet(state_of(site, service))
+        check_not_ended(context, seen, service, before)?;
+        not_yet(state_of(context, service))
     }
 
-    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
-        let Ok(service) = seen.service(site.host_name()) else { return Value::Null };
+    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
+        let Ok(service) = seen.service(context.host_name()) else { return Value::Null };
         if service.directories.to_create().is_empty() {
             json!({ "invocation": service.invocation })
         } else {
@@ -86,24 +86,24 @@ impl Action for ServiceStart {
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(site.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(context.host_name()).ok()?;
         (self.unfence || !service.fenced).then(|| match op::MakeDirectories::of(service, |_| true) {
-            Some(create) => observation::on_host(site, create),
-            None => self.start(site, service.fenced),
+            Some(create) => observation::on_host(context, create),
+            None => self.start(context, service.fenced),
         })
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        vec![self.start(site, self.unfence)]
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        vec![self.start(context, self.unfence)]
     }
 }
 
 /// The state of a service that has not started yet, with the reason if it is in a restart loop.
-pub(crate) fn state_of(site: &Site<'_>, service: &ServiceSeen) -> String {
+pub(crate) fn state_of(context: &StepContext<'_>, service: &ServiceSeen) -> String {
     match service.pod_state() {
         Some(state) => state,
-        None if service.is_restarting() => format!("etcd keeps exiting{}", how_it_ended(service, site.host_name())),
+        None if service.is_restarting() => format!("etcd keeps exiting{}", how_it_ended(service, context.host_name())),
         None => format!("unit is {}", service.active),
     }
 }
@@ -120,22 +120,22 @@ fn is_hopeless_loop(service: &ServiceSeen) -> bool {
 
 /// Refuses to continue if this step has requested a start, but systemd has dropped it or etcd has exited again.
 pub(crate) fn check_not_ended(
-    site: &Site<'_>,
+    context: &StepContext<'_>,
     seen: &Observations,
     service: &ServiceSeen,
     before: Option<&Value>,
 ) -> Result<(), Undone> {
     let creates_directories = before.is_some_and(|before| before["creates_directories"] == true);
-    if creates_directories && site.attempts < 2 {
+    if creates_directories && context.attempts < 2 {
         return Ok(());
     }
     let before = before.and_then(|before| before.get("invocation"));
     let is_new = |before: &Value| service.invocation.is_some() && before.as_str() != service.invocation.as_deref();
-    let host = site.host_name();
+    let host = context.host_name();
     if !before.is_some_and(is_new) {
         // A resumed run has no earlier observation until it repeats the start.
-        let dropped = service.start_not_attempted().filter(|_| site.attempts > 0 && before.is_some());
-        return match dropped.filter(|_| observation::last_call_succeeded(site, seen)) {
+        let dropped = service.start_not_attempted().filter(|_| context.attempts > 0 && before.is_some());
+        return match dropped.filter(|_| observation::last_call_succeeded(context, seen)) {
             Some(line) => Err(Undone::Conflict(format!(
                 "systemd did not start etcd. Log: {}\nTo fix it: on {host}, meet the dependencies and conditions of the unit",
                 one_line(line)
@@ -146,7 +146,7 @@ pub(crate) fn check_not_ended(
     if service.is_active() && !is_hopeless_loop(service) {
         return Ok(());
     }
-    let (ending, cause) = Watch { site, seen, watched: seen }.exit(host, service);
+    let (ending, cause) = Watch { context, seen, watched: seen }.exit(host, service);
     let cure = cause.map(|cause| format!("\nTo fix it: {}", for_member(&cause.hint, host, host))).unwrap_or_default();
     Err(Undone::Conflict(format!("etcd exited after it started{ending}{cure}")))
 }
@@ -157,13 +157,13 @@ mod tests {
     use crate::host::service::{Directories, NewDirectory};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
-    use crate::step::membership::tests::{WithAnswers, site_on};
+    use crate::step::membership::tests::{WithAnswers, with_host_context};
 
     fn probed(service: &ServiceSeen, before: &Value, attempts: u32) -> Probe {
         let seen = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
         let mut probe = None;
-        site_on("etcd-1", |site| {
-            probe = Some(ServiceStart::default().probed(&Site { attempts, ..*site }, Some(before), &seen));
+        with_host_context("etcd-1", |context| {
+            probe = Some(ServiceStart::default().probed(&StepContext { attempts, ..*context }, Some(before), &seen));
         });
         probe.unwrap()
     }

@@ -9,7 +9,7 @@ use crate::host::service::ServiceSeen;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::step::explain::killed;
-use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, SAYS, Site, not_yet, observation};
+use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, SAYS, StepContext, not_yet, observation};
 
 /// Stops etcd and verifies that the unit is inactive, its directories are unused and its ports are closed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -59,8 +59,8 @@ impl ServiceStop {
     }
 
     /// This step has not armed its own timer yet. The timer of an earlier stop could start etcd too early.
-    fn must_arm_timer(&self, site: &Site<'_>) -> bool {
-        self.timer().is_some() && !self.fence && site.attempts == 0
+    fn must_arm_timer(&self, context: &StepContext<'_>) -> bool {
+        self.timer().is_some() && !self.fence && context.attempts == 0
     }
 
     fn fence(&self) -> HostOp {
@@ -69,7 +69,7 @@ impl ServiceStop {
 }
 
 impl Action for ServiceStop {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         if let Some(after) = self.timer().filter(|_| !self.fence) {
             return format!("stop etcd (if this machine is lost, the host starts it again after {after})");
         }
@@ -82,8 +82,8 @@ impl Action for ServiceStop {
         }
     }
 
-    fn loses(&self, site: &Site<'_>) -> Option<String> {
-        Some(format!("etcd on {} no longer serves", site.host_name()))
+    fn loses(&self, context: &StepContext<'_>) -> Option<String> {
+        Some(format!("etcd on {} no longer serves", context.host_name()))
     }
 
     /// An etcd that was stopped before stays stopped: the end of this hold must not start it.
@@ -93,18 +93,18 @@ impl Action for ServiceStop {
         (has_unit && service.proved_stopped() && stays).then_some("etcd is already stopped and stays stopped")
     }
 
-    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
-        if let Some(member) = model.on_host_mut(site.host_name()) {
+    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+        if let Some(member) = model.on_host_mut(context.host_name()) {
             member.up = false;
         }
-        model.stopped.insert(site.host_name().to_owned());
+        model.stopped.insert(context.host_name().to_owned());
         Ok(())
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = seen.service(site.host_name())?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = seen.service(context.host_name())?;
         if !self.accepts_mask(service) {
-            observation::unit(site, seen)?;
+            observation::unit(context, seen)?;
         }
         if let Some(why) = service.why_not_stopped() {
             return not_yet(why);
@@ -118,39 +118,39 @@ impl Action for ServiceStop {
         if self.would_restart(service) {
             return not_yet("stopped, but the host is about to restart it");
         }
-        if self.must_arm_timer(site) {
+        if self.must_arm_timer(context) {
             return not_yet("stopped, but not yet for as long as this step needs");
         }
-        let killed = killed(service).filter(|_| site.attempts > 0);
+        let killed = killed(service).filter(|_| context.attempts > 0);
         Ok(json!({ "data_dir": service.data_dir, "fenced": service.fenced, SAYS: killed }))
     }
 
     /// The state to which a reverted stop returns.
-    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
-        let service = seen.service(site.host_name()).ok().filter(|service| self.fence || self.must_disable(service));
+    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
+        let service = seen.service(context.host_name()).ok().filter(|service| self.fence || self.must_disable(service));
         service.map_or(
             Value::Null,
             |service| json!({ "enabled": self.must_disable(service), "running": service.is_active() }),
         )
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(site.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(context.host_name()).ok()?;
         // The fence is in place before the stop: otherwise a tool that ignores the freeze could start etcd in between.
         if service.is_active() && (!self.fence || self.disable) {
-            return Some(observation::on_host(site, self.stop()));
+            return Some(observation::on_host(context, self.stop()));
         }
         if self.fence && (!service.fenced || service.is_active()) {
-            return Some(observation::on_host(site, self.fence()));
+            return Some(observation::on_host(context, self.fence()));
         }
         // etcd is stopped already: a removed member exits on its own, and an earlier step or another tool may have stopped it temporarily.
-        let must_stop = self.must_disable(service) || self.would_restart(service) || self.must_arm_timer(site);
-        must_stop.then(|| observation::on_host(site, self.stop()))
+        let must_stop = self.must_disable(service) || self.would_restart(service) || self.must_arm_timer(context);
+        must_stop.then(|| observation::on_host(context, self.stop()))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        let stop = observation::on_host(site, self.stop());
-        let fence = observation::on_host(site, self.fence());
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let stop = observation::on_host(context, self.stop());
+        let fence = observation::on_host(context, self.fence());
         if self.fence { vec![stop, fence] } else { vec![stop] }
     }
 
@@ -183,8 +183,8 @@ mod tests {
     use crate::op::host::{HostAnswer, HostOp};
 
     use crate::op::{self, Observation, To};
-    use crate::step::membership::tests::{WithAnswers, site_of};
-    use crate::step::{Site, Undone};
+    use crate::step::membership::tests::{WithAnswers, with_context};
+    use crate::step::{StepContext, Undone};
 
     #[test]
     fn what_stopped_by_itself_is_disabled_all_the_same() {
@@ -198,15 +198,15 @@ mod tests {
                 ..ServiceSeen::default()
             })))]
         };
-        site_of(|site| {
+        with_context(|context| {
             let enabled = seen(Some(true));
-            assert!(matches!(stop.probed(site, None, &enabled), Err(Undone::NotYet(_))));
-            let call = stop.called(site, &enabled).map(|call| call.to);
+            assert!(matches!(stop.probed(context, None, &enabled), Err(Undone::NotYet(_))));
+            let call = stop.called(context, &enabled).map(|call| call.to);
             let disables = |to: &To| matches!(to, To::Host { op: HostOp::Stop(op::Stop { disable: true, .. }), .. });
             assert!(call.as_ref().is_some_and(disables), "{call:?}");
             // A disabled unit, or one that cannot be enabled, needs no further call.
             for enabled in [Some(false), None] {
-                assert!(stop.probed(site, None, &seen(enabled)).is_ok());
+                assert!(stop.probed(context, None, &seen(enabled)).is_ok());
             }
         });
     }
@@ -220,9 +220,9 @@ mod tests {
             ..ServiceSeen::default()
         })))];
         let lasting = ServiceStop::default();
-        site_of(|site| {
-            assert!(matches!(lasting.probed(site, None, &seen), Err(Undone::NotYet(_))));
-            assert!(lasting.called(site, &seen).is_some());
+        with_context(|context| {
+            assert!(matches!(lasting.probed(context, None, &seen), Err(Undone::NotYet(_))));
+            assert!(lasting.called(context, &seen).is_some());
         });
     }
 
@@ -236,12 +236,12 @@ mod tests {
                 starts_again,
                 ..ServiceSeen::default()
             })))];
-            site_of(|site| {
-                assert!(matches!(stop.probed(site, None, &seen), Err(Undone::NotYet(_))));
-                let call = stop.called(site, &seen).map(|call| call.to);
+            with_context(|context| {
+                assert!(matches!(stop.probed(context, None, &seen), Err(Undone::NotYet(_))));
+                let call = stop.called(context, &seen).map(|call| call.to);
                 let arms = |to: &To| matches!(to, To::Host { op, .. } if *op == stop.stop());
                 assert!(call.as_ref().is_some_and(arms), "{call:?}");
-                let called = Site { attempts: 1, ..*site };
+                let called = StepContext { attempts: 1, ..*context };
                 assert!(stop.probed(&called, None, &seen).is_ok());
             });
         }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::duration::Span;
 use crate::op::{self, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 
 /// A larger difference is reported, even if the condition holds.
@@ -31,15 +31,15 @@ fn minute() -> Span {
 }
 
 impl Condition for ClocksAgree {
-    fn text(&self, site: &Site<'_>) -> String {
-        format!("the clock of {} is accurate to within {}", hosts(&self.of, site).join(", "), self.within)
+    fn text(&self, context: &StepContext<'_>) -> String {
+        format!("the clock of {} is accurate to within {}", hosts(&self.of, context).join(", "), self.within)
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let allowed = self.within.0.as_secs_f64() * 1000.0;
         let mut said = Vec::new();
         let mut worst = 0.0_f64;
-        for (host, clock) in seen.ask_each(hosts(&self.of, site), &op::Clock) {
+        for (host, clock) in seen.ask_each(hosts(&self.of, context), &op::Clock) {
             let clock = clock?;
             let (off, error) = (clock.offset_ms.abs(), clock.round_trip_ms / 2.0);
             worst = worst.max(off);
@@ -66,15 +66,15 @@ mod tests {
     use crate::op::host::{ClockSeen, HostAnswer};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     #[test]
     fn a_clock_is_refused_only_beyond_the_measurement_error() {
-        site_of(|site| {
+        with_context(|context| {
             let clock = ClocksAgree { of: vec!["etcd-1".to_owned()], within: minute() };
             let judge = |offset_ms, round_trip_ms| {
                 let seen = Observation::Host(HostAnswer::Clock(ClockSeen { round_trip_ms, offset_ms }));
-                clock.judged(site, &[seen])
+                clock.judged(context, &[seen])
             };
             assert!(judge(-5.0, 10.0).is_ok());
             assert!(matches!(judge(5000.0, 10.0), Ok(saw) if saw.contains("5.0 s")));

@@ -7,7 +7,7 @@ use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::op::Observations;
 use crate::step::condition::progress::{WaitProgress, Watch};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
-use crate::step::{Site, observation};
+use crate::step::{StepContext, observation};
 
 /// Checks the cluster's health, quorum or leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -24,7 +24,7 @@ pub struct ClusterIs {
 pub const KIND: ConditionKind = ConditionKind::of::<ClusterIs>("cluster");
 
 impl Condition for ClusterIs {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         let parts = words_of(&[
             (self.healthy, "every voter is healthy"),
             (self.quorum, "the cluster has quorum"),
@@ -33,7 +33,7 @@ impl Condition for ClusterIs {
         if parts.is_empty() { "the cluster responds".to_owned() } else { parts.join(", ") }
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let observed = seen.cluster()?;
         let unhealthy: Vec<String> =
             observed.members.iter().filter(|seen| is_unhealthy_voter(seen)).map(observation::name).collect();
@@ -49,15 +49,15 @@ impl Condition for ClusterIs {
         Ok(summary(observed))
     }
 
-    fn progress(&self, site: &Site<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
-        Some(WaitProgress::of_cluster(Watch { site, seen, watched }, seen.cluster().ok()?, &|_| self.healthy))
+    fn progress(&self, context: &StepContext<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
+        Some(WaitProgress::of_cluster(Watch { context, seen, watched }, seen.cluster().ok()?, &|_| self.healthy))
     }
 
-    fn awaited_hosts(&self, _site: &Site<'_>, model: &Model) -> Vec<String> {
+    fn awaited_hosts(&self, _context: &StepContext<'_>, model: &Model) -> Vec<String> {
         model.voters().filter(|voter| self.healthy && voter.up).filter_map(|voter| voter.host.clone()).collect()
     }
 
-    fn on_model(&self, _site: &Site<'_>, model: &Model) -> Option<Verdict> {
+    fn on_model(&self, _context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
         if model.has_quorum() {
             return None;
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::op::{self, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::actions::host_run::{SecretValue, command, with_secrets};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse_without_hint};
 
@@ -40,27 +40,27 @@ pub struct CommandSays {
 pub const KIND: ConditionKind = ConditionKind::of::<CommandSays>("command").asks_steps_host(HostParameter::One("on"));
 
 impl CommandSays {
-    fn host<'a>(&'a self, site: &'a Site<'_>) -> &'a str {
-        self.on.as_deref().unwrap_or_else(|| site.host_name())
+    fn host<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
+        self.on.as_deref().unwrap_or_else(|| context.host_name())
     }
 }
 
 impl Condition for CommandSays {
-    fn text(&self, site: &Site<'_>) -> String {
+    fn text(&self, context: &StepContext<'_>) -> String {
         let command = self.script.clone().unwrap_or_else(|| crate::base::quote::join(&self.argv));
         let with = self.contains.as_ref().map(|text| format!(" and says `{text}`")).unwrap_or_default();
         format!(
             "`{}`{} on {} ends with {}{with}",
             command.trim(),
             with_secrets(&self.secrets),
-            self.host(site),
+            self.host(context),
             self.code
         )
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let command = command(self.script.as_ref(), &self.argv, &self.secrets);
-        let ran = seen.ask(self.host(site), op::RunLook { command, become_root: self.as_root })?;
+        let ran = seen.ask(self.host(context), op::RunLook { command, become_root: self.as_root })?;
         let wanted = self.contains.as_ref();
         let found = wanted.is_none_or(|text| ran.stdout.contains(text.as_str()));
         let mut texts = [&ran.stdout, &ran.stderr].into_iter();

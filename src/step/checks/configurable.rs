@@ -12,7 +12,7 @@ use crate::op::{self, Observations};
 use crate::step::actions::etcd_configure::{ClusterState, EtcdConfigure};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse, refuse_without_hint};
 use crate::step::membership::{listed, named_urls};
-use crate::step::{Deferred, Site};
+use crate::step::{Deferred, StepContext};
 
 /// etcdops can edit the settings that a host needs to join, bootstrap or restart. Otherwise the error lists the lines
 /// to change by hand.
@@ -38,8 +38,8 @@ pub const KIND: ConditionKind =
     ConditionKind::of::<Configurable>("configurable").asks_steps_host(HostParameter::List("of"));
 
 impl Configurable {
-    fn hosts<'a>(&'a self, site: &'a Site<'_>) -> Vec<&'a str> {
-        let step = || vec![site.host_name()];
+    fn hosts<'a>(&'a self, context: &'a StepContext<'_>) -> Vec<&'a str> {
+        let step = || vec![context.host_name()];
         let named = self.of.as_ref();
         named.map_or_else(step, |hosts| hosts.iter().map(String::as_str).collect())
     }
@@ -47,7 +47,7 @@ impl Configurable {
     /// Builds the `etcd.configure` action that would run on `host`.
     fn configure(
         &self,
-        site: &Site<'_>,
+        context: &StepContext<'_>,
         observed: Option<&Observed>,
         config: &ConfigSeen,
         host: &str,
@@ -58,7 +58,7 @@ impl Configurable {
         }
         let (members, state) = match &self.begins {
             Some(members) => (members.clone(), ClusterState::New),
-            None => (self.members(site, observed, host), ClusterState::Existing),
+            None => (self.members(context, observed, host), ClusterState::Existing),
         };
         let own = config.known("name").value().filter(|_| self.begins.is_some());
         EtcdConfigure {
@@ -71,15 +71,15 @@ impl Configurable {
     }
 
     /// The members with which the host would join, as far as they are known: `name=url,…`.
-    fn members(&self, site: &Site<'_>, observed: Option<&Observed>, own: &str) -> String {
-        let known = || site.cluster.host(own)?.peer_url.as_deref();
+    fn members(&self, context: &StepContext<'_>, observed: Option<&Observed>, own: &str) -> String {
+        let known = || context.cluster.host(own)?.peer_url.as_deref();
         let url = self.at.as_deref().or_else(known).map(|url| url.trim_end_matches('/'));
         let others = match &self.beside {
             Some(others) => others.clone(),
             None => {
                 let observed = observed.map_or(&[][..], |observed| &observed.members);
                 let members: Vec<&Member> = observed.iter().filter_map(|seen| seen.member.as_ref()).collect();
-                named_urls(site, &members, own)
+                named_urls(context, &members, own)
             }
         };
         // A member that has this URL or this name now will have been removed by then.
@@ -93,20 +93,20 @@ impl Configurable {
 }
 
 impl Condition for Configurable {
-    fn text(&self, site: &Site<'_>) -> String {
-        format!("the settings of etcd on {} can be written", self.hosts(site).join(", "))
+    fn text(&self, context: &StepContext<'_>) -> String {
+        format!("the settings of etcd on {} can be written", self.hosts(context).join(", "))
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let mut holds = Vec::new();
-        let (configs, observed) = (seen.ask_each(self.hosts(site), &op::ReadConfig), seen.cluster().ok());
+        let (configs, observed) = (seen.ask_each(self.hosts(context), &op::ReadConfig), seen.cluster().ok());
         for (host, config) in configs {
             let config = config?;
             if !config.exists {
-                return no_unit(site, host, config);
+                return no_unit(context, host, config);
             }
-            let there = Site { host: site.cluster.host(host), ..*site };
-            match self.configure(site, observed, config, host).outlook(&there, config) {
+            let there = StepContext { host: context.cluster.host(host), ..*context };
+            match self.configure(context, observed, config, host).outlook(&there, config) {
                 Err(why) => {
                     let saw = format!("{host}: {why}");
                     return match config.how_to_apply(host) {
@@ -127,7 +127,7 @@ impl Condition for Configurable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     /// The host's old member is removed before the join, and its peer URL may not be in the inventory.
     #[test]
@@ -140,6 +140,6 @@ mod tests {
             urls_of_inventory: false,
             settings: BTreeMap::new(),
         };
-        site_of(|site| assert_eq!(condition.members(site, None, "etcd-4"), "etcd-4=https://10.0.0.4:2380"));
+        with_context(|context| assert_eq!(condition.members(context, None, "etcd-4"), "etcd-4=https://10.0.0.4:2380"));
     }
 }

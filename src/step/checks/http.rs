@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::op::Observations;
 use crate::op::http::HttpRequest;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::actions::http_request::good;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse_without_hint};
 
@@ -28,12 +28,12 @@ pub struct HttpAnswers {
 pub const KIND: ConditionKind = ConditionKind::of::<HttpAnswers>("http");
 
 impl Condition for HttpAnswers {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         let with = self.contains.as_ref().map(|text| format!(" with `{text}`")).unwrap_or_default();
         format!("{} answers well{with}", self.url)
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let request = HttpRequest {
             method: "GET".to_owned(),
             url: self.url.clone(),

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::op::Observations;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::step::majority::Majority;
-use crate::step::{Deferred, Site, observation};
+use crate::step::{Deferred, StepContext, observation};
 
 /// A member has the same hash as the majority of the voters. Checked only during a CORRUPT alarm, after hashes have
 /// differed, and after a data loss.
@@ -20,12 +20,12 @@ pub struct InMajority {
 pub const KIND: ConditionKind = ConditionKind::of::<InMajority>("majority");
 
 impl Condition for InMajority {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         let member = self.includes.as_ref().map_or_else(|| "the leader".to_owned(), |member| member.named("member"));
         format!("{member} holds the majority's data, if the data is in doubt")
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let observed = seen.cluster()?;
         let Some(majority) = Majority::of(seen) else {
             return Ok("the data is not in doubt".to_owned());

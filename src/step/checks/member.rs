@@ -9,7 +9,7 @@ use crate::cluster::upgrade::WantedVersion;
 use crate::op::Observations;
 use crate::step::condition::progress::Watch;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, WaitProgress, refuse, words_of};
-use crate::step::{Deferred, Site, observation};
+use crate::step::{Deferred, StepContext, observation};
 
 /// Checks the state of one member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -46,15 +46,15 @@ pub const KIND: ConditionKind = ConditionKind::of::<MemberIs>("member");
 
 impl MemberIs {
     /// The host on which etcd must run, if it is known without a query.
-    fn host<'a>(&'a self, site: &'a Site<'_>) -> Option<&'a str> {
-        let said = self.on.as_deref().and_then(|on| site.cluster.host(on));
-        let named = said.or_else(|| site.cluster.host(self.is.known_text())).or(site.host);
+    fn host<'a>(&'a self, context: &'a StepContext<'_>) -> Option<&'a str> {
+        let said = self.on.as_deref().and_then(|on| context.cluster.host(on));
+        let named = said.or_else(|| context.cluster.host(self.is.known_text())).or(context.host);
         named.filter(|_| self.started || self.caught_up).map(|host| host.name.as_str())
     }
 }
 
 impl Condition for MemberIs {
-    fn text(&self, site: &Site<'_>) -> String {
+    fn text(&self, context: &StepContext<'_>) -> String {
         let mut parts = words_of(&[
             (self.gone, "is no longer a member"),
             (self.started, "has started"),
@@ -67,7 +67,7 @@ impl Condition for MemberIs {
         if parts.is_empty() {
             parts.push("is a member");
         }
-        let host = self.on.as_deref().or_else(|| site.host.map(|host| host.name.as_str()));
+        let host = self.on.as_deref().or_else(|| context.host.map(|host| host.name.as_str()));
         let who = match (self.is.known(), host) {
             (Some(word), _) => word.clone(),
             (None, Some(host)) => format!("the new member on {host}"),
@@ -76,7 +76,7 @@ impl Condition for MemberIs {
         format!("{who} {}", parts.join(" and "))
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdict {
         let observed = seen.cluster()?;
         if !observed.member_list_known {
             return Err(Unmet::Unknown("no member returned the member list".to_owned()));
@@ -98,9 +98,9 @@ impl Condition for MemberIs {
         }
     }
 
-    fn awaited_hosts(&self, site: &Site<'_>, model: &Model) -> Vec<String> {
+    fn awaited_hosts(&self, context: &StepContext<'_>, model: &Model) -> Vec<String> {
         let planned = model.find_at(self.is.known_text()).ok().flatten();
-        let host = planned.map_or_else(|| self.host(site), |member| member.host.as_deref());
+        let host = planned.map_or_else(|| self.host(context), |member| member.host.as_deref());
         host.filter(|_| self.started || self.healthy || self.caught_up).map(str::to_owned).into_iter().collect()
     }
 
@@ -108,20 +108,21 @@ impl Condition for MemberIs {
         if self.caught_up { 3 } else { 1 }
     }
 
-    fn progress(&self, site: &Site<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
+    fn progress(&self, context: &StepContext<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
         if !self.started && !self.caught_up {
             return None;
         }
         let observed = seen.cluster().ok();
         let found = observed.and_then(|observed| observation::member(observed, self.is.known_text()).ok()?);
-        let elsewhere = found.and_then(|found| found.host.as_deref()).is_some_and(|host| self.host(site) != Some(host));
+        let elsewhere =
+            found.and_then(|found| found.host.as_deref()).is_some_and(|host| self.host(context) != Some(host));
         let entries = found.and_then(|found| found.raft_applied_index.or(found.raft_index));
         let numbers = [entries, found.and_then(|found| found.db_size)];
-        let unit = self.host(site).and_then(|host| watched.service(host).ok());
-        let Some(host) = self.host(site).filter(|_| !elsewhere) else {
+        let unit = self.host(context).and_then(|host| watched.service(host).ok());
+        let Some(host) = self.host(context).filter(|_| !elsewhere) else {
             return Some(WaitProgress::unwatched(numbers));
         };
-        Some(WaitProgress::of_member(Watch { site, seen, watched }, host, numbers, unit))
+        Some(WaitProgress::of_member(Watch { context, seen, watched }, host, numbers, unit))
     }
 }
 

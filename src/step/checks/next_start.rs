@@ -11,7 +11,7 @@ use crate::host::settings::next_start::needs::PathFault;
 use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
 use crate::op::{self, Observations};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
-use crate::step::{Named, Site};
+use crate::step::{Named, StepContext};
 
 /// The name of the condition, and of the refusal that it gives.
 pub const NEXT_START: &str = "next_start";
@@ -100,11 +100,11 @@ pub(super) fn refuse_directories(host: &str, service: &ServiceSeen, obstacle: &D
 }
 
 impl Condition for NextStartContinues {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         format!("etcd on {} continues with its data when it starts", self.on.join(", "))
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let observed = seen.cluster().ok();
         for (host, service) in seen.ask_each(&self.on, &op::InspectService) {
             let service = service?;
@@ -123,7 +123,7 @@ impl Condition for NextStartContinues {
     }
 
     /// A start that removes the other members by accident is never allowed.
-    fn may_accept(&self, _site: &Site<'_>, seen: &Observations) -> bool {
+    fn may_accept(&self, _context: &StepContext<'_>, seen: &Observations) -> bool {
         let services = self.on.iter().filter_map(|host| seen.service(host).ok());
         let mut troubles = services.flat_map(|service| service.next_start(&KnownCluster::default()).troubles);
         !troubles.any(|trouble| trouble.outcome == StartOutcome::Forces)

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::model::{Model, ModelMember};
 use crate::op::Observations;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse};
-use crate::step::{Deferred, Site, membership};
+use crate::step::{Deferred, StepContext, membership};
 
 /// The cluster keeps its quorum through a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -39,12 +39,12 @@ pub const ELSEWHERE: &str =
     "etcdops config check; if only the hosts can reach etcd's ports: `api: ssh` in the inventory";
 
 impl QuorumSurvives {
-    fn word<'a>(&'a self, site: &'a Site<'_>) -> &'a str {
-        self.of.as_ref().and_then(Deferred::known).map_or_else(|| site.host_name(), String::as_str)
+    fn word<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
+        self.of.as_ref().and_then(Deferred::known).map_or_else(|| context.host_name(), String::as_str)
     }
 
     /// Applies the change and reports whether there is a quorum before and after.
-    fn on(&self, site: &Site<'_>, model: &Model) -> Verdict {
+    fn on(&self, context: &StepContext<'_>, model: &Model) -> Verdict {
         if model.is_out_of_sight() {
             return refuse(
                 format!("the cluster has quorum, but some of its members are unreachable from here: {}", model.strip()),
@@ -56,7 +56,7 @@ impl QuorumSurvives {
             return refuse(saw, "etcdops recover");
         }
         let mut after = model.clone();
-        let word = if self.survives == Change::Add { "" } else { self.word(site) };
+        let word = if self.survives == Change::Add { "" } else { self.word(context) };
         let meant = match model.find_at(word) {
             Ok(meant) => meant,
             Err(twice) => return refuse(twice.to_string(), twice.hint()),
@@ -89,7 +89,7 @@ impl QuorumSurvives {
 }
 
 impl Condition for QuorumSurvives {
-    fn text(&self, site: &Site<'_>) -> String {
+    fn text(&self, context: &StepContext<'_>) -> String {
         let change = match self.survives {
             Change::Stop => "the stop",
             Change::Restart => "the restart",
@@ -97,15 +97,15 @@ impl Condition for QuorumSurvives {
             Change::Remove => "the removal",
             Change::Promote => "the promotion",
         };
-        let of = if self.survives == Change::Add { String::new() } else { format!(" of {}", self.word(site)) };
+        let of = if self.survives == Change::Add { String::new() } else { format!(" of {}", self.word(context)) };
         format!("quorum survives {change}{of}")
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        self.on(site, &seen.cluster()?.model())
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        self.on(context, &seen.cluster()?.model())
     }
 
-    fn on_model(&self, site: &Site<'_>, model: &Model) -> Option<Verdict> {
-        Some(self.on(site, model))
+    fn on_model(&self, context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
+        Some(self.on(context, model))
     }
 }

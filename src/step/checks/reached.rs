@@ -6,7 +6,7 @@ use crate::base::counted::and_list;
 use crate::cluster::observed::{MemberSeen, Standing};
 use crate::findings::Outcome;
 use crate::op::{self, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::step::peer_links::{Broken, Tested, diagnose, distinct, name, peer_urls};
 
@@ -23,11 +23,11 @@ pub struct Reached {
 pub const KIND: ConditionKind = ConditionKind::of::<Reached>("reached");
 
 impl Condition for Reached {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         format!("the other members reach {} on its peer URL", self.on)
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let (observed, on) = (seen.cluster()?, &self.on);
         if !observed.member_list_known {
             return Err(Unmet::Unknown("no member returned the member list".to_owned()));

@@ -11,7 +11,7 @@ use crate::host::service::{Absence, DirectoryObstacle, ServiceSeen, override_con
 use crate::host::settings::ConfigSeen;
 use crate::host::settings::next_start::needs::UnitFault;
 use crate::op::Observations;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::progress::{WaitProgress, Watch};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 use crate::step::explain::for_member;
@@ -51,13 +51,13 @@ pub struct ServiceIs {
 pub const KIND: ConditionKind = ConditionKind::of::<ServiceIs>("service").asks_steps_host(HostParameter::One("on"));
 
 impl ServiceIs {
-    fn host<'a>(&'a self, site: &'a Site<'_>) -> &'a str {
-        self.on.as_deref().unwrap_or_else(|| site.host_name())
+    fn host<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
+        self.on.as_deref().unwrap_or_else(|| context.host_name())
     }
 }
 
 impl Condition for ServiceIs {
-    fn text(&self, site: &Site<'_>) -> String {
+    fn text(&self, context: &StepContext<'_>) -> String {
         let mut parts = Vec::new();
         for (wanted, yes, no) in [
             (self.exists, "has the unit", "has no such unit"),
@@ -77,12 +77,12 @@ impl Condition for ServiceIs {
         parts.extend(self.with_override.iter().map(|name| format!("has the override {name}")));
         parts.extend(self.no_override.iter().map(|name| format!("has no override {name}")));
         parts.extend(self.may_override.iter().map(|name| format!("would apply the override {name}")));
-        format!("{} {}", self.host(site), parts.join(", "))
+        format!("{} {}", self.host(context), parts.join(", "))
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let service = seen.service(self.host(site))?;
-        let host = self.host(site);
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let service = seen.service(self.host(context))?;
+        let host = self.host(context);
         let not = |saw: String| refuse_without_hint(format!("{host}: {saw}"));
         let hides_data = self.data_dir_empty == Some(false) && service.data_dir.is_none();
         if let Some(why) = service.why_masked().filter(|_| self.exists == Some(true) || self.may_begin || hides_data) {
@@ -90,11 +90,11 @@ impl Condition for ServiceIs {
         }
         match self.exists {
             Some(true) if !service.exists => {
-                let unnamed = || with_kubeadm(no_unit(site, host, &service.config), host, &service.config);
+                let unnamed = || with_kubeadm(no_unit(context, host, &service.config), host, &service.config);
                 return not_installed(host, seen).unwrap_or_else(unnamed);
             }
             Some(false) if service.exists => return not("the unit is there".to_owned()),
-            _ if self.may_begin && !service.exists => return no_unit(site, host, &service.config),
+            _ if self.may_begin && !service.exists => return no_unit(context, host, &service.config),
             _ => {}
         }
         match (self.running, service.why_not_stopped()) {
@@ -129,22 +129,22 @@ impl Condition for ServiceIs {
         Ok(format!("{host}: unit is {}", service.active))
     }
 
-    fn causes_other_refusals(&self, site: &Site<'_>, seen: &Observations) -> bool {
-        self.exists == Some(true) && not_installed(self.host(site), seen).is_some()
+    fn causes_other_refusals(&self, context: &StepContext<'_>, seen: &Observations) -> bool {
+        self.exists == Some(true) && not_installed(self.host(context), seen).is_some()
     }
 
     /// If the unit has ended and systemd does not start it again, the wait ends early.
-    fn progress(&self, site: &Site<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
-        let unit = seen.service(self.host(site)).ok().filter(|_| self.running == Some(true))?;
-        Some(WaitProgress::of_member(Watch { site, seen, watched }, self.host(site), [None, None], Some(unit)))
+    fn progress(&self, context: &StepContext<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
+        let unit = seen.service(self.host(context)).ok().filter(|_| self.running == Some(true))?;
+        Some(WaitProgress::of_member(Watch { context, seen, watched }, self.host(context), [None, None], Some(unit)))
     }
 
-    fn awaited_hosts(&self, site: &Site<'_>, _model: &Model) -> Vec<String> {
-        (self.running == Some(true)).then(|| self.host(site).to_owned()).into_iter().collect()
+    fn awaited_hosts(&self, context: &StepContext<'_>, _model: &Model) -> Vec<String> {
+        (self.running == Some(true)).then(|| self.host(context).to_owned()).into_iter().collect()
     }
 
-    fn on_model(&self, site: &Site<'_>, model: &Model) -> Option<Verdict> {
-        let host = self.host(site);
+    fn on_model(&self, context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
+        let host = self.host(context);
         let only_whether_it_runs =
             Self { on: self.on.clone(), exists: self.exists, running: self.running, ..Self::default() };
         let stopped_by_then = model.stopped.contains(host) && self.exists != Some(false) && self.running == Some(false);
@@ -222,16 +222,16 @@ fn with_kubeadm(verdict: Verdict, host: &str, config: &ConfigSeen) -> Verdict {
 }
 
 /// Refuses a host without the unit. Nothing else is checked then, because etcd may be there under another name.
-pub(crate) fn no_unit(site: &Site<'_>, host: &str, config: &ConfigSeen) -> Verdict {
+pub(crate) fn no_unit(context: &StepContext<'_>, host: &str, config: &ConfigSeen) -> Verdict {
     if let Some(manifest) = config.lacks.first() {
         let saw = format!("{host}: kubelet has no manifest of etcd ({manifest})");
         return refuse_without_hint(saw);
     }
-    let is_container = site.cluster.host(host).is_some_and(|host| host.service.container().is_some());
+    let is_container = context.cluster.host(host).is_some_and(|host| host.service.container().is_some());
     if let Some(why) = config.why_no_container().filter(|_| is_container) {
         return refuse(format!("{host}: {}", why.says), format!("on {host}: {}", why.remedy));
     }
-    let unit = site.cluster.host(host).map_or("etcd", |host| host.service.unit.as_str());
+    let unit = context.cluster.host(host).map_or("etcd", |host| host.service.unit.as_str());
     refuse(
         format!("{host}: there is no unit `{unit}`"),
         format!("install etcd on {host}, or name the unit that it has there in the inventory: service: {{unit: …}}"),
@@ -280,13 +280,13 @@ mod tests {
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     fn judged(condition: &ServiceIs, service: &ServiceSeen) -> Verdict {
         let condition = ServiceIs { on: Some("etcd-1".to_owned()), ..condition.clone() };
         let seen = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
         let mut verdict = None;
-        site_of(|site| verdict = Some(condition.judged(site, &seen)));
+        with_context(|context| verdict = Some(condition.judged(context, &seen)));
         verdict.unwrap()
     }
 

@@ -5,7 +5,7 @@ pub(crate) mod progress;
 
 use crate::cluster::model::Model;
 use crate::op::{CallError, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 
 pub use kind::{ConditionKind, HostParameter};
 pub use progress::WaitProgress;
@@ -43,9 +43,9 @@ pub(crate) fn refuse_without_hint(saw: impl Into<String>) -> Verdict {
 }
 
 /// The named hosts, or the step's own.
-pub(crate) fn hosts<'a>(named: &'a [String], site: &'a Site<'_>) -> Vec<&'a str> {
+pub(crate) fn hosts<'a>(named: &'a [String], context: &'a StepContext<'_>) -> Vec<&'a str> {
     if named.is_empty() {
-        return vec![site.host_name()];
+        return vec![context.host_name()];
     }
     named.iter().map(String::as_str).collect()
 }
@@ -57,12 +57,12 @@ pub(crate) fn words_of<'w>(parameters: &[(bool, &'w str)]) -> Vec<&'w str> {
 
 pub trait Condition: Send + Sync {
     /// The description in the plan, such as `etcd-2 is healthy and has caught up`.
-    fn text(&self, site: &Site<'_>) -> String;
+    fn text(&self, context: &StepContext<'_>) -> String;
     /// Evaluates the condition, making all queries through `observations`. During a wait, `earlier` is the previous
     /// poll.
-    fn judge(&self, site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdict;
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdict;
     /// Whether its failure is the reason for the plan's other refusals, which are then left out.
-    fn causes_other_refusals(&self, _site: &Site<'_>, _seen: &Observations) -> bool {
+    fn causes_other_refusals(&self, _context: &StepContext<'_>, _seen: &Observations) -> bool {
         false
     }
     /// The number of consecutive polls that must hold during a wait.
@@ -71,42 +71,47 @@ pub trait Condition: Send + Sync {
     }
     /// Reports the progress of a wait. Queries made through `watched` are refreshed less often than each poll. With
     /// `None`, only the step's timeout applies.
-    fn progress(&self, _site: &Site<'_>, _seen: &Observations, _watched: &Observations) -> Option<WaitProgress> {
+    fn progress(
+        &self,
+        _context: &StepContext<'_>,
+        _seen: &Observations,
+        _watched: &Observations,
+    ) -> Option<WaitProgress> {
         None
     }
     /// The hosts on which etcd must run for the condition to hold. A wait ends when one of them fails.
-    fn awaited_hosts(&self, _site: &Site<'_>, _model: &Model) -> Vec<String> {
+    fn awaited_hosts(&self, _context: &StepContext<'_>, _model: &Model) -> Vec<String> {
         Vec::new()
     }
     /// Evaluates the condition against the plan's model. Returns `None` if it needs observations.
-    fn on_model(&self, _site: &Site<'_>, _model: &Model) -> Option<Verdict> {
+    fn on_model(&self, _context: &StepContext<'_>, _model: &Model) -> Option<Verdict> {
         None
     }
     /// A host whose peer URL is required but unknown. The plan then reports only this cause.
-    fn missing_peer_url(&self, _site: &Site<'_>) -> Option<String> {
+    fn missing_peer_url(&self, _context: &StepContext<'_>) -> Option<String> {
         None
     }
     /// Whether `--accept` may override this particular failure of an overridable condition. The observations are empty
     /// before the first query.
-    fn may_accept(&self, _site: &Site<'_>, _seen: &Observations) -> bool {
+    fn may_accept(&self, _context: &StepContext<'_>, _seen: &Observations) -> bool {
         true
     }
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use super::{Condition, Observations, Site, Verdict};
+    use super::{Condition, Observations, StepContext, Verdict};
     use crate::op::{Look, Observation};
     use crate::step::membership::tests::answering;
 
     /// Evaluates a condition against canned responses, given in query order.
     pub(crate) trait WithAnswers: Condition {
-        fn asks(&self, site: &Site<'_>) -> Vec<Look> {
-            Observations::wanted(|seen| self.judge(site, seen, None))
+        fn asks(&self, context: &StepContext<'_>) -> Vec<Look> {
+            Observations::wanted(|seen| self.judge(context, seen, None))
         }
 
-        fn judged(&self, site: &Site<'_>, answers: &[Observation]) -> Verdict {
-            self.judge(site, &answering(self.asks(site), answers), None)
+        fn judged(&self, context: &StepContext<'_>, answers: &[Observation]) -> Verdict {
+            self.judge(context, &answering(self.asks(context), answers), None)
         }
     }
 

@@ -8,7 +8,7 @@ use crate::cluster::model::needed;
 use crate::cluster::observed::{MemberSeen, Observed, Standing, Symptom};
 use crate::host::service::{self, ServiceSeen};
 use crate::op::{Look, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::explain::{self, Case, Explanation, HOST, how_it_ended};
 
 /// How long a wait may last without any counter increasing.
@@ -56,7 +56,7 @@ pub enum Outlook {
 /// The observations of a wait.
 #[derive(Clone, Copy)]
 pub(crate) struct Watch<'a> {
-    pub(crate) site: &'a Site<'a>,
+    pub(crate) context: &'a StepContext<'a>,
     /// The observations from the latest poll.
     pub(crate) seen: &'a Observations,
     /// The observations that are refreshed less often.
@@ -134,7 +134,7 @@ impl Watch<'_> {
         if !unit.is_active() || unit.is_restarting() || unit.has_just_crashed() {
             return Some(self.exited(host, unit));
         }
-        let case = Case::ask(self.site.cluster, self.observed()?, (host, unit), self.watched);
+        let case = Case::ask(self.context.cluster, self.observed()?, (host, unit), self.watched);
         let Some(found) = case.cause() else {
             let text = format!("The cause on {host} is unknown. {}", case.evidence()?);
             return Some(Obstacle { text, hint: etcdops("logs").arg(host).to_string(), outlook: Outlook::Unknown });
@@ -161,7 +161,7 @@ impl Watch<'_> {
         if let Some(cause) = logged.as_mut().filter(|cause| cause.reason.is_lost() && observed.members.len() == 1) {
             cause.hint = etcdops("recover").into();
         }
-        let in_cluster = || Case::ask(self.site.cluster, observed, (host, unit), self.watched).cause();
+        let in_cluster = || Case::ask(self.context.cluster, observed, (host, unit), self.watched).cause();
         match unit.could_not_join().then(in_cluster).flatten() {
             Some(found) if logged.as_ref() != Some(&found) => {
                 (format!(": {}", with_evidence(&found, host)), Some(found))
@@ -173,7 +173,7 @@ impl Watch<'_> {
     pub(crate) fn exited(&self, host: &str, unit: &ServiceSeen) -> Obstacle {
         let state = if unit.is_active() { "crash-looping" } else { unit.active.as_str() };
         let (ending, cause) = self.exit(host, unit);
-        let by_hand = || match self.site.cluster.host(host) {
+        let by_hand = || match self.context.cluster.host(host) {
             Some(host) => service::of_kind(unit.kind).how_to_start(host),
             None => etcdops("logs").arg(host).to_string(),
         };

@@ -33,7 +33,7 @@ pub struct Layout {
     invariants: String,
 }
 
-pub struct Site {
+pub struct StepContext {
     pub lab: Lab,
     pub layout: Layout,
     pub conditions: Vec<String>,
@@ -43,7 +43,7 @@ pub struct Site {
     invariants: Vec<String>,
 }
 
-impl Site {
+impl StepContext {
     /// Boots a layout with its conditions, and writes five keys.
     pub fn up(setup: &str, options: &[&str]) -> Self {
         let words: Vec<&str> = setup.split(' ').collect();
@@ -52,12 +52,12 @@ impl Site {
         let lab = Lab::up(&arguments);
         let layout = serde_json::from_str(&fs::read_to_string(lab.folder().join("layout.json")).unwrap()).unwrap();
         let conditions = words[1..].iter().map(ToString::to_string).collect();
-        let mut site = Self { lab, layout, conditions, keys: 5, invariants: Vec::new() };
-        for key in 0..site.keys {
-            site.put(&format!("/chain/{key}")).unwrap();
+        let mut context = Self { lab, layout, conditions, keys: 5, invariants: Vec::new() };
+        for key in 0..context.keys {
+            context.put(&format!("/chain/{key}")).unwrap();
         }
-        site.invariants = site.on_all(&site.layout.invariants).unwrap();
-        site
+        context.invariants = context.on_all(&context.layout.invariants).unwrap();
+        context
     }
 
     pub fn has_inventory(&self) -> bool {

@@ -1,11 +1,11 @@
 //! The steps of the chain. After each of them, the caller verifies the keys and voters of every member.
 
-use super::site::{Checked, Member, Site, eventually, require};
+use super::site::{Checked, Member, StepContext, eventually, require};
 
 pub struct Step {
     pub name: &'static str,
     pub changes_cluster: bool,
-    pub run: fn(&mut Site) -> Checked<Outcome>,
+    pub run: fn(&mut StepContext) -> Checked<Outcome>,
 }
 
 pub const STEPS: [Step; 8] = [
@@ -49,48 +49,48 @@ fn mentions(output: &str, fragment: &str) -> Checked {
     require(output.contains(fragment), || format!("expected `{fragment}` in:\n{output}"))
 }
 
-fn last_member(site: &Site) -> Member {
-    site.layout.members.last().unwrap().clone()
+fn last_member(context: &StepContext) -> Member {
+    context.layout.members.last().unwrap().clone()
 }
 
-fn lose_data(site: &Site, member: &Member) -> Checked {
-    site.on(member, &format!("{} && rm -r {}", site.layout.stop, member.data_dir)).map(drop)
+fn lose_data(context: &StepContext, member: &Member) -> Checked {
+    context.on(member, &format!("{} && rm -r {}", context.layout.stop, member.data_dir)).map(drop)
 }
 
 /// Sets the variables that a refusal lists in the compose file, and recreates the container without starting it.
-fn edit_compose_file(site: &Site, member: &Member, refusal: &str) -> Checked {
+fn edit_compose_file(context: &StepContext, member: &Member, refusal: &str) -> Checked {
     let is_variable = |word: &&str| word.starts_with("ETCD_") && word.contains('=');
     let variables: Vec<&str> = refusal.split_whitespace().filter(is_variable).collect();
     require(!variables.is_empty(), || format!("the refusal lists no lines to edit:\n{refusal}"))?;
-    site.on(member, &format!("compose-create {}", variables.join(" "))).map(drop)
+    context.on(member, &format!("compose-create {}", variables.join(" "))).map(drop)
 }
 
-fn init(site: &mut Site) -> Checked<Outcome> {
+fn init(context: &mut StepContext) -> Checked<Outcome> {
     let command = ["init", "etcd-1", "--yes"];
     let mut outcome = Outcome::Worked;
     for (conditions, advice, remedy) in OBSTACLES {
-        if conditions.iter().all(|needed| site.conditions.iter().any(|condition| condition == needed)) {
-            let refusal = site.etcdops(&command);
-            site.on_all(remedy)?;
+        if conditions.iter().all(|needed| context.conditions.iter().any(|condition| condition == needed)) {
+            let refusal = context.etcdops(&command);
+            context.on_all(remedy)?;
             mentions(&refusal.stderr, advice)?;
-            require(refusal.code != Some(0) && !site.has_inventory(), || format!("not refused: {refusal:#?}"))?;
+            require(refusal.code != Some(0) && !context.has_inventory(), || format!("not refused: {refusal:#?}"))?;
             outcome = Outcome::Advised;
         }
     }
-    site.exits(0, &command)?;
-    site.exits(0, &["config", "check"])?;
+    context.exits(0, &command)?;
+    context.exits(0, &["config", "check"])?;
     Ok(outcome)
 }
 
-fn health(site: &mut Site) -> Checked<Outcome> {
-    let report = site.exits(0, &["health"])?;
-    site.layout.members.iter().try_for_each(|member| mentions(&report, &member.name))?;
+fn health(context: &mut StepContext) -> Checked<Outcome> {
+    let report = context.exits(0, &["health"])?;
+    context.layout.members.iter().try_for_each(|member| mentions(&report, &member.name))?;
     Ok(Outcome::Worked)
 }
 
-fn logs(site: &mut Site) -> Checked<Outcome> {
-    let lines = site.exits(0, &["logs", "--grep", "ready to serve client requests"])?;
-    for member in &site.layout.members {
+fn logs(context: &mut StepContext) -> Checked<Outcome> {
+    let lines = context.exits(0, &["logs", "--grep", "ready to serve client requests"])?;
+    for member in &context.layout.members {
         let is_own = |line: &str| line.contains("ready to serve") && line.contains(member.host.as_str());
         let is_named = |line: &str| line.contains("ready to serve") && line.contains(member.name.as_str());
         require(lines.lines().any(|line| is_own(line) || is_named(line)), || {
@@ -101,125 +101,125 @@ fn logs(site: &mut Site) -> Checked<Outcome> {
 }
 
 /// At level debug, etcd logs each request with its key.
-fn logs_request(site: &Site, member: &Member, key: &str) -> Checked<bool> {
-    site.etcdctl(member, &["get", key])?;
-    Ok(site.lab.try_exec(&member.host, &format!("{} | grep -q {key}", site.layout.debug_lines)).code == Some(0))
+fn logs_request(context: &StepContext, member: &Member, key: &str) -> Checked<bool> {
+    context.etcdctl(member, &["get", key])?;
+    Ok(context.lab.try_exec(&member.host, &format!("{} | grep -q {key}", context.layout.debug_lines)).code == Some(0))
 }
 
-fn debug_log(site: &mut Site) -> Checked<Outcome> {
-    let member = last_member(site);
-    let is_on = || eventually(|| require(logs_request(site, &member, "while-on")?, || "no debug lines".to_owned()));
+fn debug_log(context: &mut StepContext) -> Checked<Outcome> {
+    let member = last_member(context);
+    let is_on = || eventually(|| require(logs_request(context, &member, "while-on")?, || "no debug lines".to_owned()));
     let on = ["debug-log", "on", &member.name, "--yes"];
-    if !site.layout.has_unit {
-        let refusal = site.refuses(&on)?;
-        site.exits(0, &["stop", &member.name, "--yes"])?;
-        edit_compose_file(site, &member, &refusal)?;
-        site.exits(0, &["start", &member.name, "--yes"])?;
+    if !context.layout.has_unit {
+        let refusal = context.refuses(&on)?;
+        context.exits(0, &["stop", &member.name, "--yes"])?;
+        edit_compose_file(context, &member, &refusal)?;
+        context.exits(0, &["start", &member.name, "--yes"])?;
         is_on()?;
         return Ok(Outcome::Advised);
     }
-    site.exits(0, &on)?;
+    context.exits(0, &on)?;
     is_on()?;
-    site.exits(0, &["debug-log", "off", &member.name, "--yes"])?;
+    context.exits(0, &["debug-log", "off", &member.name, "--yes"])?;
     // A line takes a moment to reach the journal, so the second call also looks for that of the first request.
     for _ in 0..2 {
-        require(!logs_request(site, &member, "while-off")?, || "debug logging is still on".to_owned())?;
+        require(!logs_request(context, &member, "while-off")?, || "debug logging is still on".to_owned())?;
     }
     Ok(Outcome::Worked)
 }
 
-fn replace_member(site: &mut Site) -> Checked<Outcome> {
-    let member = last_member(site);
+fn replace_member(context: &mut StepContext) -> Checked<Outcome> {
+    let member = last_member(context);
     let command = ["replace-member", &member.name, "--yes"];
-    if site.layout.members.len() == 1 {
-        return replace_only_member(site, &member);
+    if context.layout.members.len() == 1 {
+        return replace_only_member(context, &member);
     }
-    site.add_key()?;
+    context.add_key()?;
     eventually(|| {
         // A wiped member rejoins by itself if its peers respond too late to reject it, and a new leader has not seen its log.
-        if site.etcdctl(&member, &["get", "/chain/0", "--command-timeout=3s"]).is_ok() {
-            lose_data(site, &member)?;
-            if site.layout.has_unit {
+        if context.etcdctl(&member, &["get", "/chain/0", "--command-timeout=3s"]).is_ok() {
+            lose_data(context, &member)?;
+            if context.layout.has_unit {
                 // With Restart=, the unit now fails in a loop.
-                site.on(&member, &site.layout.start)?;
+                context.on(&member, &context.layout.start)?;
             }
         }
-        mentions(&site.exits(10, &["health"])?, "etcdops replace-member")
+        mentions(&context.exits(10, &["health"])?, "etcdops replace-member")
     })?;
-    if site.layout.has_unit {
-        site.exits(0, &command)?;
+    if context.layout.has_unit {
+        context.exits(0, &command)?;
         return Ok(Outcome::Worked);
     }
-    edit_compose_file(site, &member, &site.refuses(&command)?)?;
-    site.exits(0, &command)?;
+    edit_compose_file(context, &member, &context.refuses(&command)?)?;
+    context.exits(0, &command)?;
     Ok(Outcome::Advised)
 }
 
 /// Without its only member, the cluster has no quorum to add another.
-fn replace_only_member(site: &Site, member: &Member) -> Checked<Outcome> {
-    site.exits(0, &["backup", "--yes"])?;
-    lose_data(site, member)?;
-    mentions(&site.refuses(&["replace-member", &member.name, "--yes"])?, "etcdops recover")?;
-    site.exits(0, &["recover", "--from-backup", "--yes"])?;
+fn replace_only_member(context: &StepContext, member: &Member) -> Checked<Outcome> {
+    context.exits(0, &["backup", "--yes"])?;
+    lose_data(context, member)?;
+    mentions(&context.refuses(&["replace-member", &member.name, "--yes"])?, "etcdops recover")?;
+    context.exits(0, &["recover", "--from-backup", "--yes"])?;
     Ok(Outcome::Advised)
 }
 
-fn backup_and_restore(site: &mut Site) -> Checked<Outcome> {
-    site.add_key()?;
-    site.exits(0, &["backup", "--yes"])?;
-    site.put("/chain/after-the-backup")?;
-    site.on_all(&site.layout.stop)?;
+fn backup_and_restore(context: &mut StepContext) -> Checked<Outcome> {
+    context.add_key()?;
+    context.exits(0, &["backup", "--yes"])?;
+    context.put("/chain/after-the-backup")?;
+    context.on_all(&context.layout.stop)?;
     // The first host loses the whole data directory, and the others its content.
-    for (index, member) in site.layout.members.iter().enumerate() {
-        site.on(member, &format!("rm -r {}{}", member.data_dir, if index == 0 { "" } else { "/member" }))?;
+    for (index, member) in context.layout.members.iter().enumerate() {
+        context.on(member, &format!("rm -r {}{}", member.data_dir, if index == 0 { "" } else { "/member" }))?;
     }
-    site.exits(0, &["recover", "--from-backup", "--yes"])?;
+    context.exits(0, &["recover", "--from-backup", "--yes"])?;
     Ok(Outcome::Worked)
 }
 
-fn recover_from_survivor(site: &mut Site) -> Checked<Outcome> {
-    site.add_key()?;
-    site.verify()?;
-    let survivor = &site.layout.members[site.layout.members.len() / 2];
-    let lost: Vec<&Member> = site.layout.members.iter().filter(|member| member.host != survivor.host).collect();
+fn recover_from_survivor(context: &mut StepContext) -> Checked<Outcome> {
+    context.add_key()?;
+    context.verify()?;
+    let survivor = &context.layout.members[context.layout.members.len() / 2];
+    let lost: Vec<&Member> = context.layout.members.iter().filter(|member| member.host != survivor.host).collect();
     let command = ["recover", "--from-survivor", "--yes"];
     if lost.is_empty() {
-        site.on(survivor, &site.layout.stop)?;
-        mentions(&site.refuses(&command)?, "etcdops recover --start")?;
-        site.exits(0, &["recover", "--start", "--yes"])?;
+        context.on(survivor, &context.layout.stop)?;
+        mentions(&context.refuses(&command)?, "etcdops recover --start")?;
+        context.exits(0, &["recover", "--start", "--yes"])?;
         return Ok(Outcome::Advised);
     }
-    lost.iter().try_for_each(|member| lose_data(site, member))?;
+    lost.iter().try_for_each(|member| lose_data(context, member))?;
     eventually(|| {
-        let status = site.etcdctl(survivor, &["endpoint", "status"])?;
+        let status = context.etcdctl(survivor, &["endpoint", "status"])?;
         require(status[0]["Status"]["leader"].is_null(), || format!("the survivor still has a leader: {status}"))
     })?;
-    if site.layout.has_unit {
-        site.exits(0, &command)?;
+    if context.layout.has_unit {
+        context.exits(0, &command)?;
         return Ok(Outcome::Worked);
     }
-    mentions(&site.refuses(&command)?, "--from-copy")?;
-    site.exits(0, &["recover", "--from-copy", "--yes"])?;
+    mentions(&context.refuses(&command)?, "--from-copy")?;
+    context.exits(0, &["recover", "--from-copy", "--yes"])?;
     Ok(Outcome::Advised)
 }
 
 /// The configuration that the other steps left must start the same cluster again.
-fn restart(site: &mut Site) -> Checked<Outcome> {
-    site.add_key()?;
-    site.on_all(&format!("{} && systemctl daemon-reload", site.layout.stop))?;
-    site.on_all(&site.layout.start)?;
-    site.verify()?;
+fn restart(context: &mut StepContext) -> Checked<Outcome> {
+    context.add_key()?;
+    context.on_all(&format!("{} && systemctl daemon-reload", context.layout.stop))?;
+    context.on_all(&context.layout.start)?;
+    context.verify()?;
     eventually(|| {
-        let report = site.exits(0, &["health", "-o", "json"])?;
+        let report = context.exits(0, &["health", "-o", "json"])?;
         let of_runs = ["override-active", "host-fenced", "host-frozen", "run-unfinished", "backup-missing"];
         require(!of_runs.iter().any(|code| report.contains(code)), || format!("the runs left a warning:\n{report}"))
     })?;
-    if !site.layout.has_unit {
+    if !context.layout.has_unit {
         // Elsewhere, `debug-log` or a recovery has already made etcdops restart a member.
-        let member = last_member(site);
-        let before = site.on(&member, "pgrep -x etcd")?;
-        site.exits(0, &["restart", &member.name, "--yes"])?;
-        require(site.on(&member, "pgrep -x etcd")? != before, || "etcd was not restarted".to_owned())?;
+        let member = last_member(context);
+        let before = context.on(&member, "pgrep -x etcd")?;
+        context.exits(0, &["restart", &member.name, "--yes"])?;
+        require(context.on(&member, "pgrep -x etcd")? != before, || "etcd was not restarted".to_owned())?;
     }
     Ok(Outcome::Worked)
 }

@@ -10,7 +10,7 @@ use etcdops::cluster::host::{Become, Shell};
 use etcdops::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use etcdops::engine::registry;
 use etcdops::engine::runbook::catalogue::Catalogue;
-use etcdops::step::{Risk, Site};
+use etcdops::step::{Risk, StepContext};
 use etcdops::transport::host::manual;
 
 use super::scenarios::{self, Clusters};
@@ -18,7 +18,7 @@ use super::scenarios::{self, Clusters};
 /// The lines for one call.
 fn lines(plan: &Plan, step: &PlannedStep, call: &PlannedCall) -> Vec<String> {
     let action = registry::action(&call.action).unwrap();
-    let site = Site {
+    let context = StepContext {
         cluster: &plan.cluster,
         host: call.host.as_deref().and_then(|name| plan.cluster.host(name)),
         run: &plan.run,
@@ -28,7 +28,7 @@ fn lines(plan: &Plan, step: &PlannedStep, call: &PlannedCall) -> Vec<String> {
         attempts: 0,
         last_attempt: 0,
     };
-    let typed = action.by_hand(&site);
+    let typed = action.by_hand(&context);
     let typed = typed.iter().map(|call| manual(call, &plan.cluster, None));
     typed.flat_map(|text| text.lines().map(str::to_owned).collect::<Vec<_>>()).collect()
 }

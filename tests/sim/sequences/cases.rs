@@ -28,9 +28,9 @@ fn three_dead_hosts_rejoin_the_serving_history() {
 #[test]
 fn member_commands_save_the_writes_of_a_returned_host() {
     play(Setup::THREE, &["add-member etcd-1", "remove-member etcd-1"], |cluster, line| {
-        let (site, old) = cluster.lose_majority(false);
+        let (context, old) = cluster.lose_majority(false);
         cluster.expect(0, "recover --full", 0, "");
-        cluster.given(&[Write(3), On(site, PowerOn)]);
+        cluster.given(&[Write(3), On(context, PowerOn)]);
         cluster.expect(1, line, 0, "writes that only etcd-1 has (saved as a backup)");
         cluster.serves_all_but(2, &old);
     });

@@ -41,24 +41,24 @@ impl<T: Testbed> Runner<T> {
 
     /// A majority takes writes alone and loses power. Returns its hosts and those writes.
     pub fn lose_majority(&mut self, starts_at_boot: bool) -> (Hosts, Writes) {
-        let (site, rest): (Hosts, Hosts) =
+        let (context, rest): (Hosts, Hosts) =
             (1..=self.setup.members).partition(|host| *host <= self.setup.members / 2 + 1);
-        self.given(&[Write(2), On(rest, Stop), On(if starts_at_boot { Vec::new() } else { site.clone() }, Disable)]);
-        (site.clone(), self.given(&[Write(12), On(site, PowerOff)]))
+        self.given(&[Write(2), On(rest, Stop), On(if starts_at_boot { Vec::new() } else { context.clone() }, Disable)]);
+        (context.clone(), self.given(&[Write(12), On(context, PowerOff)]))
     }
 
     pub fn dead_hosts_rejoin_the_serving_history(&mut self, starts_at_boot: bool) {
-        let (site, old) = self.lose_majority(starts_at_boot);
+        let (context, old) = self.lose_majority(starts_at_boot);
         self.expect(0, "recover --full", 0, "");
-        self.given(&[Write(3), On(site, PowerOn)]);
+        self.given(&[Write(3), On(context, PowerOn)]);
         self.expect(1, "recover --full", 0, "saved as a backup");
         self.serves_all_but(self.setup.members, &old);
         assert!(self.testbed.run(0, &["backups", "list"]).output.contains("old-history"));
     }
 
     pub fn the_operator_chooses_between_unrecorded_histories(&mut self) {
-        let (site, old) = self.lose_majority(false);
-        self.given(&[On(vec![3], ForceNewCluster), Write(3), On(vec![3], Stop), On(site, PowerOn)]);
+        let (context, old) = self.lose_majority(false);
+        self.given(&[On(vec![3], ForceNewCluster), Write(3), On(vec![3], Stop), On(context, PowerOn)]);
         self.expect(0, "recover", 3, "");
         self.expect(0, "recover --from-copy", 3, "several histories");
         self.expect(0, "recover --full", 3, "etcdops recover --from-copy etcd-3");

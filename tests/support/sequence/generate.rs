@@ -155,11 +155,11 @@ impl Generator {
     /// A majority takes writes that the others miss, and loses power. Its WAL stays the longer one after a recovery.
     fn lose_site(&mut self) -> Vec<Event> {
         self.has_lost_site = true;
-        let mut site = self.hosts(self.setup.members);
-        let rest = site.split_off(site.len() / 2 + 1);
+        let mut context = self.hosts(self.setup.members);
+        let rest = context.split_off(context.len() / 2 + 1);
         let mut events = vec![On(rest.clone(), self.dice.pick(&[Stop, Isolate])), Write(30)];
-        events.extend(self.one_in(2).then(|| On(site.clone(), Disable)));
-        events.extend([On(site, PowerOff), On(rest.clone(), Heal)]);
+        events.extend(self.one_in(2).then(|| On(context.clone(), Disable)));
+        events.extend([On(context, PowerOff), On(rest.clone(), Heal)]);
         events.extend(rest.first().filter(|_| self.one_in(5)).map(|first| On(vec![*first], ForceNewCluster)));
         events
     }

@@ -74,7 +74,7 @@ impl Builder<'_> {
             let named = self.name_deletions(action(&named)?.as_ref(), named, path);
             let named = self.name_backup(named, host.as_deref(), &planned.calls);
             let action = action(&named)?;
-            let is_idle = action.nothing_to_do(&self.site(host.as_deref(), path)).is_some();
+            let is_idle = action.nothing_to_do(&self.context(host.as_deref(), path)).is_some();
             planned.risk = planned.risk.max(if is_idle { Risk::Look } else { action.risk() });
             let call = self.call(step, path, host.as_deref(), named, (action.as_ref(), scope))?;
             self.guards(path, host.as_deref(), &call.guard)?;
@@ -118,10 +118,7 @@ impl Builder<'_> {
                     match (host, asks_steps_host(&named.name, &named.with), here.host()) {
                         (None, Some(_), Some(only)) => name_steps_host(&mut named, only),
                         (None, Some(parameter), None) => {
-                            return Err(format!(
-                                "`{}` needs a single host, so set `{parameter}: …`",
-                                named.name
-                            ));
+                            return Err(format!("`{}` needs a single host, so set `{parameter}: …`", named.name));
                         }
                         _ => {}
                     }
@@ -129,12 +126,12 @@ impl Builder<'_> {
                 })
                 .collect()
         };
-        let site = self.site(host, path);
+        let context = self.context(host, path);
         Ok(PlannedCall {
             host: host.map(str::to_owned),
-            describe: self.in_names(&action.describe(&site)),
+            describe: self.in_names(&action.describe(&context)),
             takes_member_down: action.takes_member_down(),
-            loses: action.loses(&site).map(|loses| self.in_names(&loses)),
+            loses: action.loses(&context).map(|loses| self.in_names(&loses)),
             guard: bind(&step.guard)?,
             done_when: bind(&step.done_when)?,
             expect: bind(&step.expect)?,
@@ -183,8 +180,10 @@ impl Builder<'_> {
             self.moved_from = from.and_then(Value::as_str).map(str::to_owned);
         }
         self.check_unknown_voters(planned);
-        let calls: Vec<_> =
-            actions.iter().map(|(action, host)| (action.as_ref(), self.site(host.as_deref(), &planned.path))).collect();
+        let calls: Vec<_> = actions
+            .iter()
+            .map(|(action, host)| (action.as_ref(), self.context(host.as_deref(), &planned.path)))
+            .collect();
         // Only stops and restarts may cost the quorum on purpose. Other changes that would cost it are refused by etcd itself.
         let may_be_accepted = planned.calls.iter().any(|call| call.takes_member_down);
         let accepts = may_be_accepted && self.request.accept.iter().any(|name| name == QUORUM);

@@ -126,8 +126,8 @@ impl Builder<'_> {
 
     /// Refuses a change that could lose the majority's data. Each hint is reported only once per plan.
     pub(super) fn check_majority(&mut self, action: &dyn Action, host: Option<&str>, path: &str) {
-        let site = self.site(host, path);
-        let Some(Err(risk)) = self.known.decide(|seen| action.check_majority(&site, &self.model, seen)) else {
+        let context = self.context(host, path);
+        let Some(Err(risk)) = self.known.decide(|seen| action.check_majority(&context, &self.model, seen)) else {
             return;
         };
         if !self.refusals.iter().any(|refusal| refusal.hint.as_ref() == Some(&risk.hint)) {
@@ -147,16 +147,16 @@ impl Builder<'_> {
         let Ok(condition) = condition(&named) else {
             return;
         };
-        let site = self.site(None, path);
-        let (saw, hint) = match self.known.decide(|seen| condition.judge(&site, seen, None)) {
+        let context = self.context(None, path);
+        let (saw, hint) = match self.known.decide(|seen| condition.judge(&context, seen, None)) {
             None | Some(Ok(_)) => return,
             Some(Err(Unmet::No { saw, hint })) => (saw, hint),
             Some(Err(Unmet::Unknown(why))) => {
                 (not_checked(&why), Some("test the connection: etcdops config check".to_owned()))
             }
         };
-        let may_accept = condition.may_accept(&site, self.known);
-        let found = Checked { text: condition.text(&site), condition: named, saw, accepted: false };
+        let may_accept = condition.may_accept(&context, self.known);
+        let found = Checked { text: condition.text(&context), condition: named, saw, accepted: false };
         let is_refused = self.refusals.iter().any(|refusal| refusal.why.contains(&found.saw));
         let is_accepted = self.requires.iter().any(|check| check.accepted && check.saw.contains(&found.saw));
         if !is_refused && !is_accepted {

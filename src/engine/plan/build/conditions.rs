@@ -70,12 +70,12 @@ impl Builder<'_> {
     pub(super) fn guards(&mut self, path: &str, host: Option<&str>, guards: &[Named]) -> Result<(), String> {
         for named in guards {
             let condition = condition(named)?;
-            let site = self.site(host, path);
-            let Some(Err(Unmet::No { saw, hint })) = condition.on_model(&site, &self.model) else {
+            let context = self.context(host, path);
+            let Some(Err(Unmet::No { saw, hint })) = condition.on_model(&context, &self.model) else {
                 continue;
             };
-            let checked = Checked { condition: named.clone(), text: condition.text(&site), saw, accepted: false };
-            let may_accept = condition.may_accept(&site, &Observations::default());
+            let checked = Checked { condition: named.clone(), text: condition.text(&context), saw, accepted: false };
+            let may_accept = condition.may_accept(&context, &Observations::default());
             self.unmet(path, checked, hint, may_accept);
         }
         Ok(())
@@ -105,7 +105,7 @@ impl Builder<'_> {
             let mut alone = failed.clone();
             alone.with[field] = if named.is_array() { Value::Array(vec![host.clone()]) } else { host.clone() };
             let (host, alone) = (host.as_str()?, condition(&alone).ok()?);
-            match self.known.decide(|seen| alone.judge(&self.site(None, at), seen, None))? {
+            match self.known.decide(|seen| alone.judge(&self.context(None, at), seen, None))? {
                 Err(Unmet::No { saw, hint }) => Some(HostFault::new(host, Basis::Guard, saw, hint.unwrap_or_default())),
                 _ => None,
             }
@@ -141,21 +141,21 @@ impl Builder<'_> {
         }
         let condition = condition(&named)?;
         let host = scope.root("host").and_then(|host| host.get("name")?.as_str());
-        let site = self.site(host, at);
-        let text = self.in_names(&condition.text(&site));
+        let context = self.context(host, at);
+        let text = self.in_names(&condition.text(&context));
         let untouched = self.steps.iter().all(|step| step.model_before.is_none());
         let (mut silent, mut may_accept) = (Vec::new(), true);
-        let verdict = match condition.on_model(&site, &self.model) {
+        let verdict = match condition.on_model(&context, &self.model) {
             Some(verdict) if !untouched => verdict,
             _ => {
-                let judge = |seen: &Observations| condition.judge(&site, seen, None);
+                let judge = |seen: &Observations| condition.judge(&context, seen, None);
                 let Some(verdict) = self.known.decide(judge) else {
                     return Ok(());
                 };
                 if matches!(verdict, Err(Unmet::Unknown(_))) {
                     silent = self.silent_hosts(&Observations::wanted(judge));
                 }
-                may_accept = condition.may_accept(&site, self.known);
+                may_accept = condition.may_accept(&context, self.known);
                 verdict
             }
         };
@@ -172,8 +172,8 @@ impl Builder<'_> {
             Err(Unmet::Unknown(why)) => (not_checked(&why), self.beyond_reach(&silent)),
         };
         let found = Checked { condition: named, text, saw, accepted: false };
-        let (missing_peer_url, refused_before) = (condition.missing_peer_url(&site), self.refusals.len());
-        let causes_others = condition.causes_other_refusals(&site, self.known);
+        let (missing_peer_url, refused_before) = (condition.missing_peer_url(&context), self.refusals.len());
+        let causes_others = condition.causes_other_refusals(&context, self.known);
         self.unmet(at, found, hint, may_accept);
         if let Some(refusal) = self.refusals.get_mut(refused_before) {
             refusal.detail.causes_others = causes_others;

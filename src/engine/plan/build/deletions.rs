@@ -10,8 +10,8 @@ use crate::step::{Action, Named};
 impl Builder<'_> {
     /// Returns the action unchanged unless it deletes backups.
     pub(super) fn name_deletions(&mut self, action: &dyn Action, named: Named, path: &str) -> Named {
-        let site = self.site(None, path);
-        let Some(deletions) = action.name_deletions(&site, &self.upcoming_backups(), self.known) else {
+        let context = self.context(None, path);
+        let Some(deletions) = action.name_deletions(&context, &self.upcoming_backups(), self.known) else {
             return named;
         };
         for note in &deletions.notes {

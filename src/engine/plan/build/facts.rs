@@ -145,8 +145,8 @@ impl Builder<'_> {
     fn fact_on(&self, fact: &Fact, scope: &Scope, host: Option<&str>) -> Result<Option<Value>, String> {
         let named = self.named(&fact.action, scope)?;
         let action = registry::action(&named)?;
-        let site = self.site(host, "facts");
-        match self.known.decide(|seen| action.probe(&site, None, seen)).transpose() {
+        let context = self.context(host, "facts");
+        match self.known.decide(|seen| action.probe(&context, None, seen)).transpose() {
             Ok(value) => Ok(value),
             Err(Undone::NotYet(why) | Undone::Conflict(why) | Undone::Unknown(why)) => Err(why),
         }

@@ -239,7 +239,7 @@ impl<'a> Builder<'a> {
             match place.as_deref().and_then(|host| self.held_before(action.as_ref(), host)) {
                 Some(note) => self.note_once(&note),
                 None => {
-                    idle.extend(action.nothing_to_do(&self.site(place.as_deref(), path)));
+                    idle.extend(action.nothing_to_do(&self.context(place.as_deref(), path)));
                     free.push(place);
                 }
             }

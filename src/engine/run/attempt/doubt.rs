@@ -29,7 +29,7 @@ impl Attempt<'_, '_, '_> {
         if error.maybe_done {
             return Turn::End(CallEnd::InDoubt { why: error.to_string() });
         }
-        let left = self.action.left_behind(&self.site(), error, seen);
+        let left = self.action.left_behind(&self.context(), error, seen);
         Turn::End(CallEnd::Failed { why: error.to_string(), hint: left.or_else(|| error.next_step()) })
     }
 

@@ -198,7 +198,7 @@ impl<'d> Attempt<'d, '_, '_> {
     }
 
     fn refusal(&self, guards: &Guards<'_>, seen: &Observations) -> Option<Objection> {
-        let own = guards.own.judge(&self.site(), seen, None);
+        let own = guards.own.judge(&self.context(), seen, None);
         let begun = self.step.model_after.as_ref().filter(|_| self.so_far().attempts > 0);
         let is_between =
             |before: &Model, observed: &Observed| begun.is_some_and(|after| guard::is_between(before, after, observed));
@@ -246,7 +246,7 @@ impl<'d> Attempt<'d, '_, '_> {
         let mut kept: Vec<Named> = self.needs_stopped().into_iter().collect();
         for guard in &self.call.guard {
             let is_accepted = is_acceptable(&guard.name) && accepted.contains(&guard.name);
-            if !is_accepted || !self.condition(guard)?.may_accept(&self.site(), &Observations::default()) {
+            if !is_accepted || !self.condition(guard)?.may_accept(&self.context(), &Observations::default()) {
                 kept.push(guard.clone());
             }
         }

@@ -14,7 +14,7 @@ use crate::engine::run::state::field;
 use crate::op::{Look, Observations};
 use crate::step::condition::{Condition, Unmet};
 use crate::step::deferred::{self, Slot};
-use crate::step::{Named, SAYS, Site};
+use crate::step::{Named, SAYS, StepContext};
 
 /// The pause between polls while an expectation holds: some must hold several times in a row.
 const BETWEEN_POLLS: Duration = Duration::from_millis(20);
@@ -56,7 +56,7 @@ impl Attempt<'_, '_, '_> {
         let mut patience = Patience::new(within, self.driver.transport.now());
         self.output = output;
         self.pause = BETWEEN_POLLS;
-        let site = self.site();
+        let context = self.context();
         let conditions = Conditions(self.conditions(&self.call.expect)?);
         let needed = conditions.0.iter().map(|condition| condition.polls()).max().unwrap_or(0);
         let (mut in_a_row, mut earlier, mut found) = (0, None, Vec::new());
@@ -64,7 +64,7 @@ impl Attempt<'_, '_, '_> {
             if earlier.is_some() {
                 self.pause().await?;
             }
-            let judge = |seen: &Observations| conditions.judge(&site, seen, earlier.as_ref());
+            let judge = |seen: &Observations| conditions.judge(&context, seen, earlier.as_ref());
             let (verdict, seen) = if earlier.is_some() {
                 self.driver.observe(judge).await
             } else {
@@ -117,9 +117,9 @@ impl Attempt<'_, '_, '_> {
 
     /// Evaluates the conditions with fresh observations.
     pub(super) async fn judge(&self, list: &[Named]) -> Result<Verdicts, Halt> {
-        let site = self.site();
+        let context = self.context();
         let conditions = Conditions(self.conditions(list)?);
-        Ok(self.driver.observe(|seen| conditions.judge(&site, seen, None)).await.0)
+        Ok(self.driver.observe(|seen| conditions.judge(&context, seen, None)).await.0)
     }
 }
 
@@ -129,8 +129,13 @@ pub(super) struct Conditions(pub(super) Vec<Box<dyn Condition>>);
 
 impl Conditions {
     /// Does not stop at the first failure, so that all queries are requested in the same round.
-    pub(super) fn judge(&self, site: &Site<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdicts {
-        let verdicts: Vec<_> = self.0.iter().map(|condition| condition.judge(site, seen, earlier)).collect();
+    pub(super) fn judge(
+        &self,
+        context: &StepContext<'_>,
+        seen: &Observations,
+        earlier: Option<&Observations>,
+    ) -> Verdicts {
+        let verdicts: Vec<_> = self.0.iter().map(|condition| condition.judge(context, seen, earlier)).collect();
         verdicts.into_iter().map(|verdict| verdict.map_err(Objection::from)).collect()
     }
 }

@@ -146,19 +146,23 @@ impl Attempt<'_, '_, '_> {
         saw: &str,
     ) -> Result<String, Objection> {
         let now = self.driver.transport.now();
-        let site = self.site();
+        let context = self.context();
         // Most waits end within seconds and need no progress queries.
         if now >= later(patience.watched.1, WATCH_EVERY) {
-            let watch =
-                |watched: &Observations| conditions.0.iter().for_each(|one| drop(one.progress(&site, seen, watched)));
+            let watch = |watched: &Observations| {
+                conditions.0.iter().for_each(|one| drop(one.progress(&context, seen, watched)))
+            };
             patience.watched = (self.driver.observe(watch).await.1, now);
         }
-        let unmet = conditions.0.iter().enumerate().filter(|(_, one)| one.judge(&site, seen, earlier).is_err());
+        let unmet = conditions.0.iter().enumerate().filter(|(_, one)| one.judge(&context, seen, earlier).is_err());
         let reports: UnmetConditions =
-            unmet.map(|(place, one)| (place, one.progress(&site, seen, &patience.watched.0))).collect();
+            unmet.map(|(place, one)| (place, one.progress(&context, seen, &patience.watched.0))).collect();
         let needs = |model: &Model| Needs {
             host: self.call.host.clone().filter(|host| seen.has_failed(&Look::service(host))),
-            members: reports.iter().flat_map(|(place, _)| conditions.0[*place].awaited_hosts(&site, model)).collect(),
+            members: reports
+                .iter()
+                .flat_map(|(place, _)| conditions.0[*place].awaited_hosts(&context, model))
+                .collect(),
             quorum: seen.has(&Look::Cluster),
         };
         let dead_end = self.watchdog.check(needs).await;
@@ -168,7 +172,7 @@ impl Attempt<'_, '_, '_> {
         if let Some(end) = end {
             // Use the plan's wording, which names a new member by its host rather than its ID.
             let planned = |place: usize| registry::condition(self.call.expect.get(place)?).ok();
-            let goal = |place: usize| planned(place).as_ref().unwrap_or(&conditions.0[place]).text(&site);
+            let goal = |place: usize| planned(place).as_ref().unwrap_or(&conditions.0[place]).text(&context);
             let goals: Vec<String> = reports.iter().map(|(place, _)| goal(*place)).collect();
             return Err(end.objection(&goals.join(" and "), saw, obstacle));
         }

@@ -36,13 +36,13 @@ pub(in crate::engine::run) async fn give_back(driver: &Driver<'_, '_>, step: &Pl
     let Ok(attempt) = Attempt::new(driver, step, call) else {
         return false;
     };
-    let site = attempt.site();
+    let context = attempt.context();
     while attempt.has_time() {
         let (probe, seen) = driver.observe(|seen| attempt.ask(None, seen)).await;
         if probe.is_ok() {
             return true;
         }
-        if let Some(next) = attempt.action.call(&site, &seen) {
+        if let Some(next) = attempt.action.call(&context, &seen) {
             let _replied = driver.transport.perform(&next, &attempt).await;
         }
         driver.transport.pause(LONGEST_PAUSE).await;
@@ -52,7 +52,7 @@ pub(in crate::engine::run) async fn give_back(driver: &Driver<'_, '_>, step: &Pl
 
 impl Attempt<'_, '_, '_> {
     async fn probe(&self) -> Probe {
-        let (site, before) = (self.site(), self.so_far().before);
-        self.driver.observe(|seen| self.action.probe(&site, before.as_ref(), seen)).await.0
+        let (context, before) = (self.context(), self.so_far().before);
+        self.driver.observe(|seen| self.action.probe(&context, before.as_ref(), seen)).await.0
     }
 }

@@ -103,8 +103,8 @@ impl Attempt<'_, '_, '_> {
         let until = self.driver.deadline(start.patience());
         let mut before = None;
         loop {
-            let site = self.site();
-            let (probe, seen) = self.driver.observe(|seen| start.probe(&site, before.as_ref(), seen)).await;
+            let context = self.context();
+            let (probe, seen) = self.driver.observe(|seen| start.probe(&context, before.as_ref(), seen)).await;
             let mut why = match probe {
                 Ok(_) => return Ok(None),
                 Err(Undone::Conflict(why)) => return Ok(Some(failed(format!("{lost}: {why}")))),
@@ -113,10 +113,10 @@ impl Attempt<'_, '_, '_> {
             if self.driver.transport.now() >= until {
                 return Ok(Some(CallEnd::InDoubt { why: format!("{lost}: {why}") }));
             }
-            if let Some(call) = start.call(&site, &seen).filter(|_| before.is_none()) {
+            if let Some(call) = start.call(&context, &seen).filter(|_| before.is_none()) {
                 match self.perform_revert(call).await? {
                     Ok(()) => {
-                        before = Some(start.before(&site, &seen));
+                        before = Some(start.before(&context, &seen));
                         continue;
                     }
                     Err(error) => why = error.to_string(),
@@ -131,7 +131,7 @@ impl Attempt<'_, '_, '_> {
         let mut result = Ok(());
         if reverted::lasting_freeze(self.driver.plan, &self.step.path, self.call.host.as_deref()).is_some() {
             for _ in 0..THAW_ATTEMPTS {
-                result = self.perform_revert(observation::on_host(&self.site(), op::Thaw)).await?;
+                result = self.perform_revert(observation::on_host(&self.context(), op::Thaw)).await?;
                 if result.is_ok() {
                     break;
                 }

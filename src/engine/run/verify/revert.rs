@@ -37,16 +37,16 @@ impl Driver<'_, '_> {
         let others_serve = guard::without(&evidence.observed.model(), std::slice::from_ref(host)).has_quorum()
             && expected.before.links_down.iter().all(|(from, to)| from == host || to == host);
         let blocks_writes = broken.iter().any(|issue| issue.blocks_writes);
-        let site = self.plan.site(step, call);
+        let context = self.plan.context(step, call);
         let (call, text) = match call.action.name.as_str() {
             // Stop the member only if it blocks writes. With any other fault, it is better left running.
             "service.start" if others_serve && blocks_writes => {
                 let request = op::Stop { disable: call.action.with["enable"] == true, start_again: None };
                 let text = format!("Stopping etcd on {host} again, because it blocks all writes.");
-                (observation::slow_on_host(&site, request, STOP_WITHIN), text)
+                (observation::slow_on_host(&context, request, STOP_WITHIN), text)
             }
             "settings.apply" if others_serve || step.outage.is_some() => {
-                let rollback = settings_apply::rollback(&site, "The new settings broke a promise of the plan");
+                let rollback = settings_apply::rollback(&context, "The new settings broke a promise of the plan");
                 (rollback, format!("Rolling back the settings of {host}."))
             }
             _ => return Ok(()),

@@ -9,7 +9,7 @@ use crate::etcd_files::{Lineage, Manifest, Shelf};
 use crate::op::Observations;
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
-use crate::step::{Deferred, Site};
+use crate::step::{Deferred, StepContext};
 
 /// Checks a backup in the backup store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -51,25 +51,30 @@ impl BackupIs {
     }
 
     /// Why the backup may belong to another cluster.
-    fn another_clusters(&self, site: &Site<'_>, manifest: &Manifest, library: Option<&Shelf>) -> Option<String> {
+    fn another_clusters(
+        &self,
+        context: &StepContext<'_>,
+        manifest: &Manifest,
+        library: Option<&Shelf>,
+    ) -> Option<String> {
         let id = self.of_cluster.as_ref().and_then(|id| id.parse().ok());
         let urls = self.of_members.as_deref();
         if manifest.source.cluster_id.is_none() && urls.is_none() {
             return None;
         }
         let members: Vec<Id> = self.of_ids.iter().filter_map(|id| id.parse().ok()).collect();
-        let lineage = self.known.as_ref().zip(library).map(|(known, store)| Lineage::of(store, site.cluster, known));
+        let lineage = self.known.as_ref().zip(library).map(|(known, store)| Lineage::of(store, context.cluster, known));
         let whose =
             ClusterIdentity { id, peer_urls: urls.unwrap_or_default(), members: &members, lineage: lineage.as_ref() };
-        doubt(manifest, site.cluster, whose)
+        doubt(manifest, context.cluster, whose)
     }
 
     /// The command that helps when the backup is damaged.
-    fn instead(&self, site: &Site<'_>, damaged: &Manifest, library: Option<&Shelf>) -> String {
+    fn instead(&self, context: &StepContext<'_>, damaged: &Manifest, library: Option<&Shelf>) -> String {
         if damaged.was_taken_damaged() {
             return format!("to recover the readable data: etcdops backups salvage {}", damaged.name);
         }
-        if !site.cluster.backups.copies.is_empty() {
+        if !context.cluster.backups.copies.is_empty() {
             return format!("download an intact copy: etcdops backups fetch {}", damaged.name);
         }
         // The newest comes first.
@@ -88,7 +93,7 @@ impl BackupIs {
 }
 
 impl Condition for BackupIs {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         let mut text = format!("backup {}", self.is);
         text.push_str(if self.verified { " is verified" } else { " is there" });
         if self.restorable {
@@ -106,7 +111,7 @@ impl Condition for BackupIs {
         text
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let name = self.is.known_text();
         let kept = if self.verified { seen.checked_backup(name) } else { seen.backup(name) };
         // For the hint and the lineage.
@@ -118,7 +123,7 @@ impl Condition for BackupIs {
         let (manifest, undecryptable) = (&kept.manifest, &kept.undecryptable);
         let name = &manifest.name;
         if let Some(damage) = manifest.damage.as_ref().filter(|_| !self.asks_only_whose()) {
-            return refuse(format!("backup {name} is damaged: {damage}"), self.instead(site, manifest, library));
+            return refuse(format!("backup {name} is damaged: {damage}"), self.instead(context, manifest, library));
         }
         if let Some(why) = undecryptable.as_ref().filter(|_| self.restorable || self.v2_backup) {
             return refuse(
@@ -143,14 +148,14 @@ impl Condition for BackupIs {
                 format!("etcdops recover --from-backup {name}"),
             );
         }
-        if let Some(why) = self.another_clusters(site, manifest, library) {
+        if let Some(why) = self.another_clusters(context, manifest, library) {
             return refuse(why, "take one of this cluster: etcdops backups list");
         }
         Ok(format!("taken {}", rfc3339(manifest.taken)))
     }
 
     /// A backup of another cluster may be accepted, but never a damaged or unverified one.
-    fn may_accept(&self, _site: &Site<'_>, _seen: &Observations) -> bool {
+    fn may_accept(&self, _context: &StepContext<'_>, _seen: &Observations) -> bool {
         self.asks_only_whose()
     }
 }
@@ -162,7 +167,7 @@ mod tests {
     use crate::op::{LibraryAnswer, Observation};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     #[test]
     fn a_backup_of_another_cluster_may_be_accepted_but_not_a_damaged_one() {
@@ -181,19 +186,19 @@ mod tests {
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
         kept.manifest.damage = Some("page 3".to_owned());
         let seen = [Observation::Library(LibraryAnswer::Found(Some(Box::new(kept))))];
-        site_of(|site| {
+        with_context(|context| {
             let acceptable =
-                [&proved, &ours, &both].map(|condition| condition.may_accept(site, &Observations::default()));
+                [&proved, &ours, &both].map(|condition| condition.may_accept(context, &Observations::default()));
             assert_eq!(acceptable, [false, true, false]);
             let earlier =
                 Shelf { backups: vec![sample("a", jiff::Timestamp::from_second(-9).unwrap())], broken: Vec::new() };
             let seen_all = [seen[0].clone(), Observation::Library(LibraryAnswer::Shelf(earlier))];
-            let Err(Unmet::No { saw, hint }) = proved.judged(site, &seen_all) else {
+            let Err(Unmet::No { saw, hint }) = proved.judged(context, &seen_all) else {
                 panic!("damaged");
             };
             assert_eq!(saw, "backup b is damaged: page 3");
             assert!(format!("{hint:?}").contains("etcdops recover --from-backup a"), "{hint:?}");
-            let Err(Unmet::No { saw, .. }) = ours.judged(site, &seen) else {
+            let Err(Unmet::No { saw, .. }) = ours.judged(context, &seen) else {
                 panic!("another cluster's");
             };
             assert!(saw.contains("is of cluster 1a"), "{saw}");
@@ -215,9 +220,9 @@ mod tests {
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
         kept.manifest.source.cluster_id = None;
         let seen = [Observation::Library(LibraryAnswer::Found(Some(Box::new(kept))))];
-        site_of(|site| {
-            assert!(whose.may_accept(site, &Observations::default()));
-            let Err(Unmet::No { saw, .. }) = whose.judged(site, &seen) else {
+        with_context(|context| {
+            assert!(whose.may_accept(context, &Observations::default()));
+            let Err(Unmet::No { saw, .. }) = whose.judged(context, &seen) else {
                 panic!("a stranger's");
             };
             assert!(saw.contains("does not name its cluster"), "{saw}");

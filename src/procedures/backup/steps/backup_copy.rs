@@ -7,7 +7,7 @@ use crate::base::size::bytes;
 use crate::host::service::cold_copy::copies_v2_data;
 use crate::op::{self, Call, Observations};
 use crate::procedures::backup::naming::name;
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, conflict, not_yet, observation};
 
 /// Archives the data directory and WAL of a stopped member on its host. Download the archive with `backup.fetch`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -27,23 +27,23 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl BackupCopy {
-    fn archive(&self, site: &Site<'_>) -> String {
-        site.own_file(&format!("{}.tar", name(site, self.purpose.as_deref()))).unwrap_or_default()
+    fn archive(&self, context: &StepContext<'_>) -> String {
+        context.own_file(&format!("{}.tar", name(context, self.purpose.as_deref()))).unwrap_or_default()
     }
 
-    fn copy(&self, site: &Site<'_>, data_dir: String, wal_dir: Option<String>, v2: Option<String>) -> Call {
-        observation::on_host(site, op::ColdCopy { data_dir, wal_dir, to: self.archive(site), v2 })
+    fn copy(&self, context: &StepContext<'_>, data_dir: String, wal_dir: Option<String>, v2: Option<String>) -> Call {
+        observation::on_host(context, op::ColdCopy { data_dir, wal_dir, to: self.archive(context), v2 })
     }
 }
 
 impl Action for BackupCopy {
-    fn describe(&self, site: &Site<'_>) -> String {
-        format!("copy the data directory, with its WAL, to {}", self.archive(site))
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        format!("copy the data directory, with its WAL, to {}", self.archive(context))
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let path = self.archive(site);
-        let (service, stat) = (seen.service(site.host_name()), seen.stat(site.host_name(), &path)?);
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let path = self.archive(context);
+        let (service, stat) = (seen.service(context.host_name()), seen.stat(context.host_name(), &path)?);
         if stat.kind.as_deref() == Some("file") {
             let says = format!("{} in {path}", bytes(stat.size));
             return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SAYS: says }));
@@ -58,18 +58,18 @@ impl Action for BackupCopy {
         not_yet("not copied yet")
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(site.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(context.host_name()).ok()?;
         let data_dir = service.data_dir.clone()?;
         let v2 = copies_v2_data(service).then(|| service.tool_command("etcdctl").to_owned());
-        Some(self.copy(site, data_dir, service.wal_dir.clone(), v2))
+        Some(self.copy(context, data_dir, service.wal_dir.clone(), v2))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        let host = site.host;
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let host = context.host;
         let data_dir = host.and_then(|host| host.data_dir.clone());
         let wal_dir = host.and_then(|host| host.wal_dir.clone());
-        vec![self.copy(site, data_dir.unwrap_or_else(|| "/var/lib/etcd".to_owned()), wal_dir, None)]
+        vec![self.copy(context, data_dir.unwrap_or_else(|| "/var/lib/etcd".to_owned()), wal_dir, None)]
     }
 }
 
@@ -83,7 +83,7 @@ mod tests {
     use crate::procedures::backup::steps::backup_fetch::BackupFetch;
     use crate::procedures::backup::steps::backup_salvage::BackupSalvage;
     use crate::step::actions::service_stop::ServiceStop;
-    use crate::step::membership::tests::{WithAnswers, site_on};
+    use crate::step::membership::tests::{WithAnswers, with_host_context};
     use crate::step::{Deferred, Undone};
 
     #[test]
@@ -105,13 +105,13 @@ mod tests {
         };
         let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None, replay: false, purpose: None };
         let seen = "unit is inactive, but data directory held by 4711 rsync";
-        site_on("etcd-1", |site| {
-            let stop = ServiceStop::default().probed(site, None, std::slice::from_ref(&service));
+        with_host_context("etcd-1", |context| {
+            let stop = ServiceStop::default().probed(context, None, std::slice::from_ref(&service));
             assert!(matches!(&stop, Err(Undone::NotYet(why)) if why == seen), "{stop:?}");
             for probe in [
-                BackupCopy::default().probed(site, None, &[service.clone(), no_file.clone()]),
-                fetch.probed(site, None, &[no_file.clone(), service.clone(), no_backup.clone()]),
-                salvage.probed(site, None, &[no_backup.clone(), service.clone()]),
+                BackupCopy::default().probed(context, None, &[service.clone(), no_file.clone()]),
+                fetch.probed(context, None, &[no_file.clone(), service.clone(), no_backup.clone()]),
+                salvage.probed(context, None, &[no_backup.clone(), service.clone()]),
             ] {
                 assert!(matches!(&probe, Err(Undone::Conflict(why)) if why.ends_with(seen)), "{probe:?}");
             }

@@ -10,7 +10,7 @@ use crate::findings::Change;
 use crate::op::library::Fetch;
 use crate::op::{Call, CallError, LibraryOp, Observations, To};
 use crate::procedures::backup::naming::name;
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, not_yet};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet};
 
 /// Downloads an offline backup into the backup store, and verifies its digest and database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -46,16 +46,17 @@ impl Action for BackupFetch {
         true
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         match self.path.known() {
             Some(path) => format!("fetch {path} into the backup store"),
             None => format!("fetch {} into the backup store", self.path.named("copy")),
         }
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (stat, service) = (seen.stat(site.host_name(), self.path.known_text()), seen.service(site.host_name()));
-        if let Some(kept) = seen.backup(&name(site, self.purpose.as_deref()))? {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (stat, service) =
+            (seen.stat(context.host_name(), self.path.known_text()), seen.service(context.host_name()));
+        if let Some(kept) = seen.backup(&name(context, self.purpose.as_deref()))? {
             return Ok(output(kept));
         }
         // A reboot of the host may have started etcd again.
@@ -67,21 +68,21 @@ impl Action for BackupFetch {
         }
         match stat?.kind.as_deref() {
             Some("file") => not_yet("not fetched yet"),
-            _ => conflict(format!("{} is not there on {}", self.path.known_text(), site.host_name())),
+            _ => conflict(format!("{} is not there on {}", self.path.known_text(), context.host_name())),
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let observed = seen.cluster().ok();
-        let stat = seen.stat(site.host_name(), self.path.known_text()).ok()?;
-        let version = seen.service(site.host_name()).ok().and_then(|service| service.version);
-        let member = observed.and_then(|observed| observed.on_host(site.host_name()));
+        let stat = seen.stat(context.host_name(), self.path.known_text()).ok()?;
+        let version = seen.service(context.host_name()).ok().and_then(|service| service.version);
+        let member = observed.and_then(|observed| observed.on_host(context.host_name()));
         let own = self.database_of.as_ref().and_then(|id| id.parse().ok());
         // The host may have the data of another history than the one that serves.
-        let ids = seen.service(site.host_name()).ok().and_then(|service| service.ids);
+        let ids = seen.service(context.host_name()).ok().and_then(|service| service.ids);
         let fetch = Fetch {
-            name: name(site, self.purpose.as_deref()),
-            host: site.host_name().to_owned(),
+            name: name(context, self.purpose.as_deref()),
+            host: context.host_name().to_owned(),
             path: self.path.known_text().to_owned(),
             sha256: stat.sha256.clone()?,
             form: if self.database_of.is_some() { Form::Database } else { Form::DataDir },
@@ -90,14 +91,14 @@ impl Action for BackupFetch {
             source: BackupSource {
                 cluster_id: ids.map(|ids| ids.cluster).or(observed.and_then(|observed| observed.cluster_id)).or(own),
                 member_id: ids.map(|ids| ids.member).or_else(|| Some(member?.member.as_ref()?.id)),
-                host: Some(site.host_name().to_owned()),
+                host: Some(context.host_name().to_owned()),
                 version,
                 agreement: self.agreement,
             },
-            run: Some(site.run.clone()),
-            step: Some(site.step.to_owned()),
+            run: Some(context.run.clone()),
+            step: Some(context.step.to_owned()),
         };
-        Some(site.call(To::Library(LibraryOp::Fetch(fetch))))
+        Some(context.call(To::Library(LibraryOp::Fetch(fetch))))
     }
 
     fn is_temporary(&self, error: &CallError) -> bool {

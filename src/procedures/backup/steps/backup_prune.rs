@@ -9,7 +9,7 @@ use crate::etcd_files::Shelf;
 use crate::etcd_files::shelf::Upcoming;
 use crate::op::{Call, LibraryOp, Observations, To};
 use crate::procedures::backup::retention;
-use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
+use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, StepContext, not_yet};
 
 /// Deletes expired snapshots. It keeps the newest verified backup, the one that a recovery would select, and those in use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -26,8 +26,8 @@ pub const KIND: ActionKind = ActionKind::of::<BackupPrune>("backup.prune").in_li
 ]);
 
 impl Action for BackupPrune {
-    fn describe(&self, site: &Site<'_>) -> String {
-        let rules = rules(&site.cluster.backups.keep);
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        let rules = rules(&context.cluster.backups.keep);
         match self.only.as_deref() {
             None => format!("remove backups that the rules no longer keep ({rules})"),
             Some([]) => format!("apply the retention rules ({rules}); no backup expires"),
@@ -35,17 +35,22 @@ impl Action for BackupPrune {
         }
     }
 
-    fn name_deletions(&self, site: &Site<'_>, upcoming: &Upcoming, seen: &Observations) -> Option<NamedDeletions> {
+    fn name_deletions(
+        &self,
+        context: &StepContext<'_>,
+        upcoming: &Upcoming,
+        seen: &Observations,
+    ) -> Option<NamedDeletions> {
         let existing = seen.library().map_or(&[][..], |shelf| &shelf.backups);
         let mut names =
-            retention::leaving(&upcoming.added_to(existing, &[]), &site.cluster.backups.keep, upcoming.taken);
+            retention::leaving(&upcoming.added_to(existing, &[]), &context.cluster.backups.keep, upcoming.taken);
         names.retain(|name| self.may_delete(name) && existing.iter().any(|backup| backup.manifest.name == *name));
         Some(NamedDeletions { with: json!(Self { only: Some(names) }), notes: Vec::new() })
     }
 
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
         let found = seen.library()?;
-        let expired = self.expired(site, seen);
+        let expired = self.expired(context, seen);
         if !expired.is_empty() {
             return not_yet(format!("{} are kept by no rule", expired.len()));
         }
@@ -60,13 +65,13 @@ impl Action for BackupPrune {
         Ok(json!({ "kept": kept, "deleted": deleted, SAYS: says }))
     }
 
-    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
-        json!(self.expired(site, seen))
+    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
+        json!(self.expired(context, seen))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let names = self.expired(site, seen);
-        Some(site.call(To::Library(LibraryOp::Remove { names })))
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let names = self.expired(context, seen);
+        Some(context.call(To::Library(LibraryOp::Remove { names })))
     }
 }
 
@@ -76,9 +81,9 @@ impl BackupPrune {
     }
 
     /// The backups that have expired by now and that the plan names.
-    fn expired(&self, site: &Site<'_>, seen: &Observations) -> Vec<String> {
+    fn expired(&self, context: &StepContext<'_>, seen: &Observations) -> Vec<String> {
         let Ok(store) = seen.library() else { return Vec::new() };
-        let mut names = expired_in(store, site.run, &site.cluster.backups.keep);
+        let mut names = expired_in(store, context.run, &context.cluster.backups.keep);
         names.retain(|name| self.may_delete(name));
         names
     }

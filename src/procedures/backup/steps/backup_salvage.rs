@@ -9,7 +9,7 @@ use crate::host::service::ServiceSeen;
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{self, Call, CallError, LibraryOp, Observations, To};
 use crate::procedures::backup::naming::name;
-use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet};
+use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet};
 
 /// Builds a backup from the readable parts of corrupt data directories, and reports what is missing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -45,15 +45,15 @@ fn services<'s>(hosts: &'s [String], seen: &'s Observations) -> Result<Vec<(&'s 
 }
 
 impl Action for BackupSalvage {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         if self.replay {
             return format!("copy the data of {} and build a backup by replaying the WAL", self.from.join(", "));
         }
         format!("copy the corrupt data of {} and build a backup from its readable pages", self.from.join(", "))
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (kept, services) = (seen.backup(&name(site, self.purpose.as_deref())), services(&self.from, seen));
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (kept, services) = (seen.backup(&name(context, self.purpose.as_deref())), services(&self.from, seen));
         if let Some(kept) = kept? {
             return Ok(output(kept));
         }
@@ -63,7 +63,7 @@ impl Action for BackupSalvage {
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let services = services(&self.from, seen).ok()?;
         let from = services.iter().filter_map(|(host, service)| {
             Some(Damaged {
@@ -73,7 +73,7 @@ impl Action for BackupSalvage {
             })
         });
         let salvage = Salvage {
-            name: name(site, self.purpose.as_deref()),
+            name: name(context, self.purpose.as_deref()),
             from: from.collect(),
             replay: self.replay,
             source: BackupSource {
@@ -82,13 +82,13 @@ impl Action for BackupSalvage {
                 version: services.iter().find_map(|(_, service)| service.version),
                 ..BackupSource::default()
             },
-            run: Some(site.run.clone()),
-            step: Some(site.step.to_owned()),
+            run: Some(context.run.clone()),
+            step: Some(context.step.to_owned()),
         };
-        Some(site.call(To::Library(LibraryOp::Salvage(salvage))))
+        Some(context.call(To::Library(LibraryOp::Salvage(salvage))))
     }
 
-    fn by_hand(&self, _site: &Site<'_>) -> Vec<Call> {
+    fn by_hand(&self, _context: &StepContext<'_>) -> Vec<Call> {
         Vec::new()
     }
 

@@ -9,7 +9,7 @@ use crate::etcd_files::shelf::Upcoming;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::op::{Call, LibraryOp, Look, Observations, To};
 use crate::procedures::backup::off_site_retention::due;
-use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, Site, not_yet};
+use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, StepContext, not_yet};
 
 /// Uploads encrypted backups to the inventory's off-site storage, and deletes expired copies there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -26,8 +26,8 @@ pub const KIND: ActionKind = ActionKind::of::<BackupSend>("backup.send").in_libr
 ]);
 
 impl Action for BackupSend {
-    fn describe(&self, site: &Site<'_>) -> String {
-        let copy = format!("copy new backups, encrypted, to {}", places(site).collect::<Vec<_>>().join(" and "));
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        let copy = format!("copy new backups, encrypted, to {}", places(context).collect::<Vec<_>>().join(" and "));
         let Some(only) = &self.only else {
             return format!("{copy}; copies there that the rules no longer keep are removed");
         };
@@ -35,10 +35,15 @@ impl Action for BackupSend {
         format!("{copy}{}", deletions.collect::<String>())
     }
 
-    fn name_deletions(&self, site: &Site<'_>, upcoming: &Upcoming, seen: &Observations) -> Option<NamedDeletions> {
+    fn name_deletions(
+        &self,
+        context: &StepContext<'_>,
+        upcoming: &Upcoming,
+        seen: &Observations,
+    ) -> Option<NamedDeletions> {
         let (copies, library) = (seen.read::<Vec<OffSiteCopies>>(&Look::Library(LibraryOp::Copies)), seen.library());
         let library = library.map_or(&[][..], |shelf| &shelf.backups);
-        let backups = &site.cluster.backups;
+        let backups = &context.cluster.backups;
         let (mut only, mut notes) = (Deletions::new(), Vec::new());
         for place in &backups.copies {
             let listed = copies.ok().and_then(|copies| copies.iter().find(|listed| listed.to == place.to));
@@ -65,35 +70,36 @@ impl Action for BackupSend {
         Some(NamedDeletions { with: json!(Self { only: Some(only) }), notes })
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         // This machine's own record of the copies, which is written when they are complete.
         let (record, library) = (seen.read::<Sent>(&Look::Library(LibraryOp::Sent)), seen.library());
         let (record, library) = (record?, library?);
-        if let Some(place) = places(site).find(|place| !is_current(record, place, library)) {
+        if let Some(place) = places(context).find(|place| !is_current(record, place, library)) {
             return not_yet(format!("{place} lacks the newest backup"));
         }
         let count = |place: &str| record.places.get(place).map_or(0, |known| known.backups.len() as u64);
         let (mut deleted, mut words) = (Deletions::new(), Vec::new());
-        for place in places(site) {
+        for place in places(context) {
             let mut text = format!("{} in {place}", counted(count(place), "copy", "copies"));
             // Before the first call, the record describes the deletions of another run.
-            if let Some(known) = record.places.get(place).filter(|known| site.attempts > 0 && !known.deleted.is_empty())
+            if let Some(known) =
+                record.places.get(place).filter(|known| context.attempts > 0 && !known.deleted.is_empty())
             {
                 text.push_str(&format!(" (deleted {})", known.deleted.join(", ")));
                 deleted.insert(place.to_owned(), known.deleted.clone());
             }
             words.push(text);
         }
-        Ok(json!({ "copies": places(site).map(count).sum::<u64>(), "deleted": deleted, SAYS: words.join(", ") }))
+        Ok(json!({ "copies": places(context).map(count).sum::<u64>(), "deleted": deleted, SAYS: words.join(", ") }))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
-        Some(site.call(To::Library(LibraryOp::Send { only: self.only.clone() })))
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+        Some(context.call(To::Library(LibraryOp::Send { only: self.only.clone() })))
     }
 }
 
-fn places<'a>(site: &Site<'a>) -> impl Iterator<Item = &'a str> {
-    site.cluster.backups.copies.iter().map(|place| place.to.as_str())
+fn places<'a>(context: &StepContext<'a>) -> impl Iterator<Item = &'a str> {
+    context.cluster.backups.copies.iter().map(|place| place.to.as_str())
 }
 
 /// The last update of this place succeeded, and included the newest complete backup.

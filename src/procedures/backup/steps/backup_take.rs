@@ -16,7 +16,7 @@ use crate::op::{Call, CallError, Fault, HttpRequest, LibraryOp, Look, Observatio
 use crate::procedures::backup::naming::name;
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation, unknown};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, not_yet, observation, unknown};
 
 /// Takes and verifies a snapshot from a healthy member. If the members' data is in doubt, it uses a member with the
 /// majority's hash. Without a majority, or after a data loss, the backup is marked as suspect.
@@ -104,7 +104,7 @@ impl BackupTake {
 }
 
 impl Action for BackupTake {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("save a snapshot of {} in the backup store", self.member.as_deref().unwrap_or("a healthy member"))
     }
 
@@ -112,8 +112,8 @@ impl Action for BackupTake {
         true
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (kept, observed) = (seen.backup(&name(site, self.purpose.as_deref())), seen.cluster());
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (kept, observed) = (seen.backup(&name(context, self.purpose.as_deref())), seen.cluster());
         if let Some(kept) = kept? {
             let mut output = output(kept);
             if output["warning"].is_null() {
@@ -126,10 +126,10 @@ impl Action for BackupTake {
             let each: Vec<String> = observed.members.iter().map(observation::name).collect();
             return unknown(format!("no member is healthy enough for a snapshot: {}", each.join(", ")));
         }
-        not_yet(format!("backup {} is not there", name(site, self.purpose.as_deref())))
+        not_yet(format!("backup {} is not there", name(context, self.purpose.as_deref())))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let observed = seen.cluster().ok()?;
         let majority = Majority::of(seen);
         let agreement = |seen: &MemberSeen| Some(majority.as_ref()?.agreement(seen.member.as_ref()?.id));
@@ -139,15 +139,15 @@ impl Action for BackupTake {
             candidates.retain(agrees);
         }
         // Each attempt uses another member.
-        let member = candidates.get(site.attempts as usize % candidates.len().max(1))?;
+        let member = candidates.get(context.attempts as usize % candidates.len().max(1))?;
         let compared = majority.as_ref().zip(member.member.as_ref()).map(|(majority, member)| majority.mark(member.id));
         let mark = compared.or(self.suspect.then_some(Agreement::Disputed));
-        Some(take(site, name(site, self.purpose.as_deref()), &member.endpoint, member.host.as_deref(), mark))
+        Some(take(context, name(context, self.purpose.as_deref()), &member.endpoint, member.host.as_deref(), mark))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        let endpoint = site.cluster.endpoints.first().map_or("ENDPOINT", String::as_str);
-        vec![take(site, name(site, self.purpose.as_deref()), endpoint, None, None)]
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let endpoint = context.cluster.endpoints.first().map_or("ENDPOINT", String::as_str);
+        vec![take(context, name(context, self.purpose.as_deref()), endpoint, None, None)]
     }
 
     /// After most failures of one member, another one may succeed. But all share this machine's disk, and the users and passwords of the
@@ -178,16 +178,22 @@ impl Action for BackupTake {
     }
 }
 
-fn take(site: &Site<'_>, name: String, endpoint: &str, host: Option<&str>, agreement: Option<Agreement>) -> Call {
+fn take(
+    context: &StepContext<'_>,
+    name: String,
+    endpoint: &str,
+    host: Option<&str>,
+    agreement: Option<Agreement>,
+) -> Call {
     let take = TakeSnapshot {
         name,
         endpoint: endpoint.to_owned(),
         host: host.map(str::to_owned),
         agreement,
-        run: Some(site.run.clone()),
-        step: Some(site.step.to_owned()),
+        run: Some(context.run.clone()),
+        step: Some(context.step.to_owned()),
     };
-    Call { to: To::Library(LibraryOp::Take(take)), timeout: site.timeout.min(site.cluster.call_timeout) }
+    Call { to: To::Library(LibraryOp::Take(take)), timeout: context.timeout.min(context.cluster.call_timeout) }
 }
 
 /// The healthy followers by endpoint, then the leader, which has more load than the others.

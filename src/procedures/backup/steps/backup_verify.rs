@@ -7,7 +7,7 @@ use super::backup_take::{alarm_note, output};
 use crate::base::duration::Span;
 use crate::etcd_files::Proof;
 use crate::op::{Call, LibraryOp, Observations, To};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, conflict, not_yet};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, StepContext, conflict, not_yet};
 
 /// Verifies every page of a stored backup and records the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -34,13 +34,13 @@ impl Action for BackupVerify {
         true
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let how = if self.boot { ", also by starting etcd from it" } else { "" };
         format!("verify {}{how}", self.backup.named("backup"))
     }
 
     /// Any verification by this run counts, also the one when the backup was taken.
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let Some(kept) = seen.backup(self.backup.known_text())? else {
             return conflict(format!("there is no backup {}", self.backup.known_text()));
         };
@@ -49,7 +49,7 @@ impl Action for BackupVerify {
             return conflict(format!("backup {} is damaged: {damage}", manifest.name));
         }
         match &manifest.verified {
-            Some(verified) if verified.run.as_ref() == Some(site.run) && (!self.boot || verified.boot.is_some()) => {
+            Some(verified) if verified.run.as_ref() == Some(context.run) && (!self.boot || verified.boot.is_some()) => {
                 let boot = verified.boot.as_ref().filter(|_| self.boot);
                 let mut output = output(kept);
                 let digest = verified.digest.map_or_else(String::new, |digest| format!(", {} matches", digest.name()));
@@ -61,17 +61,17 @@ impl Action for BackupVerify {
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
-        Some(site.call(To::Library(LibraryOp::Verify {
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+        Some(context.call(To::Library(LibraryOp::Verify {
             name: self.backup.known_text().to_owned(),
             boot: self.boot,
-            run: Some(site.run.clone()),
+            run: Some(context.run.clone()),
         })))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         let named = Self { backup: Deferred::Known(self.backup.to_string()), ..self.clone() };
-        named.call(site, &Observations::default()).into_iter().collect()
+        named.call(context, &Observations::default()).into_iter().collect()
     }
 
     fn patience(&self) -> Span {

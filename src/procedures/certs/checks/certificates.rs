@@ -6,7 +6,7 @@ use crate::base::clock::rfc3339;
 use crate::cluster::host::Host;
 use crate::op::host::{CertificateSeen, CertificatesSeen};
 use crate::op::{self, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 
 /// etcd's certificates are valid according to each host's clock.
@@ -43,18 +43,18 @@ fn why_not(host: &str, one: &CertificateSeen, seen: &CertificatesSeen) -> Option
 }
 
 impl Condition for CertificatesValid {
-    fn text(&self, site: &Site<'_>) -> String {
-        format!("the certificates of etcd on {} are valid there", hosts(&self.of, site).join(", "))
+    fn text(&self, context: &StepContext<'_>) -> String {
+        format!("the certificates of etcd on {} are valid there", hosts(&self.of, context).join(", "))
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let (mut wrong, mut ends) = (Vec::new(), Vec::new());
-        for (host, seen) in seen.ask_each(hosts(&self.of, site), &op::Certificates) {
+        for (host, seen) in seen.ask_each(hosts(&self.of, context), &op::Certificates) {
             let seen = seen?;
             let is_secure = |host: &Host| {
                 [&host.peer_url, &host.client_url].into_iter().flatten().any(|url| url.starts_with("https:"))
             };
-            if self.needed && seen.files.is_empty() && site.cluster.host(host).is_some_and(is_secure) {
+            if self.needed && seen.files.is_empty() && context.cluster.host(host).is_some_and(is_secure) {
                 return refuse(
                     format!("{host}: its URLs begin with https:, but etcd has no certificate configured"),
                     "etcdops create-cluster --tls makes them; or name yours in etcd's settings first",
@@ -84,7 +84,7 @@ mod tests {
     use crate::op::host::HostAnswer;
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     fn judged(now: &str, trouble: Option<&str>) -> Verdict {
         let peer = CertificateSeen {
@@ -102,7 +102,7 @@ mod tests {
         }));
         let condition = CertificatesValid { of: vec!["etcd-1".to_owned()], needed: false };
         let mut verdict = None;
-        site_of(|site| verdict = Some(condition.judged(site, &[observation])));
+        with_context(|context| verdict = Some(condition.judged(context, &[observation])));
         verdict.unwrap()
     }
 

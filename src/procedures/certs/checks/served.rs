@@ -9,7 +9,7 @@ use crate::op::Observations;
 use crate::step::condition::progress::{WaitProgress, Watch};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::step::explain::how_it_ended;
-use crate::step::{Site, observation};
+use crate::step::{StepContext, observation};
 
 /// A linearizable read succeeds, and every running member on these hosts is healthy. If too few members are running
 /// for quorum, the check reports this and passes.
@@ -29,8 +29,8 @@ const SETTLED: u64 = 3;
 /// The inventory's hosts with their units; `None`: it cannot be asked.
 type HostUnits<'a> = Vec<(&'a str, Option<&'a ServiceSeen>)>;
 
-fn units<'a>(site: &Site<'a>, seen: &'a Observations) -> HostUnits<'a> {
-    site.cluster.hosts.iter().map(|host| (host.name.as_str(), seen.service(&host.name).ok())).collect()
+fn units<'a>(context: &StepContext<'a>, seen: &'a Observations) -> HostUnits<'a> {
+    context.cluster.hosts.iter().map(|host| (host.name.as_str(), seen.service(&host.name).ok())).collect()
 }
 
 fn runs(unit: Option<&ServiceSeen>) -> bool {
@@ -61,15 +61,15 @@ fn too_few(observed: &Observed, units: &HostUnits<'_>) -> Option<String> {
 }
 
 impl Condition for Served {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         let by = self.by.join(", ");
         format!("{by}: healthy, with quorum once enough members are running")
     }
 
-    fn progress(&self, site: &Site<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
-        let ours = units(site, seen).into_iter().filter(|(host, _)| self.by.iter().any(|by| by == host));
+    fn progress(&self, context: &StepContext<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
+        let ours = units(context, seen).into_iter().filter(|(host, _)| self.by.iter().any(|by| by == host));
         let mut units = ours.filter_map(|(host, unit)| Some((host, unit?)));
-        let watch = Watch { site, seen, watched };
+        let watch = Watch { context, seen, watched };
         match units.find(|(_, unit)| !unit.is_active() || unit.is_restarting()) {
             Some((host, unit)) => Some(WaitProgress::of_member(watch, host, [None, None], Some(unit))),
             None => {
@@ -78,8 +78,8 @@ impl Condition for Served {
         }
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let (observed, units) = (seen.cluster(), units(site, seen));
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let (observed, units) = (seen.cluster(), units(context, seen));
         let observed = observed?;
         if let Some(saw) = self.not_running(observed, &units) {
             return refuse(saw, "etcdops health");
@@ -135,7 +135,7 @@ mod tests {
     use crate::op::host::HostAnswer;
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     /// Four hosts with data, of which the first two were started. The arguments select which are running and healthy.
     fn judged(running: [bool; 4], quorum: bool, healthy: [bool; 4]) -> String {
@@ -157,8 +157,8 @@ mod tests {
             std::iter::once(Observation::Cluster(Box::new(observed))).chain(running.iter().map(unit)).collect();
         let by = vec!["etcd-1".to_owned(), "etcd-2".to_owned()];
         let mut said = String::new();
-        site_of(|site| {
-            said = match (Served { by }).judged(site, &seen) {
+        with_context(|context| {
+            said = match (Served { by }).judged(context, &seen) {
                 Ok(saw) => format!("holds: {saw}"),
                 Err(Unmet::No { saw, .. }) => format!("not: {saw}"),
                 Err(Unmet::Unknown(why)) => format!("unknown: {why}"),

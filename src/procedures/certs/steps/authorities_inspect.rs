@@ -9,7 +9,7 @@ use crate::base::counted::and_list;
 use crate::cluster::certificate::{Certificate, all, chains_to, pem};
 use crate::op::host::{AuthorityKey, CertificateSeen};
 use crate::op::{self, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, conflict, unknown};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, conflict, unknown};
 
 /// Lists the CAs that etcd trusts on a host, and computes the file changes that add or drop a CA. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -50,23 +50,23 @@ pub struct Bundle {
 
 impl AuthoritiesInspect {
     /// The hosts to inspect, starting with the step's host. The certificates of the others show which CAs are in use.
-    fn hosts<'a>(&self, site: &'a Site<'_>) -> Vec<&'a str> {
-        let others = site.cluster.hosts.iter().map(|host| host.name.as_str());
-        let others = others.filter(|name| self.drop_unused && *name != site.host_name());
-        std::iter::once(site.host_name()).chain(others).collect()
+    fn hosts<'a>(&self, context: &'a StepContext<'_>) -> Vec<&'a str> {
+        let others = context.cluster.hosts.iter().map(|host| host.name.as_str());
+        let others = others.filter(|name| self.drop_unused && *name != context.host_name());
+        std::iter::once(context.host_name()).chain(others).collect()
     }
 
     /// Describes who has certificates from each CA. Empty if there is only one CA.
     fn uses(
         &self,
-        site: &Site<'_>,
+        context: &StepContext<'_>,
         authorities: &[CertificateDer<'static>],
         files: &[&Vec<CertificateSeen>],
     ) -> String {
         if authorities.len() < 2 {
             return String::new();
         }
-        let hosts = self.hosts(site);
+        let hosts = self.hosts(context);
         let each = authorities.iter().filter_map(|authority| {
             let is_user = |files: &[CertificateSeen]| {
                 files.iter().any(|file| !is_trusted(file) && chains_to(&file.pem, authority, authorities))
@@ -94,7 +94,7 @@ impl AuthoritiesInspect {
     /// The refusal if only certificates of other programs on this host keep a CA in the bundle.
     fn held_by_clients(
         &self,
-        site: &Site<'_>,
+        context: &StepContext<'_>,
         bundle: &CertificateSeen,
         files: &[&Vec<CertificateSeen>],
     ) -> Option<String> {
@@ -111,7 +111,7 @@ impl AuthoritiesInspect {
             "cannot retire the CA \"{issuer}\": it issued {} on {}. Delete the files that are unused, or reissue them: \
              etcdops certs replace-ca --ca FILE --ca-key FILE",
             and_list(&paths),
-            site.host_name()
+            context.host_name()
         ))
     }
 
@@ -140,11 +140,11 @@ fn trouble(host: &str, files: &[CertificateSeen]) -> Option<String> {
 }
 
 /// An installer signs with the key next to the CA file, and fails if they do not match.
-fn stale_key(site: &Site<'_>, seen: &Observations, changes: &[Bundle]) -> Option<String> {
+fn stale_key(context: &StepContext<'_>, seen: &Observations, changes: &[Bundle]) -> Option<String> {
     if changes.is_empty() {
         return None;
     }
-    let found = seen.ask(site.host_name(), op::FindAuthority(AuthorityKey { key: None, certificate: None })).ok()?;
+    let found = seen.ask(context.host_name(), op::FindAuthority(AuthorityKey { key: None, certificate: None })).ok()?;
     let is_kept = |bundle: &Bundle| all(&found.pem).iter().any(|authority| all(&bundle.content).contains(authority));
     (!changes.iter().any(is_kept)).then(|| found.key.clone())
 }
@@ -158,19 +158,19 @@ impl Action for AuthoritiesInspect {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "inspect the CAs that etcd trusts".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let mut files = Vec::new();
-        for (_, certificates) in seen.ask_each(self.hosts(site), &op::Certificates) {
+        for (_, certificates) in seen.ask_each(self.hosts(context), &op::Certificates) {
             files.push(&certificates?.files);
         }
         let Some(own) = files.first() else {
             return unknown("no certificates were inspected");
         };
-        let trouble = trouble(site.host_name(), own);
+        let trouble = trouble(context.host_name(), own);
         let ready = trouble.is_none() && own.iter().any(|file| file.setting.ends_with("cert-file"));
         if self.spare && !ready {
             let says = trouble.clone().unwrap_or_else(|| "etcd has no certificate configured".to_owned());
@@ -190,7 +190,7 @@ impl Action for AuthoritiesInspect {
             if after.is_empty() && self.spare {
                 continue;
             }
-            if let Some(why) = self.held_by_clients(site, file, &files) {
+            if let Some(why) = self.held_by_clients(context, file, &files) {
                 return conflict(why);
             }
             trusts.extend(subjects(after.iter()));
@@ -213,8 +213,8 @@ impl Action for AuthoritiesInspect {
             "changed": !changes.is_empty(),
             "trusts": trusts,
             "dropped": dropped.join(" or "),
-            "uses": if self.drop_unused { self.uses(site, &kept, &files) } else { String::new() },
-            "stale_key": self.drop_unused.then(|| stale_key(site, seen, &changes)),
+            "uses": if self.drop_unused { self.uses(context, &kept, &files) } else { String::new() },
+            "stale_key": self.drop_unused.then(|| stale_key(context, seen, &changes)),
             "ready": ready,
             "trouble": trouble,
             SAYS: says,
@@ -229,7 +229,7 @@ mod tests {
     use crate::op::Observation;
     use crate::op::host::{CertificatesSeen, HostAnswer};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, site_of};
+    use crate::step::membership::tests::{WithAnswers, with_context};
 
     struct Authority(rcgen::CertifiedIssuer<'static, rcgen::KeyPair>);
 
@@ -272,10 +272,10 @@ mod tests {
             })
             .collect();
         let mut found = None;
-        site_of(|site| {
-            let mut cluster = site.cluster.clone();
+        with_context(|context| {
+            let mut cluster = context.cluster.clone();
             cluster.hosts = (1..=hosts.len()).map(|number| Host::named(&format!("etcd-{number}"))).collect();
-            let there = Site { cluster: &cluster, host: cluster.hosts.first(), ..*site };
+            let there = StepContext { cluster: &cluster, host: cluster.hosts.first(), ..*context };
             found = Some(action.probed(&there, None, &seen));
         });
         found.unwrap()

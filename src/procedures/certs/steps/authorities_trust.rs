@@ -8,7 +8,7 @@ use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::Certificate;
 use crate::op::host::FileState;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, not_yet, observation};
 
 /// Writes etcd's trusted CA files. They take effect at the next start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -24,11 +24,11 @@ impl AuthoritiesTrust {
     /// The first file that has other content, and its present state.
     fn next_file<'s>(
         &'s self,
-        site: &Site<'_>,
+        context: &StepContext<'_>,
         seen: &Observations,
     ) -> Result<Option<(&'s Bundle, FileState)>, String> {
         let present: Vec<_> =
-            self.files.iter().map(|bundle| (bundle, seen.stat(site.host_name(), &bundle.path))).collect();
+            self.files.iter().map(|bundle| (bundle, seen.stat(context.host_name(), &bundle.path))).collect();
         for (bundle, there) in present {
             let there = there?;
             let wanted = sha256_hex(bundle.content.as_bytes());
@@ -42,7 +42,7 @@ impl AuthoritiesTrust {
 }
 
 impl Action for AuthoritiesTrust {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let each = self.files.iter().map(|bundle| {
             let names: Vec<String> = Certificate::all(&bundle.content).into_iter().map(|one| one.subject).collect();
             format!("{} holds {}", bundle.path, names.join(" and "))
@@ -50,15 +50,15 @@ impl Action for AuthoritiesTrust {
         format!("trusted CAs: {}", each.collect::<Vec<_>>().join("; "))
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        match self.next_file(site, seen)? {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        match self.next_file(context, seen)? {
             Some((bundle, _)) => not_yet(format!("{} has other content", bundle.path)),
             None => Ok(json!({ SAYS: "takes effect at the next start" })),
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let (bundle, was) = self.next_file(site, seen).ok()??;
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let (bundle, was) = self.next_file(context, seen).ok()??;
         let op = op::WriteFile {
             path: bundle.path.clone(),
             content: bundle.content.clone(),
@@ -66,6 +66,6 @@ impl Action for AuthoritiesTrust {
             owner: None,
             was: Some(was),
         };
-        Some(observation::on_host(site, op))
+        Some(observation::on_host(context, op))
     }
 }

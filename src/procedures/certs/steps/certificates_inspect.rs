@@ -12,7 +12,7 @@ use crate::host::service::ServiceSeen;
 use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, CertificatesSeen, Renewed};
 use crate::op::{self, Observations};
 use crate::procedures::certs::expiry::Expiry;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext};
 
 /// Finds the certificates on a host that are due for renewal, and their CA key. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -54,10 +54,10 @@ impl CertificatesInspect {
     }
 
     /// The files to renew, each once, and remarks about the others.
-    fn due(&self, site: &Site<'_>, seen: &Observations) -> Result<(Vec<Renewed>, Vec<String>), String> {
-        let host = site.host_name();
+    fn due(&self, context: &StepContext<'_>, seen: &Observations) -> Result<(Vec<Renewed>, Vec<String>), String> {
+        let host = context.host_name();
         let (found, service, authority) =
-            (seen.ask(host, op::Certificates), seen.service(host), self.authority(site, seen));
+            (seen.ask(host, op::Certificates), seen.service(host), self.authority(context, seen));
         let (found, service, authority) = (found?, service?, authority?);
         let (mut due, mut left): (Vec<Renewed>, Vec<String>) = Default::default();
         let own = |file: &&CertificateSeen| !is_trusted(file) && !file.setting.ends_with("auto-tls");
@@ -88,7 +88,7 @@ impl CertificatesInspect {
                 left.push(format!("{} is skipped, because it also contains its private key", file.path));
                 continue;
             }
-            let names = names(site, service, &file.setting);
+            let names = names(context, service, &file.setting);
             match due.iter_mut().find(|known| known.path == file.path) {
                 Some(known) => known.names.extend(names),
                 None => due.push(Renewed {
@@ -126,10 +126,14 @@ impl CertificatesInspect {
     }
 
     /// The CA that will issue the certificates; `None`: none is needed.
-    fn authority<'s>(&self, site: &Site<'_>, seen: &'s Observations) -> Result<Option<&'s AuthoritySeen>, String> {
+    fn authority<'s>(
+        &self,
+        context: &StepContext<'_>,
+        seen: &'s Observations,
+    ) -> Result<Option<&'s AuthoritySeen>, String> {
         let key = AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() };
-        let authority = (!self.by_command).then(|| seen.ask(site.host_name(), op::FindAuthority(key)));
-        let found = seen.ask(site.host_name(), op::Certificates)?;
+        let authority = (!self.by_command).then(|| seen.ask(context.host_name(), op::FindAuthority(key)));
+        let found = seen.ask(context.host_name(), op::Certificates)?;
         let is_signed = |file: &&CertificateSeen| file.setting.ends_with("cert-file") || file.is_of_client();
         let uses_any = found.files.iter().filter(is_signed).any(|file| self.is_due(file, found.now));
         authority.filter(|_| uses_any).transpose().map_err(|why| {
@@ -139,8 +143,8 @@ impl CertificatesInspect {
 }
 
 /// The names in the URLs that others use for etcd.
-fn names(site: &Site<'_>, service: &ServiceSeen, setting: &str) -> Vec<String> {
-    let host = site.host;
+fn names(context: &StepContext<'_>, service: &ServiceSeen, setting: &str) -> Vec<String> {
+    let host = context.host;
     let (advertised, configured) = match setting {
         "cert-file" => ("advertise-client-urls", host.and_then(|host| host.client_url.as_deref())),
         "peer-cert-file" => ("initial-advertise-peer-urls", host.and_then(|host| host.peer_url.as_deref())),
@@ -157,13 +161,13 @@ impl Action for CertificatesInspect {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "inspect etcd's certificates".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (due, mut left) = self.due(site, seen)?;
-        let found = seen.ask(site.host_name(), op::Certificates)?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (due, mut left) = self.due(context, seen)?;
+        let found = seen.ask(context.host_name(), op::Certificates)?;
         let clients =
             found.files.iter().filter(|file| file.is_of_client() && due.iter().any(|one| one.path == file.path));
         let clients: Vec<&str> = clients.filter_map(|file| file.path.rsplit('/').next()).collect();
@@ -172,7 +176,7 @@ impl Action for CertificatesInspect {
         let mut made = made.filter(|file| self.is_due(file, found.now));
         // When etcd starts, it creates the certificates that are missing in this directory.
         let made = made.find_map(|file| Some(file.path.strip_suffix("/cert.pem")?.rsplit_once('/')?.0));
-        let authority = self.authority(site, seen).ok().flatten().filter(|_| !due.is_empty());
+        let authority = self.authority(context, seen).ok().flatten().filter(|_| !due.is_empty());
         let key = authority.map(|authority| &authority.key);
         let short = authority.and_then(|authority| self.cut_short(authority, found.now));
         let expiry = authority.and_then(|authority| self.expiry(authority, found, &due));

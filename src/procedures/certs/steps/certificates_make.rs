@@ -8,7 +8,7 @@ use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, not_yet, observation};
 
 /// Creates a private key and a certificate in `/etc/etcd/pki`. Configure their paths with `etcd.configure` first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -26,8 +26,8 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesMake>("certifica
 const OUTPUT: &[Output] = &[Output::text("until", "When the certificate expires."), Output::SAYS];
 
 /// The names that others use for etcd on the host, and the local ones.
-fn names(site: &Site<'_>) -> Vec<String> {
-    let urls = site.host.map_or([None, None], |host| [&host.peer_url, &host.client_url].map(Option::as_deref));
+fn names(context: &StepContext<'_>) -> Vec<String> {
+    let urls = context.host.map_or([None, None], |host| [&host.peer_url, &host.client_url].map(Option::as_deref));
     let called = urls.into_iter().flatten().filter_map(|url| Some(parse_url(url)?.host));
     let mut names: Vec<String> = called.chain(["localhost", "127.0.0.1"].map(str::to_owned)).collect();
     names.sort();
@@ -36,24 +36,24 @@ fn names(site: &Site<'_>) -> Vec<String> {
 }
 
 impl Action for CertificatesMake {
-    fn describe(&self, site: &Site<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         format!(
             "generate a private key and {}, signed with {}, for {}",
             op::MakeCertificates::CERTIFICATE,
             self.ca_key,
-            names(site).join(", ")
+            names(context).join(", ")
         )
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let found = seen.ask(site.host_name(), op::Certificates)?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let found = seen.ask(context.host_name(), op::Certificates)?;
         let authorities = all(&self.ca);
         let file =
             found.files.iter().find(|file| file.path == op::MakeCertificates::CERTIFICATE && !file.is_of_client());
         let file = file.filter(|file| authorities.iter().any(|authority| is_issued_by(&file.pem, authority)));
         let own = file.and_then(|file| Certificate::first(&file.pem));
         let fits =
-            |own: &Certificate| own.not_after > found.now && names(site).iter().all(|name| own.names.contains(name));
+            |own: &Certificate| own.not_after > found.now && names(context).iter().all(|name| own.names.contains(name));
         match own.filter(fits) {
             Some(own) => {
                 let until = rfc3339(own.not_after);
@@ -63,14 +63,14 @@ impl Action for CertificatesMake {
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
         let making = op::MakeCertificates {
             ca_key: self.ca_key.clone(),
             ca: self.ca.clone(),
-            names: names(site),
+            names: names(context),
             valid_for: self.valid_for,
         };
-        Some(observation::on_host(site, making))
+        Some(observation::on_host(context, making))
     }
 
     /// Nothing uses the key before the certificate exists.

@@ -8,7 +8,7 @@ use crate::base::duration::Span;
 use crate::cluster::certificate::Certificate;
 use crate::op::host::{AuthorityKey, Issuer, Renewed, certificate_mismatch};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, conflict, not_yet, observation};
 
 /// Renews etcd's certificates with a CA key or a command, without a restart. If new connections fail, the old
 /// certificates are restored.
@@ -44,7 +44,7 @@ impl CertificatesRenew {
 }
 
 impl Action for CertificatesRenew {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         match (&self.command, &self.ca_key) {
             (Some(command), _) => format!("renew {} by running: {command}", self.paths()),
             (None, key) => format!(
@@ -56,9 +56,9 @@ impl Action for CertificatesRenew {
         }
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (found, shown) =
-            (seen.ask(site.host_name(), op::Certificates), seen.ask(site.host_name(), op::ShownCertificates));
+            (seen.ask(context.host_name(), op::Certificates), seen.ask(context.host_name(), op::ShownCertificates));
         let found = found?;
         let mut until = None;
         for renewed in &self.files {
@@ -78,14 +78,14 @@ impl Action for CertificatesRenew {
         Ok(json!({ "until": until, SAYS: format!("new connections see it; valid until {until}") }))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
         let by = match &self.command {
             Some(command) => Issuer::Command(command.clone()),
             None => Issuer::Authority(AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() }),
         };
         let renewal = op::RenewCertificates { files: self.files.clone(), by, valid_for: self.valid_for };
         let op = renewal;
-        Some(observation::slow_on_host(site, op, TIMEOUT))
+        Some(observation::slow_on_host(context, op, TIMEOUT))
     }
 
     /// A repeated call does not replace a certificate again.

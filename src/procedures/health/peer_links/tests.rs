@@ -5,7 +5,7 @@ use crate::findings::problem::Problem;
 use crate::host::service::{PeerLinkSeen, PeerReply};
 use crate::host::settings::{Setting, SettingFrom};
 use crate::observe::sample::{assert_contains, member};
-use crate::step::membership::tests::site_of;
+use crate::step::membership::tests::with_context;
 
 const CLUSTER: Id = Id(0xc1);
 
@@ -60,7 +60,7 @@ impl Case {
 
     fn checked(&self) -> (Links, Vec<CheckResult>) {
         let mut found = None;
-        site_of(|site| found = Some(check(site.cluster, &self.observed, &self.hosts)));
+        with_context(|context| found = Some(check(context.cluster, &self.observed, &self.hosts)));
         found.unwrap()
     }
 

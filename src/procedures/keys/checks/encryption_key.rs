@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::counted::and_list;
 use crate::op::Observations;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// A live value uses each encryption key of the restored Kubernetes objects. One value that the API server cannot decrypt breaks every
@@ -19,11 +19,11 @@ pub struct EncryptionKey {
 pub const KIND: ConditionKind = ConditionKind::of::<EncryptionKey>("encryption_key").acceptable();
 
 impl Condition for EncryptionKey {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         "the API server can decrypt the objects".to_owned()
     }
 
-    fn judge(&self, _site: &Site<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if self.unused.is_empty() {
             return Ok("every encryption key is in use".to_owned());
         }

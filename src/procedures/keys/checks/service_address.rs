@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::op::Observations;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// No other service has a cluster IP or a node port of a restored Kubernetes service.
@@ -17,11 +17,11 @@ pub struct ServiceAddress {
 pub const KIND: ConditionKind = ConditionKind::of::<ServiceAddress>("service_address").acceptable();
 
 impl Condition for ServiceAddress {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         "the cluster IPs and node ports of the services are free".to_owned()
     }
 
-    fn judge(&self, _site: &Site<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if self.taken.is_empty() {
             return Ok("no address is taken".to_owned());
         }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::quote::quote;
 use crate::op::Observations;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// No namespace or CRD of the restored objects is terminating. Kubernetes would delete the objects again.
@@ -21,11 +21,11 @@ pub struct Terminating {
 pub const KIND: ConditionKind = ConditionKind::of::<Terminating>("terminating").acceptable();
 
 impl Condition for Terminating {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         "no namespace or CRD of the objects is terminating".to_owned()
     }
 
-    fn judge(&self, _site: &Site<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let live = self.live.iter().map(|name| format!("{name} is still terminating"));
         let stored = self.in_backup.iter().map(|name| format!("{name} was already terminating in the backup"));
         let found: Vec<String> = live.chain(stored).collect();

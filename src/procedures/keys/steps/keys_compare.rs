@@ -8,7 +8,7 @@ use crate::etcd_files::keys::Selection;
 use crate::op::keys::{CompareKeys, KeysCompared};
 use crate::op::{LibraryOp, Look, Observations};
 use crate::procedures::keys::command::revert;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, majority, unknown};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, majority, unknown};
 
 /// Compares the keys of a backup with the live cluster. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -99,11 +99,11 @@ impl Action for KeysCompare {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("compare keys with those of backup {}", self.backup)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         if self.backup.is_empty() {
             return unknown("cannot restore keys: set the parameter `backup` or `file`");
         }
@@ -130,7 +130,7 @@ impl Action for KeysCompare {
             delete_extra: self.delete_extra,
             leased: self.leased,
             endpoint: endpoint.clone(),
-            run: site.run.clone(),
+            run: context.run.clone(),
         })))?;
         // The prefix may be mistyped: with `delete_extra`, all keys below the wrong prefix would be deleted.
         if found.in_backup == 0 && !self.undo {

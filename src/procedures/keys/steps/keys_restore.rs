@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::counted::counted;
 use crate::op::keys::{KeysRestored, RestoreKeys};
 use crate::op::{Call, CallError, EtcdOp, LibraryAnswer, LibraryOp, Observations, Reply, To};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, not_yet, unknown};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, membership, not_yet, unknown};
 
 /// Applies the differences that `keys.compare` found. A transaction commits only if its keys have not changed since.
 /// The previous values are saved first, for `restore-keys --undo`. Kubernetes objects are verified after 10 seconds.
@@ -51,7 +51,7 @@ impl Action for KeysRestore {
         if self.changed + self.removed > 0 { Risk::Destroy } else { Risk::Change }
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let parts = [(self.added, "add"), (self.changed, "change"), (self.removed, "delete")];
         let parts: Vec<String> = parts
             .iter()
@@ -63,26 +63,26 @@ impl Action for KeysRestore {
         format!("{}, as {source} {}{revision}", parts.join(", "), self.backup)
     }
 
-    fn loses(&self, _site: &Site<'_>) -> Option<String> {
+    fn loses(&self, _context: &StepContext<'_>) -> Option<String> {
         let lost = self.changed + self.removed;
         (lost > 0).then(|| format!("the current values of {}", keys(lost)))
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         if !seen.cluster()?.quorum_proved {
             return unknown("the cluster has no quorum, and takes no writes");
         }
         not_yet("not all keys are written")
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let To::Etcd { endpoint, .. } = membership::through_leader(site, seen, EtcdOp::Status)?.to else {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let To::Etcd { endpoint, .. } = membership::through_leader(context, seen, EtcdOp::Status)?.to else {
             return None;
         };
-        Some(site.call(To::Library(LibraryOp::RestoreKeys(RestoreKeys {
+        Some(context.call(To::Library(LibraryOp::RestoreKeys(RestoreKeys {
             backup: self.backup.clone(),
             undo: self.undo,
-            run: site.run.clone(),
+            run: context.run.clone(),
             list: self.list.clone(),
             bytes: self.bytes,
             endpoint,
@@ -90,7 +90,7 @@ impl Action for KeysRestore {
     }
 
     /// A person cannot type thousands of values.
-    fn by_hand(&self, _site: &Site<'_>) -> Vec<Call> {
+    fn by_hand(&self, _context: &StepContext<'_>) -> Vec<Call> {
         Vec::new()
     }
 

@@ -8,7 +8,7 @@ use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
 use crate::host::settings::quota::{self, DEFAULT};
 use crate::op::Observations;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 /// Every member's database is below its quota.
@@ -38,8 +38,8 @@ fn fewer_keys(size: u64) -> String {
 pub(super) struct Quotas<'a>(BTreeMap<&'a str, u64>);
 
 impl<'a> Quotas<'a> {
-    pub(super) fn ask(site: &Site<'a>, seen: &Observations) -> Self {
-        let set = site.cluster.hosts.iter().filter_map(|host| {
+    pub(super) fn ask(context: &StepContext<'a>, seen: &Observations) -> Self {
+        let set = context.cluster.hosts.iter().filter_map(|host| {
             let service = seen.service(&host.name).ok().filter(|service| service.exists)?;
             Some((host.name.as_str(), quota::in_force(service.setting(quota::SETTING))))
         });
@@ -53,15 +53,15 @@ impl<'a> Quotas<'a> {
 }
 
 impl Condition for BelowQuota {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         "every database is below its quota".to_owned()
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if !self.needed {
             return Ok("not applicable".to_owned());
         }
-        let (observed, quotas) = (seen.cluster(), Quotas::ask(site, seen));
+        let (observed, quotas) = (seen.cluster(), Quotas::ask(context, seen));
         let observed = observed?;
         let mut alarms = observed.members.iter().flat_map(|member| member.alarms.iter().flatten());
         let is_full = alarms.any(|alarm| alarm == "NOSPACE");
@@ -107,7 +107,7 @@ impl Condition for BelowQuota {
 mod tests {
     use super::*;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::{seen, site_of, three};
+    use crate::step::membership::tests::{seen, three, with_context};
 
     #[test]
     fn no_quota_is_assumed_while_the_alarm_is_raised() {
@@ -118,8 +118,8 @@ mod tests {
                 member.alarms = Some(alarms.iter().map(|alarm| (*alarm).to_owned()).collect());
             }
             let mut verdict = None;
-            site_of(|site| {
-                verdict = Some(BelowQuota { needed: true, defragmented: false }.judged(site, &seen(members)));
+            with_context(|context| {
+                verdict = Some(BelowQuota { needed: true, defragmented: false }.judged(context, &seen(members)));
             });
             verdict.unwrap()
         };
@@ -136,7 +136,7 @@ mod tests {
             }
             let answers = seen(members);
             let mut said = None;
-            site_of(|site| said = Some(BelowQuota { needed: true, defragmented }.judged(site, &answers)));
+            with_context(|context| said = Some(BelowQuota { needed: true, defragmented }.judged(context, &answers)));
             said.unwrap()
         };
         let judged = |size: u64, quota: Option<u64>| judge(size, quota, false);

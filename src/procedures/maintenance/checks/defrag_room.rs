@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
 use crate::op::{self, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 /// The members' disks have space for the second database file that defragmentation writes.
@@ -30,7 +30,7 @@ fn needed(seen: &MemberSeen) -> Option<u64> {
 }
 
 impl Condition for DefragRoom {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         if self.on.is_empty() {
             return "the disk has space for a second copy of the database, which cannot be checked here".to_owned();
         }
@@ -38,7 +38,7 @@ impl Condition for DefragRoom {
         format!("{} {have} space for a second copy of the database", self.on.join(", "))
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if self.on.is_empty() {
             return Ok("no host to check".to_owned());
         }
@@ -79,7 +79,7 @@ mod tests {
     use crate::op::host::HostAnswer;
     use crate::op::{CallError, Fault, Observation};
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::{seen, site_of, three};
+    use crate::step::membership::tests::{seen, three, with_context};
 
     fn unit(free: Option<u64>) -> Observation {
         let data_disk = free.map(|free| DiskSeen { free, total: 1 << 40, device: None });
@@ -95,9 +95,9 @@ mod tests {
         let answers: Vec<Observation> = seen(members).into_iter().chain(units).collect();
         let room = DefragRoom { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()] };
         let mut verdict = None;
-        site_of(|site| {
-            assert_eq!(room.asks(site).len(), answers.len());
-            verdict = Some(room.judged(site, &answers));
+        with_context(|context| {
+            assert_eq!(room.asks(context).len(), answers.len());
+            verdict = Some(room.judged(context, &answers));
         });
         verdict.unwrap()
     }

@@ -7,7 +7,7 @@ use crate::base::size::bytes;
 use crate::cluster::observed::MemberSeen;
 use crate::host::settings::quota::{DEFAULT, doubled};
 use crate::op::Observations;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// This much data can be written before any member's database reaches its quota.
@@ -32,15 +32,15 @@ impl Room {
 }
 
 impl Condition for Room {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         format!("the databases have space for {} more", bytes(self.more))
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if self.more == 0 {
             return Ok("nothing is written".to_owned());
         }
-        let (observed, quotas) = (seen.cluster(), Quotas::ask(site, seen));
+        let (observed, quotas) = (seen.cluster(), Quotas::ask(context, seen));
         let observed = observed?;
         let known = observed.members.iter().find_map(|member| quotas.of(member));
         let mut least: Option<u64> = None;
@@ -83,7 +83,7 @@ mod tests {
     use crate::op::host::HostAnswer;
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::{member, seen, site_of};
+    use crate::step::membership::tests::{member, seen, with_context};
 
     #[test]
     fn writing_more_than_the_quota_takes_is_refused() {
@@ -91,7 +91,7 @@ mod tests {
             let mut member = member(1, "etcd-1", false);
             (member.db_size, member.db_size_in_use, member.db_quota) = (Some(1 << 30), Some(in_use), quota);
             let mut verdict = None;
-            site_of(|site| verdict = Some(Room { more }.judged(site, &seen(vec![member.clone()]))));
+            with_context(|context| verdict = Some(Room { more }.judged(context, &seen(vec![member.clone()]))));
             verdict.unwrap()
         };
         let half = 1 << 29;
@@ -114,11 +114,11 @@ mod tests {
             let mut answers = seen(vec![member]);
             answers.push(Observation::Host(HostAnswer::Service(Box::new(unit))));
             let mut verdict = None;
-            site_of(|site| verdict = Some(Room { more: 1 << 30 }.judged(site, &answers)));
+            with_context(|context| verdict = Some(Room { more: 1 << 30 }.judged(context, &answers)));
             verdict.unwrap()
         };
         assert!(judged(true).is_ok());
         assert!(judged(false).is_err());
-        site_of(|site| assert!(Room { more: 0 }.asks(site).is_empty()));
+        with_context(|context| assert!(Room { more: 0 }.asks(context).is_empty()));
     }
 }

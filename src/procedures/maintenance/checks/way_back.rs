@@ -7,7 +7,7 @@ use crate::cluster::version::Version;
 use crate::host::service::ServiceSeen;
 use crate::host::settings::tls::known_by_key;
 use crate::op::{self, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 
 /// The hosts have the tools, such as curl, to turn off debug logging on their own.
@@ -46,13 +46,13 @@ fn missing(host: Option<&Host>, service: &ServiceSeen) -> Option<(&'static str, 
 }
 
 impl Condition for WayBack {
-    fn text(&self, site: &Site<'_>) -> String {
-        let of = hosts(&self.of, site).join(", ");
+    fn text(&self, context: &StepContext<'_>) -> String {
+        let of = hosts(&self.of, context).join(", ");
         format!("{of} can turn debug logging off without this machine")
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        for (host, service) in seen.ask_each(hosts(&self.of, site), &op::InspectService) {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        for (host, service) in seen.ask_each(hosts(&self.of, context), &op::InspectService) {
             let service = service?;
             // A stopped etcd is left alone.
             if !service.is_active() {
@@ -75,7 +75,7 @@ impl Condition for WayBack {
                     format!("set --log-level=debug there by hand, then: etcdops restart {host}"),
                 );
             }
-            if let Some((lacks, wants)) = missing(site.cluster.host(host), service) {
+            if let Some((lacks, wants)) = missing(context.cluster.host(host), service) {
                 return refuse(
                     format!(
                         "{host} has {lacks}: its timer could not reset the level, and etcd would log at debug level until it is reset by hand"
@@ -96,7 +96,7 @@ mod tests {
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     #[test]
     fn the_process_must_be_readable_if_it_proves_the_log_level() {
@@ -112,7 +112,7 @@ mod tests {
             let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
             let condition = WayBack { of: vec!["etcd-1".to_owned()] };
             let mut verdict = None;
-            site_of(|site| verdict = Some(condition.judged(site, &seen)));
+            with_context(|context| verdict = Some(condition.judged(context, &seen)));
             verdict.unwrap()
         };
         let Err(Unmet::Unknown(why)) = judged(Version::new(3, 5, 30)) else {
@@ -134,7 +134,7 @@ mod tests {
             let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
             let condition = WayBack { of: vec!["etcd-1".to_owned()] };
             let mut verdict = None;
-            site_of(|site| verdict = Some(condition.judged(site, &seen)));
+            with_context(|context| verdict = Some(condition.judged(context, &seen)));
             verdict.unwrap()
         };
         assert!(matches!(judged("active"), Err(Unmet::No { saw, .. }) if saw.contains("/opt/etcd/run.sh")));
@@ -148,7 +148,7 @@ mod tests {
             let service = ServiceSeen { active: active.to_owned(), version, ..ServiceSeen::default() };
             let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
             let mut verdict = None;
-            site_of(|site| verdict = Some(WayBack { of: vec!["etcd-1".to_owned()] }.judged(site, &seen)));
+            with_context(|context| verdict = Some(WayBack { of: vec!["etcd-1".to_owned()] }.judged(context, &seen)));
             verdict.unwrap()
         };
         assert!(matches!(judged("active"), Err(Unmet::No { saw, .. }) if saw.contains("neither curl nor etcdctl")));

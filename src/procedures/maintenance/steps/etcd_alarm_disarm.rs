@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::op::{Call, EtcdAnswer, EtcdOp, Observations, Reply, To};
-use crate::step::{Action, ActionKind, Probe, Risk, Site, membership, not_yet, observation};
+use crate::step::{Action, ActionKind, Probe, Risk, StepContext, membership, not_yet, observation};
 
 /// Disarms an alarm on each member that raised it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -71,7 +71,7 @@ impl Action for AlarmDisarm {
         }
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let of = self.member.as_deref().unwrap_or("every member");
         format!("disarm the {} alarm of {of}", self.alarm.name())
     }
@@ -80,12 +80,12 @@ impl Action for AlarmDisarm {
         observed.restricts_maintenance()
     }
 
-    fn loses(&self, _site: &Site<'_>) -> Option<String> {
+    fn loses(&self, _context: &StepContext<'_>) -> Option<String> {
         (self.alarm == AlarmName::Corrupt)
             .then(|| "etcd accepts requests again, even if members hold different data".to_owned())
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let members = self.members(seen.cluster()?)?;
         let has = |alarms: &Vec<String>| alarms.iter().any(|alarm| alarm == self.alarm.name());
         if let Some(first) = members.iter().find(|seen| seen.alarms.as_ref().is_some_and(has)) {
@@ -98,7 +98,7 @@ impl Action for AlarmDisarm {
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let observed = seen.cluster().ok()?;
         // Without a given member, the alarms of all members are disarmed, because a restored backup contains alarms of removed members.
         let member = match &self.member {
@@ -109,11 +109,11 @@ impl Action for AlarmDisarm {
         let through = observed.members.iter().find(|seen| seen.standing == Standing::Healthy);
         let endpoint = through.or_else(|| observed.members.first())?.endpoint.clone();
         let op = self.op(member);
-        Some(site.call(To::Etcd { endpoint, op }))
+        Some(context.call(To::Etcd { endpoint, op }))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        membership::by_hand(site, self.op(None))
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        membership::by_hand(context, self.op(None))
     }
 
     /// etcd responds only after the change is committed, so success verifies it even on versions whose Status omits
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
     use crate::op::Observation;
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, site_of};
+    use crate::step::membership::tests::{WithAnswers, with_context};
 
     fn no_members() -> Observation {
         Observation::Cluster(Box::default())
@@ -142,10 +142,10 @@ mod tests {
     fn silence_is_no_proof_that_there_is_no_alarm_and_never_disarms_more_than_asked() {
         for member in [None, Some("etcd-1".to_owned())] {
             let disarm = AlarmDisarm { alarm: AlarmName::Nospace, member };
-            site_of(|site| {
-                let probe = disarm.probed(site, None, &[no_members()]);
+            with_context(|context| {
+                let probe = disarm.probed(context, None, &[no_members()]);
                 assert!(matches!(probe, Err(Undone::Unknown(_))), "{probe:?}");
-                assert_eq!(disarm.called(site, &[no_members()]), None);
+                assert_eq!(disarm.called(context, &[no_members()]), None);
             });
         }
     }

@@ -7,7 +7,7 @@ use super::etcd_defragment::{largest, rewrite_timeout};
 use crate::cluster::observed::Observed;
 use crate::findings::Change;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
-use crate::step::{Action, ActionKind, Probe, Site, membership, not_yet, observation};
+use crate::step::{Action, ActionKind, Probe, StepContext, membership, not_yet, observation};
 
 /// Compacts the key history up to the current revision, and waits until its pages are free.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -23,7 +23,7 @@ pub struct EtcdCompact {
 pub const KIND: ActionKind = ActionKind::of::<EtcdCompact>("etcd.compact").changes(Change::Compact);
 
 impl Action for EtcdCompact {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         match &self.member {
             Some(member) => format!("compact the key history, and wait until {member} has freed its space"),
             None => {
@@ -36,26 +36,26 @@ impl Action for EtcdCompact {
         observed.restricts_maintenance()
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         not_yet(format!("the cluster is at revision {}", revision(seen)?))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let revision = revision(seen).ok()?.saturating_sub(self.keep).max(1);
         let observed = seen.cluster().ok()?;
-        let mut call = membership::through_leader(site, seen, EtcdOp::Compact { revision })?;
+        let mut call = membership::through_leader(context, seen, EtcdOp::Compact { revision })?;
         if let (Some(member), To::Etcd { endpoint, .. }) = (&self.member, &mut call.to) {
             endpoint.clone_from(&observation::member(observed, member).ok()??.endpoint);
         }
         let database = largest(observed);
-        Some(Call { timeout: rewrite_timeout(site, database), ..call })
+        Some(Call { timeout: rewrite_timeout(context, database), ..call })
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         if self.keep > 0 {
             return Vec::new();
         }
-        membership::by_hand(site, EtcdOp::Compact { revision: 0 })
+        membership::by_hand(context, EtcdOp::Compact { revision: 0 })
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
     use crate::cluster::observed::MemberSeen;
     use crate::op::Observation;
-    use crate::step::membership::tests::{WithAnswers, member, observed, site_of};
+    use crate::step::membership::tests::{WithAnswers, member, observed, with_context};
 
     fn at_revision_300(number: u64) -> MemberSeen {
         MemberSeen { revision: Some(300), ..member(number, &format!("etcd-{number}"), false) }
@@ -89,10 +89,10 @@ mod tests {
     #[test]
     fn each_member_is_given_a_later_revision() {
         let seen = [Observation::Cluster(Box::new(observed(vec![at_revision_300(1), at_revision_300(2)])))];
-        site_of(|site| {
+        with_context(|context| {
             let asked = |member: &str, keep| {
                 let action = EtcdCompact { member: Some(member.to_owned()), keep };
-                match action.called(site, &seen).unwrap().to {
+                match action.called(context, &seen).unwrap().to {
                     To::Etcd { endpoint, op: EtcdOp::Compact { revision } } => (endpoint, revision),
                     other => panic!("{other:?}"),
                 }

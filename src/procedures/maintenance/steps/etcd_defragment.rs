@@ -13,7 +13,7 @@ use crate::cluster::observed::{MemberSeen, Observed};
 use crate::findings::Change;
 use crate::host::service::ServiceSeen;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, membership, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, membership, not_yet, observation};
 
 /// Defragments a member's database. The member serves no requests meanwhile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -36,7 +36,7 @@ pub const KIND: ActionKind =
     ActionKind::of::<EtcdDefragment>("etcd.defragment").changes(Change::Defragment).gives(&[Output::SAYS]);
 
 impl Action for EtcdDefragment {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("defragment the database of {}, which blocks its clients meanwhile", self.member)
     }
 
@@ -44,9 +44,9 @@ impl Action for EtcdDefragment {
         true
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         // `left_behind` reads the service if the call has failed.
-        let (member, _asked) = (self.seen(seen), self.service(site, seen));
+        let (member, _asked) = (self.seen(seen), self.service(context, seen));
         let member = member?;
         match member.free_percent() {
             Some(free) if free < self.min_gain => Ok(json!({ SAYS: format!("skipped: {free}% of it is free") })),
@@ -55,18 +55,18 @@ impl Action for EtcdDefragment {
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let member = self.seen(seen).ok()?;
         Some(Call {
             to: To::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::Defragment },
-            timeout: rewrite_timeout(site, member.db_size.unwrap_or_default()),
+            timeout: rewrite_timeout(context, member.db_size.unwrap_or_default()),
         })
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        let of_host = || site.cluster.host(&self.member)?.client_url.clone();
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let of_host = || context.cluster.host(&self.member)?.client_url.clone();
         let endpoint = self.endpoint.clone().or_else(of_host);
-        vec![site.call(To::Etcd {
+        vec![context.call(To::Etcd {
             endpoint: endpoint.unwrap_or_else(|| format!("CLIENT_URL_OF_{}", self.member)),
             op: EtcdOp::Defragment,
         })]
@@ -88,11 +88,11 @@ impl Action for EtcdDefragment {
     }
 
     /// etcd does not remove its new database if that does not fit on the disk.
-    fn left_behind(&self, site: &Site<'_>, error: &CallError, seen: &Observations) -> Option<String> {
+    fn left_behind(&self, context: &StepContext<'_>, error: &CallError, seen: &Observations) -> Option<String> {
         if error.maybe_done {
             return None;
         }
-        let found = self.service(site, seen).map(|service| service.defrag_left.clone()).unwrap_or_default();
+        let found = self.service(context, seen).map(|service| service.defrag_left.clone()).unwrap_or_default();
         if !found.is_empty() {
             return Some(remove_left(self.host.as_deref().unwrap_or(&self.member), &found));
         }
@@ -111,8 +111,8 @@ impl Action for EtcdDefragment {
 
 impl EtcdDefragment {
     /// The service on the member's host, once a call was made.
-    fn service<'a>(&self, site: &Site<'_>, seen: &'a Observations) -> Option<&'a ServiceSeen> {
-        seen.service(self.host.as_deref().filter(|_| site.attempts > 0)?).ok()
+    fn service<'a>(&self, context: &StepContext<'_>, seen: &'a Observations) -> Option<&'a ServiceSeen> {
+        seen.service(self.host.as_deref().filter(|_| context.attempts > 0)?).ok()
     }
 
     /// The member's host, or else its address.
@@ -149,8 +149,8 @@ pub(super) fn largest(observed: &Observed) -> u64 {
 
 /// The timeout of a call that rewrites a database of this size, on a slow disk that writes 1 MiB/s. The call ends
 /// earlier if the member stops responding.
-pub(super) fn rewrite_timeout(site: &Site<'_>, database: u64) -> Span {
-    Span(site.timeout.0 + Duration::from_secs(600 + (database >> 20)))
+pub(super) fn rewrite_timeout(context: &StepContext<'_>, database: u64) -> Span {
+    Span(context.timeout.0 + Duration::from_secs(600 + (database >> 20)))
 }
 
 #[cfg(test)]
@@ -161,7 +161,7 @@ mod tests {
     use crate::op::host::HostAnswer;
     use crate::op::{Fault, Look, Observation};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, answering, site_of};
+    use crate::step::membership::tests::{WithAnswers, answering, with_context};
 
     /// Skips members that would gain less than this percentage.
     fn action(min_gain: u64) -> EtcdDefragment {
@@ -187,8 +187,8 @@ mod tests {
 
     #[test]
     fn a_member_with_little_to_gain_is_skipped() {
-        site_of(|site| {
-            let probe = |size, in_use| action(10).probed(site, None, &[seen(size, in_use)]);
+        with_context(|context| {
+            let probe = |size, in_use| action(10).probed(context, None, &[seen(size, in_use)]);
             assert!(probe(1000, Some(950)).is_ok());
             assert!(matches!(probe(1000, Some(900)), Err(Undone::NotYet(_))));
             assert!(matches!(probe(1000, None), Err(Undone::NotYet(_))), "etcd 3.3 does not report it");
@@ -197,8 +197,8 @@ mod tests {
 
     #[test]
     fn a_large_database_gets_more_time() {
-        site_of(|site| {
-            let call = action(0).called(site, &[seen(8 << 30, Some(1))]).unwrap();
+        with_context(|context| {
+            let call = action(0).called(context, &[seen(8 << 30, Some(1))]).unwrap();
             assert!(call.timeout.0 > Duration::from_hours(2));
         });
     }
@@ -217,9 +217,9 @@ mod tests {
         })));
         let answers = [seen(1000, Some(1)), unit];
         let known = EtcdDefragment { host: Some("etcd-2".to_owned()), ..action(0) };
-        site_of(|site| {
-            assert_eq!(known.asks(site), [Look::Cluster], "nothing is left before the call");
-            let after = Site { attempts: 1, ..*site };
+        with_context(|context| {
+            assert_eq!(known.asks(context), [Look::Cluster], "nothing is left before the call");
+            let after = StepContext { attempts: 1, ..*context };
             assert_eq!(known.asks(&after), [Look::Cluster, Look::service("etcd-2")]);
             let hint = known.left_behind(&after, &error(false), &answering(known.asks(&after), &answers)).unwrap();
             assert!(hint.contains("62 MiB") && hint.contains("on etcd-2, while no"), "{hint}");

@@ -14,7 +14,7 @@ use crate::op::http::HttpRequest;
 use crate::op::{self, Call, Observations, To};
 use crate::step::actions::service_override::arm_lease;
 use crate::step::log_level::{Level, current, level_in, log};
-use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// The name of the host's timer, and of the override that newer versions need.
 const LEASE: &str = "debug-log";
@@ -45,9 +45,9 @@ impl EtcdLogLevel {
         old_name(&self.level)
     }
 
-    fn is_lease_right(&self, site: &Site<'_>, service: &ServiceSeen) -> bool {
+    fn is_lease_right(&self, context: &StepContext<'_>, service: &ServiceSeen) -> bool {
         match self.lasts {
-            Some(_) => service.lease_is_armed(LEASE) && site.attempts > 0,
+            Some(_) => service.lease_is_armed(LEASE) && context.attempts > 0,
             None => !service.leases.contains_key(LEASE),
         }
     }
@@ -61,14 +61,14 @@ fn newest_change(log: &LogSeen) -> Option<&str> {
 
 /// The client URL that leads from this machine to the member. An advertised loopback address would lead to another etcd on this machine, or
 /// to none.
-fn client_url_of(site: &Site<'_>, service: &ServiceSeen) -> Option<String> {
-    if let Some(url) = site.host.and_then(|host| host.client_url.as_deref()) {
+fn client_url_of(context: &StepContext<'_>, service: &ServiceSeen) -> Option<String> {
+    if let Some(url) = context.host.and_then(|host| host.client_url.as_deref()) {
         return Some(url.trim_end_matches('/').to_owned());
     }
     let advertised = service.setting("advertise-client-urls")?;
     let places = advertised.split(',').filter_map(parse_url);
     let urls: Vec<String> = places.filter(|place| !place.is_loopback()).map(|place| place.url()).collect();
-    UrlPolicy::of(site.cluster).to_contact(&urls).first().map(|url| (*url).to_owned())
+    UrlPolicy::of(context.cluster).to_contact(&urls).first().map(|url| (*url).to_owned())
 }
 
 fn process(service: &ServiceSeen) -> Value {
@@ -83,13 +83,13 @@ fn level_set_since(service: &ServiceSeen, before: Option<&Value>, log: &LogSeen)
 }
 
 impl Action for EtcdLogLevel {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let lasts = self.lasts.map(|span| format!(", which the host reverts after {span}"));
         format!("set the log level to {}{}", self.level, lasts.unwrap_or_default())
     }
 
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let (service, log) = (seen.service(site.host_name()), log(site, seen));
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let (service, log) = (seen.service(context.host_name()), log(context, seen));
         let service = service?;
         if let Some(why) = impossible(service) {
             return conflict(why);
@@ -104,44 +104,44 @@ impl Action for EtcdLogLevel {
             Level::Doubtful(why) => (level_set_since(service, before, log), format!("the log level is unknown: {why}")),
         };
         let Some(current) = current.filter(|current| *current == self.wanted(service)) else {
-            if client_url_of(site, service).is_none() {
+            if client_url_of(context, service).is_none() {
                 return conflict(format!(
                     "etcd on {} advertises no client URL that is reachable from other hosts. Set `client_url:` for the host in the inventory",
-                    site.host_name()
+                    context.host_name()
                 ));
             }
             return not_yet(lack);
         };
-        if !self.is_lease_right(site, service) {
+        if !self.is_lease_right(context, service) {
             return not_yet("the level is set; the host's timer is not as it should be");
         }
         Ok(json!({ "level": current, "lease_ends": service.leases.get(LEASE) }))
     }
 
-    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
-        let process = seen.service(site.host_name()).map_or(Value::Null, process);
-        json!({ "process": process, "told": log(site, seen).ok().and_then(newest_change) })
+    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
+        let process = seen.service(context.host_name()).map_or(Value::Null, process);
+        json!({ "process": process, "told": log(context, seen).ok().and_then(newest_change) })
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(site.host_name()).ok()?;
-        if !self.is_lease_right(site, service) {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(context.host_name()).ok()?;
+        if !self.is_lease_right(context, service) {
             let op = match self.lasts {
-                Some(after) => arm_lease(site, LEASE, after),
+                Some(after) => arm_lease(context, LEASE, after),
                 None => op::DisarmLease { name: LEASE.to_owned() }.into(),
             };
-            return Some(observation::on_host(site, op));
+            return Some(observation::on_host(context, op));
         }
         // etcd logs a change at the level before it. From these levels, the first change therefore leaves no line, but a second one does. The
         // second call writes the level in lower case, which etcd accepts, because the same call is never repeated.
         let is_quiet = ["WARNING", "ERROR", "CRITICAL"].contains(&to_set(service).as_str());
         let mut level = self.wanted(service);
-        if is_quiet && site.attempts % 2 == 1 {
+        if is_quiet && context.attempts % 2 == 1 {
             level.make_ascii_lowercase();
         }
-        Some(site.call(To::Http(HttpRequest {
+        Some(context.call(To::Http(HttpRequest {
             method: "PUT".to_owned(),
-            url: format!("{}/config/local/log", client_url_of(site, service)?),
+            url: format!("{}/config/local/log", client_url_of(context, service)?),
             body: Some(json!({ "Level": level }).to_string()),
             cluster_tls: true,
             change: true,

@@ -7,7 +7,7 @@ use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::op::host::{BOOT_ID, DetachedState, Tag};
 use crate::op::{self, Answered, Call, CallError, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, StepContext, not_yet, observation};
 
 /// Reboots the host and waits for a new boot ID. The step fails if the host is not back by `within`, and can then be
 /// resumed.
@@ -27,16 +27,16 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<HostReboot>("host.reboot")
 const PATIENCE: Span = Span::seconds(900);
 
 /// The ID of the present boot.
-fn boot<'s>(site: &Site<'_>, seen: &'s Observations) -> Result<&'s str, String> {
-    let content = seen.stat(site.host_name(), BOOT_ID)?.content.as_deref();
+fn boot<'s>(context: &StepContext<'_>, seen: &'s Observations) -> Result<&'s str, String> {
+    let content = seen.stat(context.host_name(), BOOT_ID)?.content.as_deref();
     let id = content.map(str::trim).filter(|id| !id.is_empty());
     id.ok_or_else(|| format!("the host has no {BOOT_ID}"))
 }
 
 /// The state of this step's last reboot request on the host. `None`: the step has made no request.
-fn request<'s>(site: &Site<'_>, seen: &'s Observations) -> Option<Answered<'s, DetachedState>> {
-    let tag = Tag::of(site.run, site.step, Some(site.host_name()), site.last_attempt);
-    (site.attempts > 0).then(|| seen.ask(site.host_name(), op::Detached { tag }))
+fn request<'s>(context: &StepContext<'_>, seen: &'s Observations) -> Option<Answered<'s, DetachedState>> {
+    let tag = Tag::of(context.run, context.step, Some(context.host_name()), context.last_attempt);
+    (context.attempts > 0).then(|| seen.ask(context.host_name(), op::Detached { tag }))
 }
 
 /// Whether the request has reached the host and was not refused. The shutdown often kills the request before it records an exit status.
@@ -49,22 +49,22 @@ fn is_accepted(request: &DetachedState) -> bool {
 }
 
 impl Action for HostReboot {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "reboot the host, and wait until it is back".to_owned()
     }
 
-    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         if !self.starts_etcd
-            && let Some(member) = model.on_host_mut(site.host_name())
+            && let Some(member) = model.on_host_mut(context.host_name())
         {
             member.up = false;
-            model.stopped.insert(site.host_name().to_owned());
+            model.stopped.insert(context.host_name().to_owned());
         }
         Ok(())
     }
 
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let (host, now, request) = (site.host_name(), boot(site, seen), request(site, seen));
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let (host, now, request) = (context.host_name(), boot(context, seen), request(context, seen));
         let Some(first) = before.and_then(|before| before.get("boot")?.as_str()) else {
             now?;
             return not_yet("not rebooted yet");
@@ -81,22 +81,22 @@ impl Action for HostReboot {
     }
 
     /// A host stays reachable while it shuts down, for example for the seconds that etcd waits for its watchers, but starts nothing new.
-    fn is_under_way(&self, site: &Site<'_>, seen: &Observations) -> bool {
-        request(site, seen).is_some_and(|request| request.map_or_else(CallError::is_connection_fault, is_accepted))
+    fn is_under_way(&self, context: &StepContext<'_>, seen: &Observations) -> bool {
+        request(context, seen).is_some_and(|request| request.map_or_else(CallError::is_connection_fault, is_accepted))
     }
 
-    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
-        boot(site, seen).map_or(Value::Null, |boot| json!({ "boot": boot }))
+    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
+        boot(context, seen).map_or(Value::Null, |boot| json!({ "boot": boot }))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let boot = boot(site, seen).ok()?.to_owned();
-        Some(observation::on_host(site, op::Reboot { boot }))
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let boot = boot(context, seen).ok()?.to_owned();
+        Some(observation::on_host(context, op::Reboot { boot }))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         let boot = String::new();
-        vec![observation::on_host(site, op::Reboot { boot })]
+        vec![observation::on_host(context, op::Reboot { boot })]
     }
 
     fn takes_member_down(&self) -> bool {
@@ -124,7 +124,7 @@ mod tests {
     use crate::op::host::{HostAnswer, RunOutput, StatSeen};
     use crate::op::{Fault, Observation};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, site_of};
+    use crate::step::membership::tests::{WithAnswers, with_context};
 
     fn seen(boot: &str) -> Observation {
         Observation::Host(HostAnswer::Stat(StatSeen { content: Some(format!("{boot}\n")), ..StatSeen::default() }))
@@ -134,9 +134,9 @@ mod tests {
     fn only_another_boot_is_the_end_and_silence_is_waited_for_once_it_began() {
         let gone = || Observation::Blind(CallError::new(Fault::Connect, "look", "etcd-1", "No route to host"));
         let before = json!({ "boot": "a" });
-        site_of(|site| {
+        with_context(|context| {
             let reboot = HostReboot { starts_etcd: true };
-            let probe = |before: Option<&Value>, observation| reboot.probed(site, before, &[observation]);
+            let probe = |before: Option<&Value>, observation| reboot.probed(context, before, &[observation]);
             assert!(matches!(probe(None, gone()), Err(Undone::Unknown(_))));
             assert!(matches!(probe(None, seen("a")), Err(Undone::NotYet(_))));
             assert!(
@@ -146,7 +146,7 @@ mod tests {
                 matches!(probe(Some(&before), seen("a")), Err(Undone::NotYet(why)) if why.contains("has not rebooted"))
             );
             assert_eq!(probe(Some(&before), seen("b")), Ok(json!({ "boot": "b" })));
-            assert_eq!(reboot.called(site, &[gone()]), None);
+            assert_eq!(reboot.called(context, &[gone()]), None);
         });
     }
 
@@ -157,9 +157,9 @@ mod tests {
             |code| state(DetachedState::Ended(RunOutput { code, stdout: String::new(), stderr: String::new() }));
         let blind = |fault| Observation::Blind(CallError::new(fault, "look", "etcd-1", "failed"));
         let reboot = HostReboot { starts_etcd: true };
-        site_of(|site| {
-            assert!(!reboot.is_under_way(site, &Observations::default()), "nothing was requested");
-            let site = Site { attempts: 1, last_attempt: 1, ..*site };
+        with_context(|context| {
+            assert!(!reboot.is_under_way(context, &Observations::default()), "nothing was requested");
+            let context = StepContext { attempts: 1, last_attempt: 1, ..*context };
             for (request, waits) in [
                 (state(DetachedState::Vanished), true),
                 (state(DetachedState::Running { seconds: 1 }), true),
@@ -169,8 +169,9 @@ mod tests {
                 (exited(1), false),
                 (blind(Fault::Sudo), false),
             ] {
-                let answers: Observations = reboot.asks(&site).into_iter().zip([seen("a"), request.clone()]).collect();
-                assert_eq!(reboot.is_under_way(&site, &answers), waits, "{request:?}");
+                let answers: Observations =
+                    reboot.asks(&context).into_iter().zip([seen("a"), request.clone()]).collect();
+                assert_eq!(reboot.is_under_way(&context, &answers), waits, "{request:?}");
             }
         });
     }

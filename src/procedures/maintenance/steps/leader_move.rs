@@ -10,7 +10,7 @@ use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
 use crate::op::{Call, EtcdOp, Observations, To};
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
-use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// Transfers leadership away from a member if it is the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -31,7 +31,7 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for LeaderMove {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         match &self.to {
             Some(to) => format!("move leadership to {to}"),
             None => format!("move leadership away from {} if it leads", self.away_from),
@@ -49,7 +49,7 @@ impl Action for LeaderMove {
         moves && observed.restricts_maintenance()
     }
 
-    fn effect(&self, _site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+    fn effect(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         // Without a member list, the step finds out.
         let Some(to) = self.to.as_ref().filter(|_| !model.members.is_empty()) else {
             return Ok(());
@@ -61,7 +61,7 @@ impl Action for LeaderMove {
         }
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = seen.cluster()?;
         let Some(leader) = observed.leader else {
             return match self.to {
@@ -88,14 +88,14 @@ impl Action for LeaderMove {
         not_yet(format!("{} leads", self.away_from))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let observed = seen.cluster().ok()?;
         let leader = observed.by_id(observed.leader?)?;
         let to = match &self.to {
             Some(to) => new_leader(observed, to).ok()?,
             None => successor(observed, Majority::of(seen).as_ref())?.member.as_ref()?.id,
         };
-        Some(site.call(To::Etcd { endpoint: leader.endpoint.clone(), op: EtcdOp::MoveLeader { to } }))
+        Some(context.call(To::Etcd { endpoint: leader.endpoint.clone(), op: EtcdOp::MoveLeader { to } }))
     }
 
     fn patience(&self) -> Span {
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
     use crate::op::Observation;
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, member, site_of};
+    use crate::step::membership::tests::{WithAnswers, member, with_context};
 
     fn seen(id: u64, role: Role) -> MemberSeen {
         MemberSeen { role: Some(role), ..member(id, &format!("etcd-{id}"), role == Role::Learner) }
@@ -147,16 +147,16 @@ mod tests {
     fn a_named_voter_leads_and_a_learner_is_refused() {
         let members = vec![seen(1, Role::Leader), seen(2, Role::Follower), seen(3, Role::Learner)];
         let cluster = Observation::Cluster(Box::new(Observed { leader: Some(Id(1)), members, ..Observed::default() }));
-        site_of(|site| {
+        with_context(|context| {
             let to = |name: &str| LeaderMove { away_from: "1".to_owned(), to: Some(name.to_owned()) };
-            let probe = |name| to(name).probed(site, None, std::slice::from_ref(&cluster));
+            let probe = |name| to(name).probed(context, None, std::slice::from_ref(&cluster));
             assert!(probe("etcd-1").is_ok());
             assert!(matches!(probe("etcd-3"), Err(Undone::Conflict(why)) if why.contains("cannot become leader")));
             assert!(matches!(probe("etcd-2"), Err(Undone::NotYet(_))));
-            let call = to("etcd-2").called(site, std::slice::from_ref(&cluster)).unwrap();
+            let call = to("etcd-2").called(context, std::slice::from_ref(&cluster)).unwrap();
             assert!(matches!(call.to, To::Etcd { op: EtcdOp::MoveLeader { to: Id(2) }, .. }));
             let election = Observation::Cluster(Box::default());
-            assert!(matches!(to("etcd-2").probed(site, None, &[election]), Err(Undone::NotYet(_))));
+            assert!(matches!(to("etcd-2").probed(context, None, &[election]), Err(Undone::NotYet(_))));
         });
     }
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::op::{self, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::step::explain::{is_to_join, missing_data_dir};
 
@@ -20,11 +20,11 @@ pub struct Bootstrap {
 pub const KIND: ConditionKind = ConditionKind::of::<Bootstrap>("bootstrap").acceptable();
 
 impl Condition for Bootstrap {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         format!("etcd on {} has its data", self.none_on.join(", "))
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let (mut found, mut misplaced, mut lost) = (Vec::new(), Vec::new(), false);
         let mut runs_on_lost_files = false;
         let (services, observed) = (seen.ask_each(&self.none_on, &op::InspectService), seen.cluster());
@@ -85,7 +85,7 @@ mod tests {
     use crate::op::host::HostAnswer;
     use crate::step::condition::tests::WithAnswers;
     use crate::step::membership;
-    use crate::step::membership::tests::{member, site_of, three};
+    use crate::step::membership::tests::{member, three, with_context};
 
     fn service(empty: bool, exists: bool, state: &str) -> ServiceSeen {
         let setting = Setting { value: state.to_owned(), from: SettingFrom::Flag };
@@ -121,7 +121,7 @@ mod tests {
             let mut seen = vec![see(service(false, true, "new")), see(second)];
             seen.extend(membership::tests::seen(members));
             let mut verdict = None;
-            site_of(|site| verdict = Some(condition.judged(site, &seen)));
+            with_context(|context| verdict = Some(condition.judged(context, &seen)));
             verdict.unwrap()
         };
         let joining = || service(true, true, "existing");

@@ -6,7 +6,7 @@ use crate::cluster::host::Discovery;
 use crate::cluster::version::Version;
 use crate::op::{self, Observations};
 use crate::procedures::membership::steps::members_tell::{address, record};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// The domain's SRV records, as the hosts resolve them, list the members of the new cluster.
@@ -79,16 +79,16 @@ pub fn impossible_record(discovery: &Discovery, peer_urls: &[String]) -> Option<
 }
 
 impl Condition for Dns {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         match self.domain {
             Some(_) => format!("{} names the members, as {} see it", self.records(), self.seen_from.join(", ")),
             None => "no DNS records are needed".to_owned(),
         }
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if self.domain.is_none() {
-            return Ok(self.text(site));
+            return Ok(self.text(context));
         }
         if let Some(saw) = self.unsupported() {
             return refuse(saw.to_owned(), "leave out --srv: the members are then listed in etcd's settings");

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::host::Route;
 use crate::host::settings::called::AdvertisedUrl;
 use crate::op::{self, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse};
 
 /// etcd on a host is configured to listen at the addresses that its peers and clients use.
@@ -27,13 +27,13 @@ pub const KIND: ConditionKind =
     ConditionKind::of::<Listens>("listens").acceptable().asks_steps_host(HostParameter::One("on"));
 
 impl Listens {
-    fn host<'a>(&'a self, site: &'a Site<'_>) -> &'a str {
-        self.on.as_deref().unwrap_or_else(|| site.host_name())
+    fn host<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
+        self.on.as_deref().unwrap_or_else(|| context.host_name())
     }
 
-    fn called(&self, site: &Site<'_>) -> Vec<AdvertisedUrl<'_>> {
-        let host = site.cluster.host(self.host(site));
-        let from_there = host.is_some_and(|host| site.cluster.route_to(host) != Route::Direct);
+    fn called(&self, context: &StepContext<'_>) -> Vec<AdvertisedUrl<'_>> {
+        let host = context.cluster.host(self.host(context));
+        let from_there = host.is_some_and(|host| context.cluster.route_to(host) != Route::Direct);
         let clients = self.clients_at.as_deref().map(|at| AdvertisedUrl::by_clients(at, from_there));
         let peers = AdvertisedUrl::by_peers(&self.at);
         [peers].into_iter().chain(clients).collect()
@@ -41,14 +41,14 @@ impl Listens {
 }
 
 impl Condition for Listens {
-    fn text(&self, site: &Site<'_>) -> String {
-        let urls: Vec<&str> = self.called(site).iter().map(|called| called.at).collect();
-        format!("etcd on {} listens for {}", self.host(site), urls.join(" and "))
+    fn text(&self, context: &StepContext<'_>) -> String {
+        let urls: Vec<&str> = self.called(context).iter().map(|called| called.at).collect();
+        format!("etcd on {} listens for {}", self.host(context), urls.join(" and "))
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let config = seen.ask(self.host(site), op::ReadConfig)?;
-        let (called, host) = (self.called(site), self.host(site));
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let config = seen.ask(self.host(context), op::ReadConfig)?;
+        let (called, host) = (self.called(context), self.host(context));
         let (saw, lines): (Vec<String>, Vec<String>) = called.iter().filter_map(|one| one.why_not(config)).unzip();
         if !saw.is_empty() {
             return refuse(
@@ -74,10 +74,10 @@ mod tests {
     use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
-    use crate::step::Site;
+    use crate::step::StepContext;
     use crate::step::condition::tests::WithAnswers;
     use crate::step::condition::{Unmet, Verdict};
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     fn judged(set: Option<&str>, at: &str) -> Verdict {
         judge(("listen-peer-urls", set), (at, None), Route::Direct)
@@ -92,14 +92,14 @@ mod tests {
             ..ConfigSeen::default()
         };
         let mut verdict = None;
-        site_of(|site| {
+        with_context(|context| {
             let condition =
                 Listens { on: Some("etcd-1".to_owned()), at: at.to_owned(), clients_at: clients_at.map(str::to_owned) };
             let seen = [Observation::Host(HostAnswer::Config(Box::new(config.clone())))];
-            let mut cluster = site.cluster.clone();
+            let mut cluster = context.cluster.clone();
             cluster.route = route;
-            let site = Site { cluster: &cluster, ..*site };
-            verdict = Some(condition.judged(&site, &seen));
+            let context = StepContext { cluster: &cluster, ..*context };
+            verdict = Some(condition.judged(&context, &seen));
         });
         verdict.unwrap()
     }

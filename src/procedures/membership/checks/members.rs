@@ -8,7 +8,7 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberSeen, Observed, OwnList};
 use crate::op::Observations;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
-use crate::step::{Deferred, Site, membership};
+use crate::step::{Deferred, StepContext, membership};
 
 /// Checks the member list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -123,7 +123,7 @@ fn disagreement(observed: &Observed) -> Option<String> {
 }
 
 impl Condition for Members {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         let mut parts = Vec::new();
         parts.extend(self.count.map(|count| format!("there are {count} members")));
         parts.extend(self.voters.map(|count| format!("there are {count} voters")));
@@ -145,7 +145,7 @@ impl Condition for Members {
         parts.join(", ")
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let observed = membership::list(seen)?;
         let saw = self.on(&observed.model().members)?;
         match disagreement(observed).filter(|_| self.agree) {
@@ -154,7 +154,7 @@ impl Condition for Members {
         }
     }
 
-    fn on_model(&self, _site: &Site<'_>, model: &Model) -> Option<Verdict> {
+    fn on_model(&self, _context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
         (!self.agree).then(|| self.on(&model.members))
     }
 }
@@ -165,14 +165,14 @@ mod tests {
     use crate::cluster::observed::{MemberSeen, OwnList};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::{member, seen, site_of, three};
+    use crate::step::membership::tests::{member, seen, three, with_context};
 
     fn holds(text: &str, extra: Option<(u64, &str, bool)>) -> bool {
         let condition: Members = serde_json::from_str(text).unwrap();
         let mut members = three();
         members.extend(extra.map(|(number, name, learner)| member(number, name, learner)));
         let mut answer = false;
-        site_of(|site| answer = condition.judged(site, &seen(members)).is_ok());
+        with_context(|context| answer = condition.judged(context, &seen(members)).is_ok());
         answer
     }
 
@@ -195,8 +195,8 @@ mod tests {
             members.push(member(0xd4, name, true));
             members[3].host = Some("etcd-4".to_owned());
             let mut told = (String::new(), None);
-            site_of(|site| {
-                if let Err(Unmet::No { saw, hint }) = condition.judged(site, &seen(members)) {
+            with_context(|context| {
+                if let Err(Unmet::No { saw, hint }) = condition.judged(context, &seen(members)) {
                     told = (saw, hint);
                 }
             });
@@ -216,8 +216,8 @@ mod tests {
         let mut members = three();
         change(&mut members);
         let mut saw = None;
-        site_of(|site| {
-            if let Err(Unmet::No { saw: found, .. }) = agree.judged(site, &seen(members)) {
+        with_context(|context| {
+            if let Err(Unmet::No { saw: found, .. }) = agree.judged(context, &seen(members)) {
                 saw = Some(found);
             }
         });

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::host::settings::called::AdvertisedUrl;
 use crate::op::{self, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// The members of a new cluster are configured to listen at the addresses that they will use for each other.
@@ -25,12 +25,12 @@ pub struct HostMember {
 }
 
 impl Condition for MembersListen {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         let members: Vec<&str> = self.found.iter().map(|found| found.as_member.as_str()).collect();
         format!("the members listen at their new addresses: {}", members.join(","))
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let (mut deaf, mut on) = (Vec::new(), Vec::new());
         let configs: Vec<_> = self.found.iter().map(|found| (found, seen.ask(&found.host, op::ReadConfig))).collect();
         for (found, config) in configs {

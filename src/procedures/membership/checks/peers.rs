@@ -8,7 +8,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::host::service::{LinkFault, ServiceSeen};
 use crate::op::host::{PeerProof, PeerSeen};
 use crate::op::{self, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 use crate::step::peer_links::{closed_after_handshake, configured_url, is_loopback, source_address_hint};
 
@@ -70,9 +70,9 @@ struct PeerPath<'a> {
 }
 
 impl Peers {
-    fn paths<'a>(&'a self, site: &Site<'_>) -> Result<Vec<PeerPath<'a>>, NoPaths> {
+    fn paths<'a>(&'a self, context: &StepContext<'_>) -> Result<Vec<PeerPath<'a>>, NoPaths> {
         let inventory = |name: &str| {
-            let host = site.cluster.host(name).ok_or_else(|| format!("the inventory knows no host {name}"))?;
+            let host = context.cluster.host(name).ok_or_else(|| format!("the inventory knows no host {name}"))?;
             let found = host.peer_url.clone();
             found.ok_or_else(|| NoPaths::NoPeerUrl(name.to_owned()))
         };
@@ -129,7 +129,7 @@ impl Peers {
     /// The refusal if the failed connections have a cause that the error of a single one does not show.
     fn known_cause(
         &self,
-        site: &Site<'_>,
+        context: &StepContext<'_>,
         seen: &Observations,
         reached: &[(&PeerPath<'_>, &PeerSeen)],
     ) -> Option<Verdict> {
@@ -146,7 +146,7 @@ impl Peers {
                 let saw = format!("{from} cannot reach {to} at {url}. {}", closed_after_handshake(from, address));
                 return Some(refuse(saw.trim_end_matches('.'), source_address_hint(from)));
             }
-            let remote = site.cluster.host(to).filter(|host| host.shell != Shell::Local && *to != self.and);
+            let remote = context.cluster.host(to).filter(|host| host.shell != Shell::Local && *to != self.and);
             if let Some(host) = remote.filter(|_| result.fault.is_some() && is_loopback(url)) {
                 let in_inventory = host.peer_url.as_deref().filter(|url| !is_loopback(url));
                 let update = etcdops("update-member").args([to.as_str(), "--peer-url"]);
@@ -191,7 +191,7 @@ impl Peers {
 }
 
 impl Condition for Peers {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         let how = if self.tls { " over TLS" } else { "" };
         let others: Vec<&str> = self.between.iter().filter(|host| **host != self.and).map(String::as_str).collect();
         let at = self.at.as_ref().map(|url| format!(" at {url}")).unwrap_or_default();
@@ -202,15 +202,15 @@ impl Condition for Peers {
         format!("{others} and {}{at} reach each other's peer ports{how}", self.and)
     }
 
-    fn missing_peer_url(&self, site: &Site<'_>) -> Option<String> {
-        match self.paths(site) {
+    fn missing_peer_url(&self, context: &StepContext<'_>) -> Option<String> {
+        match self.paths(context) {
             Err(NoPaths::NoPeerUrl(host)) => Some(host),
             _ => None,
         }
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let paths = match self.paths(site) {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let paths = match self.paths(context) {
             Ok(paths) => paths,
             Err(NoPaths::NoPeerUrl(host)) => {
                 let saw = format!("the inventory gives no peer URL for {host}: add `peer_url` to the host");
@@ -255,7 +255,7 @@ impl Condition for Peers {
                 None => Ok(proof),
             };
         }
-        if let Some(refusal) = self.known_cause(site, seen, &reached) {
+        if let Some(refusal) = self.known_cause(context, seen, &reached) {
             return refusal;
         }
         let faults = || reached.iter().filter_map(|(_, seen)| seen.fault.as_ref());
@@ -298,10 +298,10 @@ mod tests {
     use super::{LinkFault, Peers};
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, PeerProof, PeerSeen};
-    use crate::step::Site;
+    use crate::step::StepContext;
     use crate::step::condition::tests::WithAnswers;
     use crate::step::condition::{Unmet, Verdict};
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     fn seen(proof: PeerProof, fault: Option<LinkFault>) -> Observation {
         Observation::Host(HostAnswer::Peer(PeerSeen { proof, fault, trouble: None }))
@@ -319,14 +319,14 @@ mod tests {
             dialled: false,
         };
         let mut verdict = None;
-        site_of(|site| {
-            let mut cluster = site.cluster.clone();
+        with_context(|context| {
+            let mut cluster = context.cluster.clone();
             for host in &mut cluster.hosts {
                 host.peer_url = Some(format!("https://{}:2380", host.name));
             }
-            let site = Site { cluster: &cluster, ..*site };
-            assert_eq!(condition.asks(&site).len(), 3);
-            verdict = Some(condition.judged(&site, seen));
+            let context = StepContext { cluster: &cluster, ..*context };
+            assert_eq!(condition.asks(&context).len(), 3);
+            verdict = Some(condition.judged(&context, seen));
         });
         verdict.unwrap()
     }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::op::Observations;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// There are enough hosts without a member.
@@ -26,7 +26,7 @@ pub struct Spares {
 pub const KIND: ConditionKind = ConditionKind::of::<Spares>("spares");
 
 impl Condition for Spares {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         match self.needed {
             0 => "no new member is needed".to_owned(),
             1 => "a host is free for a new member".to_owned(),
@@ -34,7 +34,7 @@ impl Condition for Spares {
         }
     }
 
-    fn judge(&self, _site: &Site<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         if let Some(learner) = self.silent.first().filter(|_| self.needed > 0) {
             return refuse(
                 format!(
@@ -66,7 +66,7 @@ mod tests {
     use super::Spares;
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     #[test]
     fn a_learner_that_does_not_answer_is_refused_only_where_a_voter_is_missing() {
@@ -78,7 +78,7 @@ mod tests {
                 unreachable: Vec::new(),
             };
             let mut verdict = None;
-            site_of(|site| verdict = Some(condition.judged(site, &[])));
+            with_context(|context| verdict = Some(condition.judged(context, &[])));
             verdict.unwrap()
         };
         assert!(judged(0).is_ok());

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::op::Observations;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// The hosts have no client data. An empty cluster that the etcd package started is allowed.
@@ -54,12 +54,12 @@ impl HostData {
 }
 
 impl Condition for Unused {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         let hosts: Vec<&str> = self.found.iter().map(|found| found.host.as_str()).collect();
         format!("{} hold no client data", hosts.join(", "))
     }
 
-    fn judge(&self, _site: &Site<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let used: Vec<String> = self.found.iter().filter_map(HostData::used).collect();
         if used.is_empty() {
             return Ok("none".to_owned());

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
 use crate::op::Observations;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::checks::service::no_unit;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 
@@ -28,8 +28,8 @@ pub const KIND: ConditionKind =
     ConditionKind::of::<VersionIs>("version").acceptable().asks_steps_host(HostParameter::One("of"));
 
 impl VersionIs {
-    fn host<'a>(&'a self, site: &'a Site<'_>) -> &'a str {
-        self.of.as_deref().unwrap_or_else(|| site.host_name())
+    fn host<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
+        self.of.as_deref().unwrap_or_else(|| context.host_name())
     }
 
     fn bounds(&self, version: Version) -> Result<(), String> {
@@ -61,26 +61,26 @@ impl VersionIs {
 }
 
 impl Condition for VersionIs {
-    fn text(&self, site: &Site<'_>) -> String {
+    fn text(&self, context: &StepContext<'_>) -> String {
         let mut parts = Vec::new();
         if self.may_join {
             parts.push("that may join".to_owned());
         }
         parts.extend(self.at_least.iter().map(|version| format!("not below {version}")));
         parts.extend(self.below.iter().map(|version| format!("below {version}")));
-        format!("{} has an etcd {}", self.host(site), parts.join(", "))
+        format!("{} has an etcd {}", self.host(context), parts.join(", "))
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let (service, observed) = (seen.service(self.host(site)), self.may_join.then(|| seen.cluster()));
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let (service, observed) = (seen.service(self.host(context)), self.may_join.then(|| seen.cluster()));
         let service = service?;
         let Some(version) = service.version else {
-            let host = self.host(site);
+            let host = self.host(context);
             if let Some(why) = service.why_masked() {
                 return refuse_without_hint(format!("{host}: {why}"));
             }
             if !service.exists {
-                return no_unit(site, host, &service.config);
+                return no_unit(context, host, &service.config);
             }
             if let Some(container) = &service.config.container {
                 return refuse(
@@ -111,7 +111,7 @@ mod tests {
     use crate::host::service::ServiceSeen;
     use crate::op::{HostAnswer, Observation};
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::{seen, site_of, three};
+    use crate::step::membership::tests::{seen, three, with_context};
 
     /// The message about a joining member with this etcd among voters with these.
     fn judged(joiner: Option<&str>, voters: [&str; 3]) -> Verdict {
@@ -128,7 +128,7 @@ mod tests {
         answers.insert(0, Observation::Host(HostAnswer::Service(Box::new(service))));
         let condition = VersionIs { of: Some("etcd-4".to_owned()), may_join: true, at_least: None, below: None };
         let mut said = None;
-        site_of(|site| said = Some(condition.judged(site, &answers)));
+        with_context(|context| said = Some(condition.judged(context, &answers)));
         said.unwrap()
     }
 

@@ -13,7 +13,7 @@ use crate::findings::Change;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 use crate::step::majority::{DataRisk, Majority};
 use crate::step::membership::{self, listed, named_urls};
-use crate::step::{Action, ActionKind, Output, Probe, Site, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// Adds a learner or a voter. If `learner` is set and a learner with these peer URLs exists, the step is already
 /// done.
@@ -46,14 +46,14 @@ impl MemberAdd {
         membership::urls(&self.peer_url)
     }
 
-    fn name<'a>(&'a self, site: &'a Site<'_>) -> &'a str {
+    fn name<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
         if let Some(name) = &self.name {
             return name;
         }
-        if let Some(host) = site.host {
+        if let Some(host) = context.host {
             return &host.name;
         }
-        let by_url = self.urls().iter().find_map(|url| site.cluster.host_of_url(url));
+        let by_url = self.urls().iter().find_map(|url| context.cluster.host_of_url(url));
         by_url.map_or("", |host| host.name.as_str())
     }
 
@@ -67,37 +67,37 @@ impl MemberAdd {
         EtcdOp::MemberAdd { peer_urls: self.urls(), learner: self.learner }
     }
 
-    fn output(&self, site: &Site<'_>, added: &Member, observed: &Observed) -> Value {
+    fn output(&self, context: &StepContext<'_>, added: &Member, observed: &Observed) -> Value {
         json!({
             "id": added.id,
-            "name": self.name(site),
-            "initial_cluster": initial_cluster(site, added.id, self.name(site), observed),
+            "name": self.name(context),
+            "initial_cluster": initial_cluster(context, added.id, self.name(context), observed),
         })
     }
 }
 
 /// `name=url,…` for `ETCD_INITIAL_CLUSTER`, which must have every member, even one that has not started.
-fn initial_cluster(site: &Site<'_>, own: Id, name: &str, observed: &Observed) -> String {
+fn initial_cluster(context: &StepContext<'_>, own: Id, name: &str, observed: &Observed) -> String {
     let (own, others): (Vec<&Member>, Vec<&Member>) =
         observation::members(observed).partition(|member| member.id == own);
     let own_urls = own.iter().flat_map(|member| &member.peer_urls);
     let own_urls = own_urls.map(|url| format!("{name}={url}"));
-    listed(own_urls.chain(named_urls(site, &others, name)))
+    listed(own_urls.chain(named_urls(context, &others, name)))
 }
 
 impl Action for MemberAdd {
-    fn describe(&self, site: &Site<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         let kind = if self.learner { "learner" } else { "voter" };
-        format!("add {} ({}) to the cluster as a {kind}", self.name(site), self.peer_url)
+        format!("add {} ({}) to the cluster as a {kind}", self.name(context), self.peer_url)
     }
 
     fn needs_root_role(&self, _observed: &Observed) -> bool {
         true
     }
 
-    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         let urls = self.urls();
-        let name = self.name(site);
+        let name = self.name(context);
         let can_continue = |member: &ModelMember| {
             membership::same_urls(&member.peer_urls, &urls) && self.can_continue(member.learner, member.name.is_empty())
         };
@@ -125,8 +125,8 @@ impl Action for MemberAdd {
             ));
         }
         membership::check_can_add(model)?;
-        let host = site.host.or_else(|| site.cluster.host(name));
-        let host = host.or_else(|| urls.iter().find_map(|url| site.cluster.host_of_url(url)));
+        let host = context.host.or_else(|| context.cluster.host(name));
+        let host = host.or_else(|| urls.iter().find_map(|url| context.cluster.host_of_url(url)));
         model.members.push(ModelMember {
             host: host.map(|host| host.name.clone()),
             peer_urls: urls,
@@ -135,11 +135,11 @@ impl Action for MemberAdd {
         Ok(())
     }
 
-    fn check_majority(&self, _site: &Site<'_>, model: &Model, seen: &Observations) -> Result<(), DataRisk> {
+    fn check_majority(&self, _context: &StepContext<'_>, model: &Model, seen: &Observations) -> Result<(), DataRisk> {
         Majority::in_model(seen, model).map_or(Ok(()), |majority| majority.check_new_voter())
     }
 
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let urls = self.urls();
         let members = || observation::members(observed);
@@ -166,7 +166,7 @@ impl Action for MemberAdd {
             before.and_then(|before| before.get("members")).and_then(|ids| serde_json::from_value(ids.clone()).ok());
         let ours = known.is_some_and(|known| !known.contains(&found.id));
         if ours || self.can_continue(found.learner, !found.started()) {
-            return Ok(self.output(site, found, observed));
+            return Ok(self.output(context, found, observed));
         }
         conflict(format!(
             "member {} with the peer URL {} already exists, as a {}",
@@ -176,7 +176,7 @@ impl Action for MemberAdd {
         ))
     }
 
-    fn before(&self, _site: &Site<'_>, seen: &Observations) -> Value {
+    fn before(&self, _context: &StepContext<'_>, seen: &Observations) -> Value {
         let Ok(observed) = seen.cluster() else {
             return Value::Null;
         };
@@ -184,12 +184,12 @@ impl Action for MemberAdd {
         json!({ "members": ids })
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        membership::through_leader(site, seen, self.op())
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        membership::through_leader(context, seen, self.op())
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        membership::by_hand(site, self.op())
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        membership::by_hand(context, self.op())
     }
 
     fn may_take_effect_for(&self) -> Span {
@@ -212,7 +212,7 @@ mod tests {
     use serde_json::json;
 
     use super::MemberAdd;
-    use crate::step::membership::tests::{WithAnswers, member, seen, site_of, three};
+    use crate::step::membership::tests::{WithAnswers, member, seen, three, with_context};
     use crate::step::{Action, Undone};
 
     fn add(learner: bool) -> MemberAdd {
@@ -226,24 +226,24 @@ mod tests {
 
     #[test]
     fn as_many_learners_as_etcd_takes() {
-        site_of(|site| {
+        with_context(|context| {
             let mut with = three();
             with.push(member(5, "etcd-5", true));
             let model = crate::step::membership::tests::observed(with).model();
-            let refused = add(true).effect(site, &mut model.clone()).unwrap_err();
+            let refused = add(true).effect(context, &mut model.clone()).unwrap_err();
             assert!(refused.contains("etcd takes 1 at a time"), "{refused}");
             let two = MemberAdd { most_learners: Some(2), ..add(true) };
-            assert_eq!(two.effect(site, &mut model.clone()), Ok(()));
+            assert_eq!(two.effect(context, &mut model.clone()), Ok(()));
         });
     }
 
     #[test]
     fn not_yet_until_the_url_is_listed_then_done_with_the_whole_initial_cluster() {
-        site_of(|site| {
-            assert!(matches!(add(true).probed(site, None, &seen(three())), Err(Undone::NotYet(_))));
+        with_context(|context| {
+            assert!(matches!(add(true).probed(context, None, &seen(three())), Err(Undone::NotYet(_))));
             let mut with = three();
             with.push(member(4, "", true));
-            let Ok(output) = add(true).probed(site, None, &seen(with)) else {
+            let Ok(output) = add(true).probed(context, None, &seen(with)) else {
                 panic!("a learner with these URLs is the one that was wanted");
             };
             assert_eq!(output["id"], "4");
@@ -255,36 +255,36 @@ mod tests {
 
     #[test]
     fn a_voter_that_was_there_before_us_is_a_conflict_and_one_of_our_own_is_not() {
-        site_of(|site| {
+        with_context(|context| {
             let mut with = three();
             with.push(member(4, "etcd-4", false));
             for wanted in [true, false] {
-                assert!(matches!(add(wanted).probed(site, None, &seen(with.clone())), Err(Undone::Conflict(_))));
+                assert!(matches!(add(wanted).probed(context, None, &seen(with.clone())), Err(Undone::Conflict(_))));
             }
             let before = json!({ "members": ["1", "2", "3"] });
-            assert!(add(false).probed(site, Some(&before), &seen(with)).is_ok());
+            assert!(add(false).probed(context, Some(&before), &seen(with)).is_ok());
         });
     }
 
     #[test]
     fn one_that_was_added_and_never_started_is_carried_on_with() {
-        site_of(|site| {
+        with_context(|context| {
             let mut with = three();
             with.push(member(4, "", false));
             // 3.3 has no learners; on other versions it was added by hand.
             for wanted in [false, true] {
-                let Ok(output) = add(wanted).probed(site, None, &seen(with.clone())) else {
+                let Ok(output) = add(wanted).probed(context, None, &seen(with.clone())) else {
                     panic!("it is there");
                 };
                 assert_eq!(output["id"], "4");
                 let mut model = crate::step::membership::tests::observed(with.clone()).model();
-                assert_eq!(add(wanted).effect(site, &mut model), Ok(()));
+                assert_eq!(add(wanted).effect(context, &mut model), Ok(()));
                 assert_eq!(model.members.len(), 4);
             }
             let mut other = with.clone();
             other[3].member.as_mut().unwrap().peer_urls.push("http://more:2380".to_owned());
             let mut model = crate::step::membership::tests::observed(other).model();
-            let refused = add(false).effect(site, &mut model).unwrap_err();
+            let refused = add(false).effect(context, &mut model).unwrap_err();
             assert!(refused.contains("member 4, which has never started"), "{refused}");
             assert!(refused.contains("etcdops remove-member 4"), "{refused}");
         });
@@ -292,11 +292,11 @@ mod tests {
 
     #[test]
     fn the_plan_is_refused_where_etcd_would_refuse() {
-        site_of(|site| {
+        with_context(|context| {
             let mut model = crate::step::membership::tests::observed(three()).model();
-            assert_eq!(add(false).effect(site, &mut model.clone()), Ok(()));
+            assert_eq!(add(false).effect(context, &mut model.clone()), Ok(()));
             model.members[2].up = false;
-            assert!(add(false).effect(site, &mut model.clone()).unwrap_err().contains("etcd refuses"));
+            assert!(add(false).effect(context, &mut model.clone()).unwrap_err().contains("etcd refuses"));
         });
     }
 }

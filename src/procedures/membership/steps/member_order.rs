@@ -9,7 +9,7 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::op::Observations;
 use crate::step::majority::Majority;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, membership, observation};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, membership, observation};
 
 /// Simulates a replacement in both orders and decides whether to add or remove first. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -114,18 +114,23 @@ impl MemberOrder {
     }
 
     /// The initial cluster once the old member is removed and the new one is added.
-    fn initial_cluster(&self, site: &Site<'_>, observed: &Observed) -> Result<String, Ambiguous> {
+    fn initial_cluster(&self, context: &StepContext<'_>, observed: &Observed) -> Result<String, Ambiguous> {
         let model = observed.model();
         let old = model.find(&self.member)?.and_then(|old| old.id);
-        let Some(url) = site.cluster.host(&self.host).and_then(|host| host.peer_url.as_ref()) else {
+        let Some(url) = context.cluster.host(&self.host).and_then(|host| host.peer_url.as_ref()) else {
             return Ok(String::new());
         };
         let others: Vec<&Member> = observation::members(observed).filter(|member| Some(member.id) != old).collect();
-        let urls = membership::named_urls(site, &others, &self.host).into_iter();
+        let urls = membership::named_urls(context, &others, &self.host).into_iter();
         Ok(membership::listed(urls.chain([format!("{}={url}", self.host)])))
     }
 
-    fn output(&self, site: &Site<'_>, observed: &Observed, majority: Option<&Majority>) -> Result<Value, Ambiguous> {
+    fn output(
+        &self,
+        context: &StepContext<'_>,
+        observed: &Observed,
+        majority: Option<&Majority>,
+    ) -> Result<Value, Ambiguous> {
         let model = observed.model();
         let is_outsider =
             |old: &&ModelMember| old.id.zip(majority).is_some_and(|(id, majority)| majority.outsiders().contains(&id));
@@ -141,7 +146,7 @@ impl MemberOrder {
             },
             None => self.order(&model)?,
         };
-        let initial_cluster = self.initial_cluster(site, observed)?;
+        let initial_cluster = self.initial_cluster(context, observed)?;
         let warning = if outsider.is_some() { why.as_str() } else { "" };
         Ok(json!({ "add_first": add_first, "initial_cluster": initial_cluster, "why": why, "warning": warning }))
     }
@@ -152,12 +157,12 @@ impl Action for MemberOrder {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("choose the order for replacing {}", self.member)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        Ok(self.output(site, membership::list(seen)?, Majority::of(seen).as_ref())?)
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        Ok(self.output(context, membership::list(seen)?, Majority::of(seen).as_ref())?)
     }
 }
 
@@ -165,7 +170,7 @@ impl Action for MemberOrder {
 mod tests {
     use super::MemberOrder;
     use crate::cluster::version::Version;
-    use crate::step::membership::tests::{member, observed, site_of};
+    use crate::step::membership::tests::{member, observed, with_context};
 
     /// `size` members of which the last is replaced; whether the new one joins first.
     fn joins_first(size: u64, alive: bool, version: Version, host: &str) -> (bool, String) {
@@ -207,13 +212,13 @@ mod tests {
         three[1] = member(2, "", false);
         let observed = observed(three);
         let order = MemberOrder { member: "etcd-3".to_owned(), host: "etcd-4".to_owned() };
-        site_of(|site| {
+        with_context(|context| {
             assert_eq!(
-                order.initial_cluster(site, &observed).unwrap(),
+                order.initial_cluster(context, &observed).unwrap(),
                 "etcd-1=http://etcd-1:2380,etcd-2=http://etcd-2:2380,etcd-4=http://etcd-4:2380"
             );
             let stranger = MemberOrder { host: "etcd-9".to_owned(), ..order.clone() };
-            assert_eq!(stranger.initial_cluster(site, &observed).unwrap(), "");
+            assert_eq!(stranger.initial_cluster(context, &observed).unwrap(), "");
         });
     }
 }

@@ -10,7 +10,9 @@ use crate::cluster::version::Version;
 use crate::findings::Change;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 use crate::step::majority::{DataRisk, Majority};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, conflict, membership, not_yet, observation};
+use crate::step::{
+    Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, membership, not_yet, observation,
+};
 
 /// Promotes a learner to voter once it has caught up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -26,12 +28,12 @@ pub const KIND: ActionKind = ActionKind::of::<MemberPromote>("member.promote")
 
 impl MemberPromote {
     /// The learner in the model: the one named, or else the one on the step's host.
-    fn find<'m>(&self, site: &Site<'_>, model: &'m mut Model) -> Result<Option<&'m mut ModelMember>, String> {
+    fn find<'m>(&self, context: &StepContext<'_>, model: &'m mut Model) -> Result<Option<&'m mut ModelMember>, String> {
         let named = match self.id.known() {
             Some(word) => model.find(word).map_err(|twice| twice.to_string())?.cloned(),
             None => None,
         };
-        let host = site.host_name();
+        let host = context.host_name();
         Ok(model.members.iter_mut().find(|member| match &named {
             Some(named) => **member == *named,
             None => member.learner && (host.is_empty() || member.host.as_deref() == Some(host)),
@@ -40,7 +42,7 @@ impl MemberPromote {
 }
 
 impl Action for MemberPromote {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("promote {} to voter", self.id.named("learner"))
     }
 
@@ -48,8 +50,8 @@ impl Action for MemberPromote {
         true
     }
 
-    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
-        match self.find(site, model)? {
+    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+        match self.find(context, model)? {
             Some(member) => {
                 member.learner = false;
                 Ok(())
@@ -65,31 +67,31 @@ impl Action for MemberPromote {
         ))
     }
 
-    fn check_majority(&self, _site: &Site<'_>, model: &Model, seen: &Observations) -> Result<(), DataRisk> {
+    fn check_majority(&self, _context: &StepContext<'_>, model: &Model, seen: &Observations) -> Result<(), DataRisk> {
         Majority::in_model(seen, model).map_or(Ok(()), |majority| majority.check_new_voter())
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let found = observation::member_to_change(observed, self.id.known_text())?;
         match found {
             None => conflict(format!("{} is not in the member list", self.id.known_text())),
             Some(member) if member.learner => {
-                self.check_majority(site, &observed.model(), seen)?;
+                self.check_majority(context, &observed.model(), seen)?;
                 not_yet(format!("{} is a learner", self.id.known_text()))
             }
             Some(member) => Ok(json!({ "id": member.id })),
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let observed = seen.cluster().ok()?;
         let id = observation::member_to_change(observed, self.id.known_text()).ok()??.id;
-        membership::through_leader(site, seen, EtcdOp::MemberPromote { id })
+        membership::through_leader(context, seen, EtcdOp::MemberPromote { id })
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        let typed = |id| membership::by_hand(site, EtcdOp::MemberPromote { id });
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let typed = |id| membership::by_hand(context, EtcdOp::MemberPromote { id });
         self.id.known_text().parse().map(typed).unwrap_or_default()
     }
 
@@ -112,23 +114,23 @@ impl Action for MemberPromote {
 #[cfg(test)]
 mod tests {
     use super::MemberPromote;
-    use crate::step::membership::tests::{WithAnswers, member, observed, seen, site_of, three};
+    use crate::step::membership::tests::{WithAnswers, member, observed, seen, three, with_context};
     use crate::step::{Action, Deferred, Undone};
 
     #[test]
     fn a_voter_is_done_a_learner_is_not_and_a_stranger_is_a_conflict() {
         let promote = MemberPromote { id: Deferred::Known("4".to_owned()) };
-        site_of(|site| {
+        with_context(|context| {
             let with = |learner| {
                 let mut members = three();
                 members.push(member(4, "etcd-4", learner));
                 members
             };
-            assert!(matches!(promote.probed(site, None, &seen(with(true))), Err(Undone::NotYet(_))));
-            assert!(promote.probed(site, None, &seen(with(false))).is_ok());
-            assert!(matches!(promote.probed(site, None, &seen(three())), Err(Undone::Conflict(_))));
+            assert!(matches!(promote.probed(context, None, &seen(with(true))), Err(Undone::NotYet(_))));
+            assert!(promote.probed(context, None, &seen(with(false))).is_ok());
+            assert!(matches!(promote.probed(context, None, &seen(three())), Err(Undone::Conflict(_))));
             let mut model = observed(with(true)).model();
-            promote.effect(site, &mut model).unwrap();
+            promote.effect(context, &mut model).unwrap();
             assert_eq!(model.voter_count(), 4);
         });
     }

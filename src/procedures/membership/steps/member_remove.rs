@@ -12,7 +12,7 @@ use crate::cluster::version::Version;
 use crate::findings::Change;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 use crate::step::majority::{DataRisk, Majority};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, membership, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, membership, not_yet, observation};
 
 /// Removes a member permanently. If it is already removed, the step is done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -44,7 +44,7 @@ impl Action for MemberRemove {
         Risk::Destroy
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("remove member {} from the cluster", self.member)
     }
 
@@ -52,11 +52,11 @@ impl Action for MemberRemove {
         true
     }
 
-    fn loses(&self, _site: &Site<'_>) -> Option<String> {
+    fn loses(&self, _context: &StepContext<'_>) -> Option<String> {
         Some(format!("{} cannot rejoin with its current data", self.member))
     }
 
-    fn effect(&self, _site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+    fn effect(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         let found = model.find(&self.member).map_err(|twice| twice.to_string())?;
         let Some(place) = found.cloned() else {
             return Ok(());
@@ -79,12 +79,12 @@ impl Action for MemberRemove {
         ))
     }
 
-    fn check_majority(&self, _site: &Site<'_>, model: &Model, seen: &Observations) -> Result<(), DataRisk> {
+    fn check_majority(&self, _context: &StepContext<'_>, model: &Model, seen: &Observations) -> Result<(), DataRisk> {
         let id = model.find(&self.member).ok().flatten().and_then(|member| member.id);
         id.zip(Majority::in_model(seen, model)).map_or(Ok(()), |(id, majority)| majority.check_removal(id))
     }
 
-    fn probe(&self, _site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let id = self.id(before, observed)?;
         let members = observation::members(observed).count();
@@ -99,18 +99,18 @@ impl Action for MemberRemove {
         }
     }
 
-    fn before(&self, _site: &Site<'_>, seen: &Observations) -> Value {
+    fn before(&self, _context: &StepContext<'_>, seen: &Observations) -> Value {
         let id = seen.cluster().ok().and_then(|observed| self.id(None, observed).ok()?);
         json!({ "id": id })
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let id = self.id(None, seen.cluster().ok()?).ok()??;
-        membership::through_leader(site, seen, EtcdOp::MemberRemove { id })
+        membership::through_leader(context, seen, EtcdOp::MemberRemove { id })
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        let typed = |id| membership::by_hand(site, EtcdOp::MemberRemove { id });
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let typed = |id| membership::by_hand(context, EtcdOp::MemberRemove { id });
         self.member.parse().map(typed).unwrap_or_default()
     }
 
@@ -132,7 +132,7 @@ mod tests {
     use serde_json::json;
 
     use super::MemberRemove;
-    use crate::step::membership::tests::{WithAnswers, member, observed, seen, site_of, three};
+    use crate::step::membership::tests::{WithAnswers, member, observed, seen, three, with_context};
     use crate::step::{Action, Undone};
 
     fn remove(word: &str) -> MemberRemove {
@@ -141,16 +141,16 @@ mod tests {
 
     #[test]
     fn gone_is_done_and_a_successor_on_the_same_host_is_not_the_one() {
-        site_of(|site| {
-            assert!(matches!(remove("etcd-3").probed(site, None, &seen(three())), Err(Undone::NotYet(_))));
+        with_context(|context| {
+            assert!(matches!(remove("etcd-3").probed(context, None, &seen(three())), Err(Undone::NotYet(_))));
             let two = three()[..2].to_vec();
-            assert!(remove("3").probed(site, None, &seen(two.clone())).is_ok());
+            assert!(remove("3").probed(context, None, &seen(two.clone())).is_ok());
             let mut successor = member(9, "etcd-3", false);
             successor.host = Some("etcd-3".to_owned());
             let mut replaced = two;
             replaced.push(successor);
             let before = json!({ "id": "3" });
-            assert!(remove("etcd-3").probed(site, Some(&before), &seen(replaced)).is_ok());
+            assert!(remove("etcd-3").probed(context, Some(&before), &seen(replaced)).is_ok());
         });
     }
 
@@ -167,9 +167,9 @@ mod tests {
 
     #[test]
     fn the_last_voter_stays() {
-        site_of(|site| {
+        with_context(|context| {
             let mut model = observed(three()[..1].to_vec()).model();
-            assert!(remove("etcd-1").effect(site, &mut model).is_err());
+            assert!(remove("etcd-1").effect(context, &mut model).is_err());
             assert_eq!(model.members.len(), 1);
         });
     }

@@ -8,7 +8,7 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, conflict, membership, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, StepContext, Undone, conflict, membership, not_yet, observation};
 
 /// Changes a member's peer URLs. The member must already listen on the new URLs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -47,7 +47,7 @@ fn refusal(learner: bool, version: Option<Version>) -> Option<String> {
 }
 
 impl Action for MemberUpdate {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("change the peer URL of {} to {}", self.member, self.peer_url)
     }
 
@@ -55,7 +55,7 @@ impl Action for MemberUpdate {
         true
     }
 
-    fn effect(&self, _site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+    fn effect(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         let urls = self.urls();
         let lowest = model.lowest_version();
         let found = model.find(&self.member).map_err(|twice| twice.to_string())?;
@@ -72,7 +72,7 @@ impl Action for MemberUpdate {
         Ok(())
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let found = observation::member_to_change(observed, &self.member)?;
         let Some(member) = found else {
@@ -90,16 +90,16 @@ impl Action for MemberUpdate {
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let observed = seen.cluster().ok()?;
         let id = observation::member_to_change(observed, &self.member).ok()??.id;
         let op = EtcdOp::MemberUpdate { id, peer_urls: self.urls() };
-        membership::through_leader(site, seen, op)
+        membership::through_leader(context, seen, op)
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         let peer_urls = self.urls();
-        let typed = |id| membership::by_hand(site, EtcdOp::MemberUpdate { id, peer_urls });
+        let typed = |id| membership::by_hand(context, EtcdOp::MemberUpdate { id, peer_urls });
         self.member.parse().map(typed).unwrap_or_default()
     }
 
@@ -115,7 +115,7 @@ impl Action for MemberUpdate {
 #[cfg(test)]
 mod tests {
     use super::MemberUpdate;
-    use crate::step::membership::tests::{WithAnswers, member, observed, seen, site_of, three};
+    use crate::step::membership::tests::{WithAnswers, member, observed, seen, three, with_context};
     use crate::step::{Action, Undone};
 
     fn update(word: &str) -> MemberUpdate {
@@ -124,24 +124,24 @@ mod tests {
 
     #[test]
     fn a_learner_is_not_updated_where_that_would_promote_it() {
-        site_of(|site| {
+        with_context(|context| {
             let mut members = three();
             members.push(member(4, "etcd-4", true));
-            assert!(matches!(update("4").probed(site, None, &seen(members.clone())), Err(Undone::Conflict(_))));
-            assert!(update("4").effect(site, &mut observed(members.clone()).model()).is_err());
-            assert!(matches!(update("3").probed(site, None, &seen(members.clone())), Err(Undone::NotYet(_))));
+            assert!(matches!(update("4").probed(context, None, &seen(members.clone())), Err(Undone::Conflict(_))));
+            assert!(update("4").effect(context, &mut observed(members.clone()).model()).is_err());
+            assert!(matches!(update("3").probed(context, None, &seen(members.clone())), Err(Undone::NotYet(_))));
             members[2].member.as_mut().unwrap().peer_urls = vec!["http://new:2380/".to_owned()];
-            assert!(update("3").probed(site, None, &seen(members)).is_ok());
+            assert!(update("3").probed(context, None, &seen(members)).is_ok());
         });
     }
 
     #[test]
     fn a_url_that_would_end_the_other_members_is_neither_planned_nor_sent() {
         let fatal = MemberUpdate { peer_url: "https://new:2380/etcd".to_owned(), ..update("3") };
-        site_of(|site| {
-            let why = fatal.effect(site, &mut observed(three()).model()).unwrap_err();
+        with_context(|context| {
+            let why = fatal.effect(context, &mut observed(three()).model()).unwrap_err();
             assert!(why.contains("etcd cannot read the peer URL `https://new:2380/etcd`"), "{why}");
-            assert!(matches!(fatal.probed(site, None, &seen(three())), Err(Undone::Conflict(_))));
+            assert!(matches!(fatal.probed(context, None, &seen(three())), Err(Undone::Conflict(_))));
         });
     }
 }

@@ -7,7 +7,7 @@ use crate::cluster::host::{ClusterConfig, Discovery};
 use crate::cluster::member::Member;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, membership, observation};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, membership, observation};
 
 /// Shows what to update in clients, load balancers, firewalls and discovery records, with the exact new values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -117,11 +117,11 @@ impl Action for MembersTell {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "list what to update in clients, load balancers, firewalls and discovery records".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = membership::list(seen)?;
         let members: Vec<&Member> = observation::members(observed).collect();
         let clients = sorted(members.iter().flat_map(|member| member.client_urls.clone()));
@@ -130,7 +130,7 @@ impl Action for MembersTell {
         Ok(json!({
             "gone": missing(&was, &clients),
             "new": missing(&clients, &was),
-            SAYS: updates(self, &clients, &peers, site.cluster),
+            SAYS: updates(self, &clients, &peers, context.cluster),
             "client_urls": clients,
             "peer_urls": peers,
         }))

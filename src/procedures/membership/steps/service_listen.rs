@@ -10,7 +10,7 @@ use crate::host::service::ServiceSeen;
 use crate::host::settings::called::{FOR_PEERS, hears, reaches};
 use crate::host::settings::next_start::{LISTENERS, excludes};
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, Undone, unknown};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, Undone, unknown};
 
 /// etcd's own default.
 const DEFAULT: &str = "http://localhost:2380";
@@ -100,12 +100,12 @@ impl Action for ServiceListen {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("find out whether etcd listens for {}", self.peer_url)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = seen.service(site.host_name())?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = seen.service(context.host_name())?;
         if let Some(why) = &service.process_unread {
             return unknown(why.clone());
         }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::op::{Observations, StoreSeen};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse_without_hint};
 
 /// The members have the same hash at one revision, and optionally the expected number of keys.
@@ -53,7 +53,7 @@ impl Content {
 }
 
 impl Condition for Content {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         if self.equal_on.is_empty() {
             return "the members' data need not be compared".to_owned();
         }
@@ -71,7 +71,7 @@ impl Condition for Content {
         text
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let mut agree: Option<(StoreSeen, &str)> = None;
         let mut short = Vec::new();
         for host in &self.equal_on {
@@ -105,7 +105,7 @@ impl Condition for Content {
                 store.keys,
                 if self.quorum { "on a quorum" } else { "everywhere" }
             )),
-            (_, None) => Ok(self.text(site)),
+            (_, None) => Ok(self.text(context)),
         }
     }
 }
@@ -116,7 +116,7 @@ mod tests {
     use crate::op::{Observation, StoreSeen};
     use crate::step::condition::tests::WithAnswers;
     use crate::step::condition::{Unmet, Verdict};
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     fn judged(content: &Content, stores: &[(u32, u64, u64)]) -> Verdict {
         let seen = content.equal_on.iter().zip(stores).map(|(host, (hash, keys, revision))| {
@@ -127,7 +127,7 @@ mod tests {
         });
         let observation = Observation::Hashes(seen.collect());
         let mut verdict = None;
-        site_of(|site| verdict = Some(content.judged(site, std::slice::from_ref(&observation))));
+        with_context(|context| verdict = Some(content.judged(context, std::slice::from_ref(&observation))));
         verdict.unwrap()
     }
 

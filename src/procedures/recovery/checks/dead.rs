@@ -11,7 +11,7 @@ use crate::cluster::member::Member;
 use crate::op::host::Command;
 use crate::op::http::HttpRequest;
 use crate::op::{self, Answered, CallError, Fault, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// Seconds that one attempt from another host may take.
@@ -39,15 +39,15 @@ pub struct Dead {
 pub const KIND: ConditionKind = ConditionKind::of::<Dead>("dead");
 
 impl Condition for Dead {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         match self.hosts.as_slice() {
             [] => "no host is declared dead".to_owned(),
             hosts => format!("nothing responds on {}", hosts.join(", ")),
         }
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let alive = self.alive(site, seen);
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let alive = self.alive(context, seen);
         if !alive.is_empty() {
             return refuse(alive.join("; "), LEAVE_OUT.to_owned());
         }
@@ -66,12 +66,12 @@ pub(super) const LEAVE_OUT: &str = "leave it out of --dead, so that its data is 
 impl Dead {
     /// Lists what still responds on a host that was declared dead, as checked from the bastion and each other host.
     /// Example: `its peer port, asked from etcd-1,`.
-    fn signs_of_life(&self, site: &Site<'_>, seen: &Observations, host: &Host) -> Vec<String> {
+    fn signs_of_life(&self, context: &StepContext<'_>, seen: &Observations, host: &Host) -> Vec<String> {
         let mut signs = Vec::new();
         if has_answered(seen.service(&host.name)) {
             signs.push("its shell".to_owned());
         }
-        let urls = self.urls(site, host);
+        let urls = self.urls(context, host);
         let answering = urls.iter().filter(|(url, _)| has_answered(seen.http(HttpRequest::get(url, "/version"))));
         signs.extend(answering.map(|(_, what)| (*what).to_owned()));
         for (address, port, what) in ports(host, &urls) {
@@ -86,18 +86,19 @@ impl Dead {
     }
 
     /// The messages about dead hosts that respond.
-    fn alive(&self, site: &Site<'_>, seen: &Observations) -> Vec<String> {
-        let hosts = self.hosts.iter().filter_map(|name| site.cluster.host(name));
+    fn alive(&self, context: &StepContext<'_>, seen: &Observations) -> Vec<String> {
+        let hosts = self.hosts.iter().filter_map(|name| context.cluster.host(name));
         let first_sign = |host: &Host| {
-            let what = self.signs_of_life(site, seen, host).into_iter().next()?;
+            let what = self.signs_of_life(context, seen, host).into_iter().next()?;
             Some(format!("{} is not dead: {what} responds", host.name))
         };
         hosts.filter_map(first_sign).collect()
     }
 
     /// The URLs at which the host's etcd would respond, from the inventory or else from the members.
-    fn urls(&self, site: &Site<'_>, host: &Host) -> Vec<(String, &'static str)> {
-        let there = |member: &&Member| site.cluster.host_of_member(member).is_some_and(|home| home.name == host.name);
+    fn urls(&self, context: &StepContext<'_>, host: &Host) -> Vec<(String, &'static str)> {
+        let there =
+            |member: &&Member| context.cluster.host_of_member(member).is_some_and(|home| home.name == host.name);
         let known: Vec<&Member> = self.members.iter().filter(there).collect();
         let either = |given: &Option<String>, told: fn(&Member) -> &Vec<String>| match given {
             Some(url) => BTreeSet::from([url.clone()]),

@@ -11,7 +11,7 @@ use crate::cluster::host::Host;
 use crate::host::service::DiskSeen;
 use crate::op::host::OldDataSeen;
 use crate::op::{self, Answered, CallError, LibraryOp, Look, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 
 const DEFAULT_PATH: &str = "/var/lib/etcd";
@@ -85,8 +85,8 @@ type Disks<'a> = Vec<(SpaceWanted, Answered<'a, DiskSeen>)>;
 
 impl DiskSpace {
     /// All hosts to check. The host that keeps old data and the helper come last, unless they are among the named ones.
-    fn hosts<'a>(&'a self, site: &'a Site<'_>) -> Vec<&'a str> {
-        let mut all = hosts(&self.of, site);
+    fn hosts<'a>(&'a self, context: &'a StepContext<'_>) -> Vec<&'a str> {
+        let mut all = hosts(&self.of, context);
         let keeper = self.keeper().map(|(host, _)| host);
         for other in keeper.into_iter().chain(self.helper.as_deref()) {
             if !all.contains(&other) {
@@ -104,8 +104,8 @@ impl DiskSpace {
 
     /// The paths on a host that need space.
     #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
-    fn paths(&self, site: &Site<'_>, host: &str, leaving: &Leaving<'_>) -> Vec<SpaceWanted> {
-        let known = site.cluster.host(host);
+    fn paths(&self, context: &StepContext<'_>, host: &str, leaving: &Leaving<'_>) -> Vec<SpaceWanted> {
+        let known = context.cluster.host(host);
         let found = self.found.iter().find(|found| found.host == host);
         let absolute = |path: &Option<String>| path.clone().filter(|path| path.starts_with('/'));
         let data = self.path.clone().or_else(|| found.and_then(|found| absolute(&found.data_dir)));
@@ -141,12 +141,12 @@ impl DiskSpace {
 
     /// The missing space for backups on this machine.
     #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
-    fn here(&self, site: &Site<'_>, seen: &Observations) -> Result<Option<String>, String> {
+    fn here(&self, context: &StepContext<'_>, seen: &Observations) -> Result<Option<String>, String> {
         if self.library <= 0.0 {
             return Ok(None);
         }
         let free = *seen.read::<u64>(&Look::Library(LibraryOp::Room))? as f64;
-        let folder = site.cluster.library();
+        let folder = context.cluster.library();
         let place = folder.map_or_else(String::new, |folder| format!(" in {}", folder.display()));
         Ok((free < self.library).then(|| {
             let (free, wanted) = (readable(free), readable(self.library));
@@ -155,8 +155,9 @@ impl DiskSpace {
     }
 
     /// The old data that leaves each host.
-    fn leaving<'a>(&'a self, site: &Site<'_>, seen: &'a Observations) -> Result<Leaving<'a>, &'a CallError> {
-        let asked = self.leaving.iter().filter_map(|host| Some((host, old_data::ask(site, seen, &self.found, host)?)));
+    fn leaving<'a>(&'a self, context: &StepContext<'_>, seen: &'a Observations) -> Result<Leaving<'a>, &'a CallError> {
+        let asked =
+            self.leaving.iter().filter_map(|host| Some((host, old_data::ask(context, seen, &self.found, host)?)));
         let asked: Vec<_> = asked.collect();
         asked.into_iter().map(|(host, old)| Ok((host.as_str(), old?))).collect()
     }
@@ -164,7 +165,7 @@ impl DiskSpace {
     /// The disk of each path that needs space, by host.
     fn disks<'a>(
         &'a self,
-        site: &'a Site<'_>,
+        context: &'a StepContext<'_>,
         seen: &'a Observations,
         leaving: &Leaving<'_>,
     ) -> Vec<(&'a str, Disks<'a>)> {
@@ -173,9 +174,9 @@ impl DiskSpace {
                 let disk = seen.ask(host, op::Disk { path: wanted.path.clone() });
                 (wanted, disk)
             };
-            (host, self.paths(site, host, leaving).into_iter().map(with_disk).collect())
+            (host, self.paths(context, host, leaving).into_iter().map(with_disk).collect())
         };
-        self.hosts(site).into_iter().map(of_host).collect()
+        self.hosts(context).into_iter().map(of_host).collect()
     }
 }
 
@@ -186,7 +187,7 @@ fn readable(bytes: f64) -> String {
 }
 
 impl Condition for DiskSpace {
-    fn text(&self, site: &Site<'_>) -> String {
+    fn text(&self, context: &StepContext<'_>) -> String {
         let parts = [
             (self.free, "for data"),
             (self.log, "for its log"),
@@ -195,7 +196,7 @@ impl Condition for DiskSpace {
         ];
         let parts = parts.iter().filter(|(bytes, _)| *bytes > 0.0);
         let parts: Vec<String> = parts.map(|(bytes, what)| format!("{} {what}", readable(*bytes))).collect();
-        let of = hosts(&self.of, site);
+        let of = hosts(&self.of, context);
         let have = if of.len() == 1 { "has" } else { "have" };
         let mut text = format!("{} {have} {} free", of.join(", "), parts.join(", "));
         if let Some(helper) = &self.helper {
@@ -214,10 +215,10 @@ impl Condition for DiskSpace {
     }
 
     #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let leaving = self.leaving(site, seen);
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let leaving = self.leaving(context, seen);
         let (disks, here) =
-            (self.disks(site, seen, leaving.as_ref().unwrap_or(&Leaving::new())), self.here(site, seen));
+            (self.disks(context, seen, leaving.as_ref().unwrap_or(&Leaving::new())), self.here(context, seen));
         leaving?;
         let (mut short, mut least) = (Vec::new(), f64::INFINITY);
         for (host, disks) in disks {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::op::{self, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 /// Old members are stopped and fenced. Members that cannot be fenced are reported.
@@ -23,29 +23,30 @@ pub const KIND: ConditionKind = ConditionKind::of::<Fenced>("fenced");
 
 impl Fenced {
     /// The members that are not dead: hosts of the inventory, and members without a known host.
-    fn hosts<'a>(&'a self, site: &Site<'_>) -> (Vec<&'a str>, Vec<&'a str>) {
-        let alive = self.members.iter().map(String::as_str).filter(|name| !self.is_dead(site, name));
-        alive.partition(|name| site.cluster.host(name).is_some())
+    fn hosts<'a>(&'a self, context: &StepContext<'_>) -> (Vec<&'a str>, Vec<&'a str>) {
+        let alive = self.members.iter().map(String::as_str).filter(|name| !self.is_dead(context, name));
+        alive.partition(|name| context.cluster.host(name).is_some())
     }
 
-    fn is_dead(&self, site: &Site<'_>, name: &str) -> bool {
-        self.dead.iter().chain(site.dead).any(|dead| dead == name)
+    fn is_dead(&self, context: &StepContext<'_>, name: &str) -> bool {
+        self.dead.iter().chain(context.dead).any(|dead| dead == name)
     }
 }
 
 impl Condition for Fenced {
-    fn text(&self, site: &Site<'_>) -> String {
-        let (hosts, homeless) = self.hosts(site);
+    fn text(&self, context: &StepContext<'_>) -> String {
+        let (hosts, homeless) = self.hosts(context);
         let mut text = format!("{} stopped and fenced", [hosts, homeless].concat().join(", "));
-        let dead: Vec<&str> = self.members.iter().map(String::as_str).filter(|name| self.is_dead(site, name)).collect();
+        let dead: Vec<&str> =
+            self.members.iter().map(String::as_str).filter(|name| self.is_dead(context, name)).collect();
         if !dead.is_empty() {
             text = format!("{text}; NOT fenced, because declared dead: {}", dead.join(", "));
         }
         text
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let (hosts, homeless) = self.hosts(site);
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let (hosts, homeless) = self.hosts(context);
         let (mut not_fenced, mut blind) = (Vec::new(), Vec::new());
         for (host, service) in seen.ask_each(hosts, &op::InspectService) {
             match service {
@@ -61,7 +62,7 @@ impl Condition for Fenced {
         if !not_fenced.is_empty() {
             return refuse(not_fenced.join("; "), "stop it by hand, or declare its host lost: --dead HOST");
         }
-        if blind.is_empty() { Ok(self.text(site)) } else { Err(Unmet::Unknown(blind.join("; "))) }
+        if blind.is_empty() { Ok(self.text(context)) } else { Err(Unmet::Unknown(blind.join("; "))) }
     }
 }
 
@@ -73,7 +74,7 @@ mod tests {
     use crate::op::host::HostAnswer;
     use crate::step::condition::tests::WithAnswers;
     use crate::step::condition::{Condition, Unmet};
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     fn service(fenced: bool, active: &str) -> Observation {
         Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
@@ -88,10 +89,10 @@ mod tests {
     fn members_must_be_fenced_and_stopped_unless_dead() {
         let condition =
             Fenced { members: vec!["etcd-1".to_owned(), "etcd-2".to_owned()], dead: vec!["etcd-2".to_owned()] };
-        site_of(|site| {
-            assert_eq!(condition.asks(site).len(), 1);
-            assert!(condition.text(site).contains("NOT fenced, because declared dead: etcd-2"));
-            let judge = |observation| condition.judged(site, &[observation]);
+        with_context(|context| {
+            assert_eq!(condition.asks(context).len(), 1);
+            assert!(condition.text(context).contains("NOT fenced, because declared dead: etcd-2"));
+            let judge = |observation| condition.judged(context, &[observation]);
             assert!(judge(service(true, "inactive")).is_ok());
             assert!(matches!(judge(service(true, "active")), Err(Unmet::No { .. })));
             assert!(matches!(judge(service(false, "inactive")), Err(Unmet::No { .. })));

@@ -14,7 +14,7 @@ use crate::procedures::recovery::assess::text::{self, Explanation, MENU_HINT};
 use crate::procedures::recovery::assess::{
     Absent, Assessment, Copies, History, SurvivorObstacle, SurvivorRequest, Unfit, Unread,
 };
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 use super::dead::{Dead, given_up};
@@ -80,7 +80,7 @@ impl Newest {
     }
 
     /// Compares the survivor's data directory with all others.
-    fn compare(&self, site: &Site<'_>, assessment: &Assessment<'_>) -> Verdict {
+    fn compare(&self, context: &StepContext<'_>, assessment: &Assessment<'_>) -> Verdict {
         let request = SurvivorRequest {
             host: &self.is,
             named: self.named,
@@ -90,7 +90,7 @@ impl Newest {
         };
         let copies = assessment.copies();
         let Some(obstacle) = assessment.survivor_obstacle(request) else {
-            return Ok(self.summary(site, assessment));
+            return Ok(self.summary(context, assessment));
         };
         let Explanation { saw, hint } = match obstacle {
             SurvivorObstacle::NotRead(Some(error)) => return Err(Unmet::from(&error)),
@@ -128,7 +128,7 @@ impl Newest {
         refuse(saw, hint)
     }
 
-    fn summary(&self, site: &Site<'_>, assessment: &Assessment<'_>) -> String {
+    fn summary(&self, context: &StepContext<'_>, assessment: &Assessment<'_>) -> String {
         let copies = assessment.copies();
         let Some(chosen) = copies.on(&self.is) else { return String::new() };
         let mut text = format!("{}: {}", self.is, chosen.position());
@@ -143,7 +143,7 @@ impl Newest {
             let id = copy.cluster.map_or_else(|| "an unknown".to_owned(), |id| id.to_string());
             text.push_str(&format!("; {host}: data of another cluster ({id}), not counted"));
         }
-        for host in copies.hosts_without_data(chosen, site.cluster) {
+        for host in copies.hosts_without_data(chosen, context.cluster) {
             text.extend(copies.on(host).and_then(Unfit::of).map(|unfit| format!("; {}", unfit.describe(host))));
         }
         let gone: Vec<Absent> = assessment.absent_voters(chosen);
@@ -196,7 +196,7 @@ fn unread_voters(voters: &[Absent], unread: &[Unread]) -> Explanation {
 }
 
 impl Condition for Newest {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         let mut text = format!("{} has the newest data, and quorum cannot be restored", self.is);
         if !self.dead.is_empty() {
             text.push_str(&format!("; nothing responds on {}", self.dead.join(", ")));
@@ -204,11 +204,11 @@ impl Condition for Newest {
         text
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let living = self.living();
         let observed = seen.cluster();
-        let assessment = Assessment::ask(site.cluster, seen, &living, History::summarized(None, self.seen));
-        let dead = self.dead().judge(site, seen, None);
+        let assessment = Assessment::ask(context.cluster, seen, &living, History::summarized(None, self.seen));
+        let dead = self.dead().judge(context, seen, None);
         if self.forced && assessment.copies().on(&self.is).is_some_and(CopySeen::votes_alone) {
             return Ok(format!("{} was forced already: no other member votes", self.is));
         }
@@ -230,9 +230,10 @@ impl Condition for Newest {
 
         if let Err(Unmet::No { saw, .. }) = dead {
             // A run cannot change the list of dead hosts with which it began.
-            let first = if self.forced { format!("etcdops runs abandon {}, then ", site.run) } else { String::new() };
+            let first =
+                if self.forced { format!("etcdops runs abandon {}, then ", context.run) } else { String::new() };
             return refuse(saw, format!("{first}{}", super::dead::LEAVE_OUT));
         }
-        self.compare(site, &assessment)
+        self.compare(context, &assessment)
     }
 }

@@ -6,7 +6,7 @@ use crate::base::quote::quote;
 use crate::cluster::member::Id;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::{Assessment, History, OldData};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// The data directories that were moved aside are intact, and restore quorum when they are put back.
@@ -38,14 +38,14 @@ impl OldCopiesUsable {
 }
 
 impl Condition for OldCopiesUsable {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         "the data directories that were moved aside make a quorum".to_owned()
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let id = |text: Option<&str>| text.and_then(|text| text.parse::<Id>().ok());
         let history = History::summarized(id(self.last_cluster.as_deref()), 0);
-        let assessment = Assessment::ask(site.cluster, seen, self.all(), history);
+        let assessment = Assessment::ask(context.cluster, seen, self.all(), history);
         let named = id(self.of_cluster.as_deref());
         if let Some(text) = self.of_cluster.as_ref().filter(|_| named.is_none()) {
             return refuse(

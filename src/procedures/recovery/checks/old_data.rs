@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::size::bytes;
 use crate::op::host::{OldDataSeen, StatSeen};
 use crate::op::{self, Answered, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// The hosts' old data can be moved to a directory on another host.
@@ -31,18 +31,18 @@ pub const KIND: ConditionKind = ConditionKind::of::<OldDataMovable>("old_data");
 
 /// The data that would leave a host; `None` if its data directory is unknown.
 pub(super) fn ask<'s>(
-    site: &Site<'_>,
+    context: &StepContext<'_>,
     seen: &'s Observations,
     found: &[HostPaths],
     host: &str,
 ) -> Option<Answered<'s, OldDataSeen>> {
-    let (data_dir, wal_dir) = places(site, found, host);
+    let (data_dir, wal_dir) = places(context, found, host);
     Some(seen.ask(host, op::OldData { data_dir: data_dir?, wal_dir }))
 }
 
 /// The places of a host's data, and of a separate log.
-fn places(site: &Site<'_>, found: &[HostPaths], host: &str) -> (Option<String>, Option<String>) {
-    let known = site.cluster.host(host);
+fn places(context: &StepContext<'_>, found: &[HostPaths], host: &str) -> (Option<String>, Option<String>) {
+    let known = context.cluster.host(host);
     let found = found.iter().find(|found| found.host == host);
     let data = found.and_then(|found| found.data_dir.clone());
     let log = found.and_then(|found| found.wal_dir.clone());
@@ -69,7 +69,7 @@ impl OldDataMovable {
     }
 
     /// Refuses a directory that cannot take the data.
-    fn check_folder(&self, site: &Site<'_>, stat: &StatSeen) -> Result<(), String> {
+    fn check_folder(&self, context: &StepContext<'_>, stat: &StatSeen) -> Result<(), String> {
         let folder = self.folder()?;
         let place = format!("{}:{folder}", self.on);
         match stat.kind.as_deref() {
@@ -80,7 +80,7 @@ impl OldDataMovable {
             Some("link") => return Err(format!("{place} is a symbolic link: specify its target directory")),
             Some(_) => return Err(format!("{place} is not a directory")),
         }
-        let (data, log) = places(site, &self.found, &self.on);
+        let (data, log) = places(context, &self.found, &self.on);
         match data.into_iter().chain(log).find(|own| is_within(folder, own)) {
             Some(own) => Err(format!("{place} is inside etcd's own directory {own}, which is moved aside as well")),
             None => Ok(()),
@@ -89,7 +89,7 @@ impl OldDataMovable {
 }
 
 impl Condition for OldDataMovable {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         format!(
             "the old data of {} can be moved off to {}:{}",
             self.of.join(", "),
@@ -98,15 +98,15 @@ impl Condition for OldDataMovable {
         )
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let another = "specify an existing directory on a reachable host: --old-data-to HOST:PATH";
-        if site.dead.contains(&self.on) {
+        if context.dead.contains(&self.on) {
             return refuse(format!("{} is declared dead", self.on), another);
         }
         // A link that ends with a slash would be taken for the directory that it leads to.
         let folder = seen.stat(&self.on, self.folder().unwrap_or("/"));
-        let leaving: Vec<_> = self.of.iter().map(|host| (host, ask(site, seen, &self.found, host))).collect();
-        if let Err(why) = self.check_folder(site, folder?) {
+        let leaving: Vec<_> = self.of.iter().map(|host| (host, ask(context, seen, &self.found, host))).collect();
+        if let Err(why) = self.check_folder(context, folder?) {
             return refuse(why, another);
         }
         let (mut held, mut refused) = (Vec::new(), Vec::new());
@@ -147,7 +147,7 @@ mod tests {
     use crate::op::host::HostAnswer;
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     fn stat(kind: &str) -> Observation {
         Observation::Host(HostAnswer::Stat(StatSeen {
@@ -180,31 +180,31 @@ mod tests {
         };
         let at = |folder: &str| OldDataMovable { folder: Some(folder.to_owned()), ..condition.clone() };
         let good = [stat("dir"), holds(None), holds(None)];
-        site_of(|site| {
-            assert_eq!(condition.asks(site).len(), 3);
-            let Ok(saw) = condition.judged(site, &good) else {
+        with_context(|context| {
+            assert_eq!(condition.asks(context).len(), 3);
+            let Ok(saw) = condition.judged(context, &good) else {
                 panic!("it can be moved");
             };
             assert_eq!(saw, "etcd-1: 10 KiB, etcd-2: 10 KiB");
             let linked = [stat("dir"), holds(Some("/var/lib/etcd is a symbolic link")), holds(None)];
             let dead = ["etcd-4".to_owned()];
-            let without = &Site { dead: &dead, ..*site };
-            for (site, condition, answers, words) in [
-                (site, &condition, &[stat("")][..], "etcd-4:/srv/old does not exist"),
-                (site, &condition, &[stat("file")][..], "is not a directory"),
-                (site, &condition, &[stat("link")][..], "is a symbolic link"),
-                (site, &condition, &linked, "etcd-1: /var/lib/etcd is a symbolic link"),
+            let without = &StepContext { dead: &dead, ..*context };
+            for (context, condition, answers, words) in [
+                (context, &condition, &[stat("")][..], "etcd-4:/srv/old does not exist"),
+                (context, &condition, &[stat("file")][..], "is not a directory"),
+                (context, &condition, &[stat("link")][..], "is a symbolic link"),
+                (context, &condition, &linked, "etcd-1: /var/lib/etcd is a symbolic link"),
                 (without, &condition, &good, "etcd-4 is declared dead"),
-                (site, &at("srv/old"), &good, "not an absolute path"),
-                (site, &at("/srv/../var"), &good, "not an absolute path"),
-                (site, &at("/var/lib/etcd/old"), &good, "etcd's own directory"),
+                (context, &at("srv/old"), &good, "not an absolute path"),
+                (context, &at("/srv/../var"), &good, "not an absolute path"),
+                (context, &at("/var/lib/etcd/old"), &good, "etcd's own directory"),
             ] {
-                let Err(Unmet::No { saw, .. }) = condition.judged(site, answers) else {
+                let Err(Unmet::No { saw, .. }) = condition.judged(context, answers) else {
                     panic!("{words}: it passed");
                 };
                 assert!(saw.contains(words), "{saw}");
             }
-            assert!(at("/var/lib/etcd-old").judged(site, &good).is_ok());
+            assert!(at("/var/lib/etcd-old").judged(context, &good).is_ok());
         });
     }
 }

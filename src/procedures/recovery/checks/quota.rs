@@ -6,7 +6,7 @@ use crate::base::size::bytes;
 use crate::host::service::ServiceSeen;
 use crate::host::settings::quota::{SETTING, in_force};
 use crate::op::{self, Observations};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 
 /// A database of this size is below the hosts' quota.
@@ -35,14 +35,14 @@ fn quota(service: &ServiceSeen) -> u64 {
 }
 
 impl Condition for Quota {
-    fn text(&self, site: &Site<'_>) -> String {
-        let of = hosts(&self.of, site).join(", ");
+    fn text(&self, context: &StepContext<'_>) -> String {
+        let of = hosts(&self.of, context).join(", ");
         format!("the quota of {of} is above {}", bytes(self.above))
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let mut least = u64::MAX;
-        for (host, service) in seen.ask_each(hosts(&self.of, site), &op::InspectService) {
+        for (host, service) in seen.ask_each(hosts(&self.of, context), &op::InspectService) {
             let service = service?;
             let quota = self.planned.unwrap_or_else(|| quota(service));
             if quota <= self.above {
@@ -69,7 +69,7 @@ mod tests {
     use crate::op::host::HostAnswer;
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     fn service_with(set: Option<&str>) -> ServiceSeen {
         let setting = set.map(|value| Setting { value: value.to_owned(), from: SettingFrom::Flag });
@@ -83,7 +83,7 @@ mod tests {
         let observation = Observation::Host(HostAnswer::Service(Box::new(service_with(set))));
         let quota = Quota { of: vec!["etcd-1".to_owned()], above, planned: None };
         let mut verdict = None;
-        site_of(|site| verdict = Some(quota.judged(site, std::slice::from_ref(&observation))));
+        with_context(|context| verdict = Some(quota.judged(context, std::slice::from_ref(&observation))));
         verdict.unwrap()
     }
 

@@ -9,7 +9,7 @@ use crate::op::library::LocalTool;
 use crate::op::{self, CallError, Observations};
 use crate::procedures::recovery::assess::text::UNIT_HINT;
 use crate::procedures::recovery::steps::etcd_restore::fitting;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::checks::service::{no_unit, unknown_data_dir};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
 use crate::step::restoring::tool_for;
@@ -42,11 +42,11 @@ const STRICT: (u16, u16) = (3, 7);
 
 impl Restorable {
     /// The refusal for a host whose container was removed, as by `docker compose down`. Nothing else is known about such a host.
-    fn missing_container(&self, site: &Site<'_>, seen: &Observations) -> Option<Verdict> {
-        hosts(&self.on, site).into_iter().find_map(|host| {
+    fn missing_container(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Verdict> {
+        hosts(&self.on, context).into_iter().find_map(|host| {
             let service = seen.service(host).ok()?;
             (service.kind == ServiceKind::StandaloneContainer && !service.exists)
-                .then(|| no_unit(site, host, &service.config))
+                .then(|| no_unit(context, host, &service.config))
         })
     }
 
@@ -127,22 +127,22 @@ struct Help<'a> {
 const HINT: &str = "install the tool, or restore with `etcdops recover --from-backup`, which needs no tool";
 
 impl Condition for Restorable {
-    fn text(&self, site: &Site<'_>) -> String {
-        format!("{} can restore a backup and run on it", hosts(&self.on, site).join(", "))
+    fn text(&self, context: &StepContext<'_>) -> String {
+        format!("{} can restore a backup and run on it", hosts(&self.on, context).join(", "))
     }
 
-    fn causes_other_refusals(&self, site: &Site<'_>, seen: &Observations) -> bool {
-        self.missing_container(site, seen).is_some()
+    fn causes_other_refusals(&self, context: &StepContext<'_>, seen: &Observations) -> bool {
+        self.missing_container(context, seen).is_some()
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let services = seen.ask_each(hosts(&self.on, site), &op::InspectService).into_iter();
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let services = seen.ask_each(hosts(&self.on, context), &op::InspectService).into_iter();
         let helping = self.helper.as_deref().map(|helper| seen.service(helper));
         let lent = self.lent.then(|| seen.tool("etcdutl").ok().flatten()).flatten();
         let services = services.map(|(host, service)| Ok((host, service?)));
         let services: Vec<(&str, &ServiceSeen)> = services.collect::<Result<_, &CallError>>()?;
         let help = Help { helping: helping.transpose()?, lent };
-        if let Some(refusal) = self.missing_container(site, seen) {
+        if let Some(refusal) = self.missing_container(context, seen) {
             return refusal;
         }
         let unnamed = services.iter().any(|(_, service)| !service.exists && service.masked.is_none());
@@ -175,7 +175,7 @@ mod tests {
     use crate::op::{LibraryAnswer, Observation};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     fn observation(tools: &[(&str, &str)], etcd: &str) -> Observation {
         let service = ServiceSeen {
@@ -190,7 +190,7 @@ mod tests {
 
     fn judged(seen: &[Observation], condition: &Restorable) -> Verdict {
         let mut verdict = None;
-        site_of(|site| verdict = Some(condition.judged(site, seen)));
+        with_context(|context| verdict = Some(condition.judged(context, seen)));
         verdict.unwrap()
     }
 

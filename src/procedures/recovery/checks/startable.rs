@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::op::Observations;
 use crate::procedures::recovery::assess::text::Explanation;
 use crate::procedures::recovery::assess::{Assessment, History, StartedQuorum};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// Starting these hosts restores quorum, because enough voters have intact data.
@@ -26,13 +26,13 @@ pub struct Startable {
 pub const KIND: ConditionKind = ConditionKind::of::<Startable>("startable");
 
 impl Condition for Startable {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         "enough voters have intact data to make a quorum".to_owned()
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let history = History::summarized(self.of_cluster.as_deref().and_then(|id| id.parse().ok()), self.seen);
-        match Assessment::ask(site.cluster, seen, &self.hosts, history).start().outcome {
+        match Assessment::ask(context.cluster, seen, &self.hosts, history).start().outcome {
             Ok(StartedQuorum { hosts, voters }) => {
                 Ok(format!("{} of {voters} voters: {}", hosts.len(), hosts.join(", ")))
             }

@@ -10,7 +10,7 @@ use crate::op::copy::CopySeen;
 use crate::op::{CallError, Fault, Observations};
 use crate::procedures::recovery::assess::text::{GONE_HINT, UNIT_HINT};
 use crate::procedures::recovery::assess::{Assessment, Copies, History};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// No voters outside the inventory could keep serving next to the restored cluster. It can be overridden only if
@@ -157,10 +157,10 @@ const HOMELESS_HINT: &str =
     "add their hosts under `hosts:` of the inventory; then name the permanently lost ones with --dead";
 
 impl Strangers {
-    fn loose(&self, site: &Site<'_>, seen: &Observations) -> Result<UnmanagedVoters, String> {
+    fn loose(&self, context: &StepContext<'_>, seen: &Observations) -> Result<UnmanagedVoters, String> {
         let (backup, counted) = (
             seen.backup(&self.backup),
-            Assessment::ask(site.cluster, seen, &self.on, History::summarized(None, self.revision)),
+            Assessment::ask(context.cluster, seen, &self.on, History::summarized(None, self.revision)),
         );
         let (backup, copies) = (backup?.map(|kept| kept.manifest.content.members.as_slice()), counted.copies());
         let before = Remembered {
@@ -169,7 +169,8 @@ impl Strangers {
             members: self.seen.clone(),
             ..Remembered::default()
         };
-        let mut voters = UnmanagedVoters::of(site.cluster, site.dead, &copies, &before, backup.unwrap_or_default());
+        let mut voters =
+            UnmanagedVoters::of(context.cluster, context.dead, &copies, &before, backup.unwrap_or_default());
         let is_fenced = |host: &String| {
             self.without.contains(host) && seen.service(host).is_ok_and(|service| service.masked.is_some())
         };
@@ -180,12 +181,12 @@ impl Strangers {
 }
 
 impl Condition for Strangers {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         "no unmanaged member keeps serving next to the restored cluster".to_owned()
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let loose = self.loose(site, seen)?;
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+        let loose = self.loose(context, seen)?;
         if let Some((saw, hint)) = loose.refusal() {
             return refuse(saw, hint);
         }
@@ -196,8 +197,8 @@ impl Condition for Strangers {
     }
 
     /// Another cluster may keep running on purpose, but this cluster must never have a second majority.
-    fn may_accept(&self, site: &Site<'_>, seen: &Observations) -> bool {
-        seen.is_empty() || self.loose(site, seen).is_ok_and(|loose| loose.elsewhere)
+    fn may_accept(&self, context: &StepContext<'_>, seen: &Observations) -> bool {
+        seen.is_empty() || self.loose(context, seen).is_ok_and(|loose| loose.elsewhere)
     }
 }
 
@@ -205,7 +206,7 @@ impl Condition for Strangers {
 mod tests {
     use super::*;
     use crate::cluster::member::Id;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     /// The members of these numbers; the inventory has hosts for 1 to 4.
     fn members(numbers: &[u64]) -> Vec<Member> {
@@ -243,7 +244,7 @@ mod tests {
         let copies = Copies { read: copy.map(|copy| ("etcd-1", copy)).into_iter().collect(), ..Copies::default() };
         let dead: Vec<String> = dead.iter().map(ToString::to_string).collect();
         let mut found = UnmanagedVoters::default();
-        site_of(|site| found = UnmanagedVoters::of(site.cluster, &dead, &copies, &before, &members(backup)));
+        with_context(|context| found = UnmanagedVoters::of(context.cluster, &dead, &copies, &before, &members(backup)));
         assert_eq!(found.refusal().is_some(), found.could_serve());
         assert_eq!(found.elsewhere, copy.is_none() && seen.is_empty());
         (found.names().len(), found.could_serve())
@@ -291,8 +292,8 @@ mod tests {
         let read = |third| vec![("etcd-1", &known), ("etcd-2", &whole), ("etcd-3", third)];
         let refused = |copies: &Copies<'_>| {
             let mut found = None;
-            site_of(|site| {
-                found = UnmanagedVoters::of(site.cluster, &[], copies, &Remembered::default(), &[]).refusal();
+            with_context(|context| {
+                found = UnmanagedVoters::of(context.cluster, &[], copies, &Remembered::default(), &[]).refusal();
             });
             found
         };

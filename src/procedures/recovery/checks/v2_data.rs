@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::op::Observations;
 use crate::procedures::recovery::assess::{Assessment, History};
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
 /// The hosts have no v2 data that the backup lacks.
@@ -21,13 +21,13 @@ pub struct V2Data {
 pub const KIND: ConditionKind = ConditionKind::of::<V2Data>("v2_data").acceptable();
 
 impl Condition for V2Data {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         format!("no data of the v2 API is lost by backup {}", self.backup)
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let (kept, read) =
-            (seen.backup(&self.backup), Assessment::ask(site.cluster, seen, &self.on, History::default()));
+            (seen.backup(&self.backup), Assessment::ask(context.cluster, seen, &self.on, History::default()));
         let Some(kept) = kept? else {
             return Err(Unmet::Unknown(format!("there is no backup {}", self.backup)));
         };
@@ -66,7 +66,7 @@ mod tests {
     use crate::op::{LibraryAnswer, Observation};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::site_of;
+    use crate::step::membership::tests::with_context;
 
     #[test]
     fn a_snapshot_is_refused_if_v2_data_would_be_lost() {
@@ -79,7 +79,9 @@ mod tests {
         let judged = |kept: &crate::etcd_files::StoredBackup, second: bool| {
             let found = Observation::Library(LibraryAnswer::Found(Some(Box::new(kept.clone()))));
             let mut verdict = None;
-            site_of(|site| verdict = Some(condition.judged(site, &[found.clone(), copy(false), copy(second)])));
+            with_context(|context| {
+                verdict = Some(condition.judged(context, &[found.clone(), copy(false), copy(second)]))
+            });
             verdict.unwrap()
         };
         assert!(judged(&kept, false).is_ok());

@@ -11,7 +11,7 @@ use crate::etcd_files::{ClientData, Lineage, StoredBackup};
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
 use crate::step::api_server::replace_nodes;
-use crate::step::{Output, Site};
+use crate::step::{Output, StepContext};
 
 pub(super) const DATA_LOSS: Output =
     Output::text("data_loss", "The data that is lost, for `plan.impact`. Empty if none is.");
@@ -23,7 +23,7 @@ pub(super) const AFTERWARDS: Output = Output::text("afterwards", "The loss and t
 
 /// Collects the texts of one recovery. Every statement about its loss comes from one [`Loss`].
 pub(super) struct Briefing<'a> {
-    site: &'a Site<'a>,
+    context: &'a StepContext<'a>,
     remains: &'a Remains<'a>,
     loss: &'a Loss,
     warnings: Vec<String>,
@@ -33,8 +33,8 @@ pub(super) struct Briefing<'a> {
 }
 
 impl<'a> Briefing<'a> {
-    pub(super) fn new(site: &'a Site<'a>, remains: &'a Remains<'a>, loss: &'a Loss) -> Self {
-        Self { site, remains, loss, warnings: loss.warnings(), next_steps: Vec::new(), has_patroni: false }
+    pub(super) fn new(context: &'a StepContext<'a>, remains: &'a Remains<'a>, loss: &'a Loss) -> Self {
+        Self { context, remains, loss, warnings: loss.warnings(), next_steps: Vec::new(), has_patroni: false }
     }
 
     pub(super) fn warn(&mut self, text: impl Into<String>) {
@@ -65,10 +65,10 @@ impl<'a> Briefing<'a> {
 
     /// The warnings for a backup that replaces all data.
     pub(super) fn replaces_data(&mut self, backup: &StoredBackup, known: &Remembered) {
-        let cluster = self.site.cluster;
+        let cluster = self.context.cluster;
         if let Some(store) = self.remains.library {
             let lineage = Lineage::of(store, cluster, known);
-            for (reason, names) in store.newer_than(&backup.manifest, &lineage, self.site.run.reference_time()) {
+            for (reason, names) in store.newer_than(&backup.manifest, &lineage, self.context.run.reference_time()) {
                 let backups = if names.len() == 1 { "backup" } else { "backups" };
                 self.warn(format!("Skips the newer {backups} {} ({reason}).", names.join(", ")));
             }
@@ -94,7 +94,7 @@ impl<'a> Briefing<'a> {
 
     /// The best evidence that the data which `backup` replaces has authentication enabled.
     fn find_authentication(&self, backup: &StoredBackup, known: &Remembered) -> Option<String> {
-        let cluster = self.site.cluster;
+        let cluster = self.context.cluster;
         if self.remains.copies().any(|copy| copy.auth) {
             return Some("it is enabled in the current data".to_owned());
         }
@@ -109,7 +109,7 @@ impl<'a> Briefing<'a> {
             Some(Authentication::Disabled) | None => {
                 let store = self.remains.library?;
                 let lineage = Lineage::of(store, cluster, known);
-                let newest = &store.newest_of_any_form(&lineage, self.site.run.reference_time())?.manifest;
+                let newest = &store.newest_of_any_form(&lineage, self.context.run.reference_time())?.manifest;
                 let is_evidence = newest.content.auth && newest.taken > backup.manifest.taken;
                 is_evidence.then(|| format!("it is enabled in the newer backup {}", newest.name))
             }
@@ -125,7 +125,7 @@ impl<'a> Briefing<'a> {
                 list(&without_unit)
             ));
         }
-        let (names, single) = match self.site.dead {
+        let (names, single) = match self.context.dead {
             [] => return,
             dead => (list(dead), dead.len() == 1),
         };
@@ -190,7 +190,7 @@ impl<'a> Briefing<'a> {
             return;
         }
         if self.remains.has_control_plane && fenced.is_empty() {
-            return self.next_steps.extend(replace_nodes(self.site.dead));
+            return self.next_steps.extend(replace_nodes(self.context.dead));
         }
         let mut sentences = Vec::new();
         if !fenced.is_empty() {
@@ -212,7 +212,7 @@ impl<'a> Briefing<'a> {
     /// Names the old data directories if any of these hosts has one.
     pub(super) fn old_data(&mut self, hosts: &[&str]) {
         if self.remains.hosts.iter().any(|host| hosts.contains(&host.name) && host.has_data()) {
-            let data = format!("the old data (*.etcdops-{}.old)", self.site.run);
+            let data = format!("the old data (*.etcdops-{}.old)", self.context.run);
             if self.loss.is_in_old_data() || self.remains.model.has_quorum() {
                 self.next(format!("Keep {data}. It may have the only copy of the lost writes."), "");
             } else {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::counted::counted;
 use crate::cluster::observed::Observed;
 use crate::op::{Observations, StoreSeen};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, observation};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, observation};
 
 /// Lists the members, and the hash, revision and number of keys of their data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -63,11 +63,11 @@ impl Action for ClusterReport {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "report members, hash, revision and keys".to_owned()
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (observed, stores) = (seen.cluster(), seen.stores(0));
         Ok(report(observed?, stores.map_or(&[], Vec::as_slice)))
     }

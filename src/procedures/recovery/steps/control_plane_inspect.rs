@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::op::Observations;
 use crate::step::api_server::{ApiServer, replace_nodes};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
 /// Finds the hosts with a Kubernetes API server that is a static pod and uses this cluster. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -38,13 +38,13 @@ impl Action for ControlPlaneInspect {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "find the API servers that are static pods".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let reachable = self.among.iter().filter(|host| !site.dead.contains(host) && seen.service(host).is_ok());
-        let found = reachable.filter_map(|host| ApiServer::on(site.cluster, host, seen));
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let reachable = self.among.iter().filter(|host| !context.dead.contains(host) && seen.service(host).is_ok());
+        let found = reachable.filter_map(|host| ApiServer::on(context.cluster, host, seen));
         let served = found.filter(|api| self.members.is_empty() || api.is_served_by(&self.members));
         let hosts: Vec<String> = served.map(|api| api.host).collect();
         let steps =

@@ -7,7 +7,7 @@ use crate::base::counted::and_list;
 use crate::base::duration::Span;
 use crate::op::host::inspect_control_plane::{ControlPlaneSeen, Readiness};
 use crate::op::{self, Answered, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, not_yet, observation};
 
 /// The timeout of a start or stop, which waits for kubelet and for the processes.
 pub const CALL_TIMEOUT: Span = Span::seconds(90);
@@ -24,23 +24,23 @@ pub struct ControlPlaneStart {
 pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStart>("control_plane.start").gives(&[Output::SAYS]);
 
 impl ControlPlaneStart {
-    fn inspect<'s>(&self, site: &Site<'_>, seen: &'s Observations) -> Answered<'s, ControlPlaneSeen> {
-        seen.ask(site.host_name(), op::InspectControlPlane { readyz: self.ready })
+    fn inspect<'s>(&self, context: &StepContext<'_>, seen: &'s Observations) -> Answered<'s, ControlPlaneSeen> {
+        seen.ask(context.host_name(), op::InspectControlPlane { readyz: self.ready })
     }
 
     /// Why a start is needed. A pod that still does not run after one start has another problem than its back-off.
-    fn why_start(&self, site: &Site<'_>, plane: &ControlPlaneSeen, has_tried: bool) -> Option<String> {
+    fn why_start(&self, context: &StepContext<'_>, plane: &ControlPlaneSeen, has_tried: bool) -> Option<String> {
         if plane.held_by.is_some() {
             return Some("the control plane is stopped".to_owned());
         }
-        if self.ready && plane.started_by.as_deref() != Some(site.run.as_str()) {
+        if self.ready && plane.started_by.as_deref() != Some(context.run.as_str()) {
             return Some("the control plane may have cached older data".to_owned());
         }
         (self.ready && !has_tried && !plane.missing.is_empty()).then(|| not_running(plane))
     }
 
-    fn start(&self, site: &Site<'_>) -> Call {
-        observation::slow_on_host(site, op::StartControlPlane { fresh: self.ready }, CALL_TIMEOUT)
+    fn start(&self, context: &StepContext<'_>) -> Call {
+        observation::slow_on_host(context, op::StartControlPlane { fresh: self.ready }, CALL_TIMEOUT)
     }
 }
 
@@ -49,13 +49,13 @@ fn not_running(plane: &ControlPlaneSeen) -> String {
 }
 
 impl Action for ControlPlaneStart {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         if self.ready { "wait for the Kubernetes API server" } else { "start the Kubernetes control plane" }.to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let plane = self.inspect(site, seen)?;
-        if let Some(why) = self.why_start(site, plane, before.is_some()) {
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let plane = self.inspect(context, seen)?;
+        if let Some(why) = self.why_start(context, plane, before.is_some()) {
             return not_yet(why);
         }
         let says = match plane.readiness.as_ref().filter(|_| self.ready) {
@@ -68,16 +68,16 @@ impl Action for ControlPlaneStart {
     }
 
     /// The probe tells from this whether a start was tried.
-    fn before(&self, _site: &Site<'_>, _seen: &Observations) -> Value {
+    fn before(&self, _context: &StepContext<'_>, _seen: &Observations) -> Value {
         json!({})
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        self.why_start(site, self.inspect(site, seen).ok()?, false).map(|_| self.start(site))
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        self.why_start(context, self.inspect(context, seen).ok()?, false).map(|_| self.start(context))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        vec![self.start(site)]
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        vec![self.start(context)]
     }
 
     fn repeatable(&self) -> bool {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::control_plane_start::{self, CALL_TIMEOUT};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Named, Probe, ReleaseWhen, Site, not_yet, observation};
+use crate::step::{Action, ActionKind, Named, Probe, ReleaseWhen, StepContext, not_yet, observation};
 
 /// Stops the static pods of the Kubernetes API server, controller manager and scheduler. The host starts them again at
 /// boot, and if the run has been silent for 2 minutes.
@@ -19,13 +19,13 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStop>("control_p
 const MOST_REPEATS: u32 = 3;
 
 impl Action for ControlPlaneStop {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "stop the Kubernetes control plane".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let plane = seen.ask(site.host_name(), op::InspectControlPlane { readyz: false })?;
-        if plane.enabled || plane.held_by.as_deref() != Some(site.run.as_str()) {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let plane = seen.ask(context.host_name(), op::InspectControlPlane { readyz: false })?;
+        if plane.enabled || plane.held_by.as_deref() != Some(context.run.as_str()) {
             return not_yet("the control plane is not stopped");
         }
         if plane.running {
@@ -34,9 +34,9 @@ impl Action for ControlPlaneStop {
         Ok(json!({}))
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
-        let stop = op::StopControlPlane { earlier: site.attempts.min(MOST_REPEATS) };
-        Some(observation::slow_on_host(site, stop, CALL_TIMEOUT))
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+        let stop = op::StopControlPlane { earlier: context.attempts.min(MOST_REPEATS) };
+        Some(observation::slow_on_host(context, stop, CALL_TIMEOUT))
     }
 
     fn release(&self) -> Option<(ReleaseWhen, Named)> {

@@ -9,7 +9,9 @@ use crate::base::quote::join;
 use crate::cluster::model::Model;
 use crate::op::host::{HostOp, StatSeen};
 use crate::op::{self, Call, CallError, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Risk, SAYS, Site, conflict, not_yet, observation};
+use crate::step::{
+    Action, ActionKind, Deferred, Output, Probe, Risk, SAYS, StepContext, conflict, not_yet, observation,
+};
 
 /// Deletes the contents of a stopped, fenced member's data directory. It requires an identical archive from
 /// `etcd.send_data`.
@@ -67,7 +69,7 @@ impl Action for EtcdDeleteData {
         Risk::Destroy
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!(
             "delete the contents of {}, only if they are still byte for byte the same as on {}",
             folders(&self.data_dir, self.wal_dir.as_deref()),
@@ -75,26 +77,26 @@ impl Action for EtcdDeleteData {
         )
     }
 
-    fn loses(&self, site: &Site<'_>) -> Option<String> {
+    fn loses(&self, context: &StepContext<'_>) -> Option<String> {
         Some(format!(
             "The old data of {} is deleted there. Its only copy is then on {}.",
-            site.host_name(),
+            context.host_name(),
             self.kept_on
         ))
     }
 
-    fn effect(&self, site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
-        if self.kept_on == site.host_name() {
+    fn effect(&self, context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
+        if self.kept_on == context.host_name() {
             return Err(format!("{} itself does not keep what is deleted there", self.kept_on));
         }
         Ok(())
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let left =
-            seen.ask(site.host_name(), op::OldData { data_dir: self.data_dir.clone(), wal_dir: self.wal_dir.clone() });
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let left = seen
+            .ask(context.host_name(), op::OldData { data_dir: self.data_dir.clone(), wal_dir: self.wal_dir.clone() });
         let (service, kept) =
-            (seen.service(site.host_name()), self.kept.known().map(|kept| seen.stat(&self.kept_on, kept)));
+            (seen.service(context.host_name()), self.kept.known().map(|kept| seen.stat(&self.kept_on, kept)));
         let left = left?;
         if !left.holds && left.refused.is_none() {
             let back = join(["tar", "-C", &self.data_dir, "-xpf", &self.kept.to_string()]);
@@ -113,13 +115,13 @@ impl Action for EtcdDeleteData {
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
         let op = self.delete(self.sha256.known()?.clone(), *self.size.known()?);
-        Some(observation::slow_on_host(site, op, Span::seconds(600)))
+        Some(observation::slow_on_host(context, op, Span::seconds(600)))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        vec![observation::on_host(site, self.delete(self.sha256.to_string(), 0))]
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        vec![observation::on_host(context, self.delete(self.sha256.to_string(), 0))]
     }
 
     fn repeatable(&self) -> bool {
@@ -138,7 +140,7 @@ mod tests {
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, OldDataSeen};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, site_of};
+    use crate::step::membership::tests::{WithAnswers, with_context};
 
     fn seen(holds: bool, service: ServiceSeen, stat: StatSeen) -> Vec<Observation> {
         let left = OldDataSeen { holds, ..OldDataSeen::default() };
@@ -173,9 +175,9 @@ mod tests {
             stat
         };
         let fence_less = ServiceSeen { fenced: false, ..stopped.clone() };
-        site_of(|site| {
+        with_context(|context| {
             let probe = |holds, service: &ServiceSeen, stat: &StatSeen| {
-                action.probed(site, None, &seen(holds, service.clone(), stat.clone()))
+                action.probed(context, None, &seen(holds, service.clone(), stat.clone()))
             };
             assert!(matches!(probe(true, &stopped, &whole), Err(Undone::NotYet(_))));
             assert!(probe(false, &stopped, &whole).is_ok());
@@ -193,9 +195,9 @@ mod tests {
             }
             let late =
                 EtcdDeleteData { sha256: Deferred::Slot("${{ send@etcd-1#sha256 }}".to_owned()), ..action.clone() };
-            assert!(late.called(site, &[]).is_none(), "the digest must be known");
-            let itself = EtcdDeleteData { kept_on: site.host_name().to_owned(), ..action.clone() };
-            assert!(itself.effect(site, &mut Model::default()).is_err());
+            assert!(late.called(context, &[]).is_none(), "the digest must be known");
+            let itself = EtcdDeleteData { kept_on: context.host_name().to_owned(), ..action.clone() };
+            assert!(itself.effect(context, &mut Model::default()).is_err());
         });
     }
 }

@@ -12,7 +12,7 @@ use crate::cluster::observed::Observed;
 use crate::host::service::ServiceSeen;
 use crate::op::{self, Call, CallError, EtcdOp, Observations};
 use crate::step::actions::service_start::{ServiceStart, check_not_ended, state_of};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, Undone, membership, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, Undone, membership, not_yet, observation};
 
 /// The name of the setting, and of the override with it.
 const SETTING: &str = "force-new-cluster";
@@ -98,11 +98,11 @@ impl Action for EtcdForce {
         Risk::Destroy
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "lift the fence, start etcd as the only member of its cluster".to_owned()
     }
 
-    fn loses(&self, site: &Site<'_>) -> Option<String> {
+    fn loses(&self, context: &StepContext<'_>) -> Option<String> {
         let entries = match self.discards {
             0 => String::new(),
             1 => "; 1 entry after its commit index, possibly acknowledged, is discarded".to_owned(),
@@ -110,29 +110,29 @@ impl Action for EtcdForce {
         };
         Some(format!(
             "all members except {} are removed, and writes that only they had are lost{entries}",
-            site.host_name()
+            context.host_name()
         ))
     }
 
-    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         let id = self.member.parse().map_err(|_| format!("`{}` is not a member ID", self.member))?;
         model.cluster_id = self.cluster.parse().ok();
         model.members = vec![ModelMember {
             id: Some(id),
             name: self.name.clone(),
-            host: Some(site.host_name().to_owned()),
+            host: Some(context.host_name().to_owned()),
             peer_urls: vec![self.peer_url.clone()],
             client_urls: self.client_url.iter().cloned().collect(),
             learner: false,
             up: true,
             version: self.version.parse().ok(),
         }];
-        model.stopped.remove(site.host_name());
+        model.stopped.remove(context.host_name());
         Ok(())
     }
 
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let (service, observed) = (seen.service(site.host_name()), seen.cluster());
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let (service, observed) = (seen.service(context.host_name()), seen.cluster());
         let (service, observed) = (service?, observed?);
         if service.fenced {
             return not_yet("fenced");
@@ -143,35 +143,35 @@ impl Action for EtcdForce {
         if service.is_active() && service.main_pid.is_some() && !is_forced(service) {
             return not_yet(format!("etcd runs without {SETTING}"));
         }
-        check_not_ended(site, seen, service, before)?;
-        let state = state_of(site, service);
+        check_not_ended(context, seen, service, before)?;
+        let state = state_of(context, service);
         not_yet(format!("{state}; its member is not alone in the cluster"))
     }
 
-    fn before(&self, site: &Site<'_>, seen: &Observations) -> Value {
-        Self::start().before(site, seen)
+    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
+        Self::start().before(context, seen)
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(site.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(context.host_name()).ok()?;
         // A reboot of the host removes the override, and may start etcd without it.
         if !service.overrides.contains_key(SETTING) {
             let (name, settings) = (SETTING.to_owned(), self.settings.clone());
-            return Some(observation::on_host(site, op::SetOverride { name, settings }));
+            return Some(observation::on_host(context, op::SetOverride { name, settings }));
         }
         if service.fenced || !service.is_active() {
-            return Self::start().call(site, seen);
+            return Self::start().call(context, seen);
         }
         if !is_forced(service) {
-            return Some(observation::on_host(site, op::Restart));
+            return Some(observation::on_host(context, op::Restart));
         }
         let observed = seen.cluster().ok()?;
         let id = learner(observed).filter(|_| observed.quorum_proved)?;
-        membership::through_leader(site, seen, EtcdOp::MemberRemove { id })
+        membership::through_leader(context, seen, EtcdOp::MemberRemove { id })
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        Self::start().by_hand(site)
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        Self::start().by_hand(context)
     }
 
     fn is_temporary(&self, error: &CallError) -> bool {

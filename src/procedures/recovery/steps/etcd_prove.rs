@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Observations, Reply, To};
-use crate::step::{Action, ActionKind, Probe, Site, not_yet, unknown};
+use crate::step::{Action, ActionKind, Probe, StepContext, not_yet, unknown};
 
 /// Verifies writes and reads through the host's member, with an empty transaction and a linearizable read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -13,26 +13,26 @@ pub struct EtcdProve {}
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdProve>("etcd.prove");
 
-fn endpoint(site: &Site<'_>, seen: &Observations) -> Option<String> {
+fn endpoint(context: &StepContext<'_>, seen: &Observations) -> Option<String> {
     let observed = seen.cluster().ok();
-    let seen = observed.and_then(|observed| observed.on_host(site.host_name()));
-    seen.map(|seen| seen.endpoint.clone()).or_else(|| site.host.and_then(|host| host.client_url.clone()))
+    let seen = observed.and_then(|observed| observed.on_host(context.host_name()));
+    seen.map(|seen| seen.endpoint.clone()).or_else(|| context.host.and_then(|host| host.client_url.clone()))
 }
 
 impl Action for EtcdProve {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "verify a write and a linearizable read through this member (no key is changed)".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        match endpoint(site, seen) {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        match endpoint(context, seen) {
             Some(_) => not_yet("not tried yet"),
-            None => unknown(format!("no client URL is known for {}", site.host_name())),
+            None => unknown(format!("no client URL is known for {}", context.host_name())),
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        Some(site.call(To::Etcd { endpoint: endpoint(site, seen)?, op: EtcdOp::Prove }))
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        Some(context.call(To::Etcd { endpoint: endpoint(context, seen)?, op: EtcdOp::Prove }))
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {

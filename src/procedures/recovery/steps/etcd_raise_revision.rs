@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::counted::grouped;
 use crate::base::duration::Span;
 use crate::op::{self, Call, CallError, Observations, Reply};
-use crate::step::{Action, ActionKind, Probe, Site, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Probe, StepContext, conflict, not_yet, observation};
 
 /// Raises the revision in the database of a stopped and fenced member, so that all watchers resync. No other member may
 /// keep its data, and the member must write a Raft snapshot before others join it.
@@ -22,13 +22,13 @@ pub struct EtcdRaiseRevision {
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRaiseRevision>("etcd.raise_revision");
 
 impl Action for EtcdRaiseRevision {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("raise the revision to {}", grouped(self.to))
     }
 
     /// The call reads the revision before and after its change, so the probe need not read the whole database.
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = observation::unit(site, seen)?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = observation::unit(context, seen)?;
         match service.why_not_stopped() {
             Some(why) => conflict(format!("etcd must be stopped first ({why})")),
             None if !service.fenced => conflict("etcd must be fenced first"),
@@ -36,9 +36,9 @@ impl Action for EtcdRaiseRevision {
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
         let raise = op::RaiseRevision { data_dir: self.data_dir.clone(), to: self.to };
-        Some(observation::slow_on_host(site, raise, Span::seconds(120)))
+        Some(observation::slow_on_host(context, raise, Span::seconds(120)))
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {

@@ -13,7 +13,9 @@ use crate::op::host::restore::Build;
 use crate::op::{Call, MakeDirectories, Observations};
 use crate::step::actions::service_inspect;
 use crate::step::restoring::{parse_initial_cluster, proof, tool};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, Site, Undone, conflict, not_yet, observation};
+use crate::step::{
+    Action, ActionKind, Deferred, Output, Probe, SAYS, StepContext, Undone, conflict, not_yet, observation,
+};
 
 /// Builds a data directory from a backup, with a new cluster token. It is created next to the old one, so etcd can
 /// keep running.
@@ -60,13 +62,13 @@ const OUTPUT: &[Output] = &[
 ];
 
 /// A unique cluster token: with that of the old cluster, old members could join.
-pub(super) fn token(site: &Site<'_>) -> String {
-    format!("etcdops-{}", site.run)
+pub(super) fn token(context: &StepContext<'_>) -> String {
+    format!("etcdops-{}", context.run)
 }
 
 /// The ID of the cluster that this run restores from a snapshot.
-pub fn cluster_id(site: &Site<'_>, initial_cluster: &str) -> Option<Id> {
-    crate::etcd_files::restore::cluster_id(&parse_initial_cluster(initial_cluster).ok()?, &token(site)).ok().map(Id)
+pub fn cluster_id(context: &StepContext<'_>, initial_cluster: &str) -> Option<Id> {
+    crate::etcd_files::restore::cluster_id(&parse_initial_cluster(initial_cluster).ok()?, &token(context)).ok().map(Id)
 }
 
 /// The tool for archives, which are only unpacked.
@@ -88,14 +90,14 @@ pub fn fitting(service: &ServiceSeen, host: &str, bump: u64) -> Result<(&'static
 
 /// Whether a restore is done. The digest in the output is that of the backup, or of the archive if one was made.
 pub(super) fn restore_probe(
-    site: &Site<'_>,
+    context: &StepContext<'_>,
     seen: &Observations,
     into: &str,
     wanted: impl FnOnce(&ServiceSeen) -> Result<Restore, String>,
 ) -> Probe {
-    let service = seen.service(site.host_name());
+    let service = seen.service(context.host_name());
     let [made, proof, old_proof] =
-        [into, &proof(site, into), &Restore::old_proof(into)].map(|path| seen.stat(site.host_name(), path));
+        [into, &proof(context, into), &Restore::old_proof(into)].map(|path| seen.stat(context.host_name(), path));
     let (service, made, proof, old_proof) = (service?, made?, proof?, old_proof?);
     let restore = wanted(service).map_err(Undone::Conflict)?;
     let (kind, sha256) =
@@ -117,8 +119,8 @@ pub(super) fn restore_probe(
 }
 
 /// The call for a restore, with enough time for a large database.
-pub(super) fn restore_call(site: &Site<'_>, restore: Restore) -> Call {
-    observation::slow_on_host(site, restore, Span::seconds(600))
+pub(super) fn restore_call(context: &StepContext<'_>, restore: Restore) -> Call {
+    observation::slow_on_host(context, restore, Span::seconds(600))
 }
 
 impl EtcdRestore {
@@ -136,7 +138,7 @@ impl EtcdRestore {
     }
 
     /// The restore without the data directory and user, which the service or the inventory decides.
-    fn restore_with(&self, site: &Site<'_>, tool: &str, name: String, peer_urls: String) -> Restore {
+    fn restore_with(&self, context: &StepContext<'_>, tool: &str, name: String, peer_urls: String) -> Restore {
         Restore {
             tool: tool.to_owned(),
             file: self.file.to_string(),
@@ -148,7 +150,7 @@ impl EtcdRestore {
             name,
             initial_cluster: self.initial_cluster.clone(),
             peer_urls,
-            token: token(site),
+            token: token(context),
             bump: self.bump(),
             pack: false,
             inside: self.inside().map(str::to_owned),
@@ -156,9 +158,9 @@ impl EtcdRestore {
         }
     }
 
-    fn restore(&self, site: &Site<'_>, service: &ServiceSeen) -> Result<Restore, String> {
-        let host = site.host_name();
-        let sent = site.own_file("etcdutl").unwrap_or_default();
+    fn restore(&self, context: &StepContext<'_>, service: &ServiceSeen) -> Result<Restore, String> {
+        let host = context.host_name();
+        let sent = context.own_file("etcdutl").unwrap_or_default();
         let tool = match (self.inside(), service.version) {
             (Some(_), Some(version)) if self.v2_backup && !version.has_v2_api() => {
                 return Err(format!(
@@ -173,7 +175,7 @@ impl EtcdRestore {
         if self.file.known().is_none() || self.sha256.known().is_none() {
             return Err("the file is not known yet".to_owned());
         }
-        let name = self.name.clone().unwrap_or_else(|| service_inspect::name(service, site));
+        let name = self.name.clone().unwrap_or_else(|| service_inspect::name(service, context));
         let members = parse_initial_cluster(&self.initial_cluster)?;
         let Some((_, urls)) = members.iter().find(|(member, _)| *member == name) else {
             return Err(format!("{name} of {host} is not among {}", self.initial_cluster));
@@ -181,7 +183,7 @@ impl EtcdRestore {
         Ok(Restore {
             data_dir: service.data_dir.clone().unwrap_or_default(),
             user: service.user.clone(),
-            ..self.restore_with(site, tool, name, urls.join(","))
+            ..self.restore_with(context, tool, name, urls.join(","))
         })
     }
 }
@@ -210,7 +212,7 @@ fn summary(restore: &Restore, version: Option<&Version>) -> String {
 }
 
 impl Action for EtcdRestore {
-    fn describe(&self, site: &Site<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         if self.packed {
             return format!("unpack {} into {}; nothing is stopped for it", self.file.named("archive"), self.into);
         }
@@ -225,12 +227,12 @@ impl Action for EtcdRestore {
             self.file,
             self.into,
             self.initial_cluster,
-            token(site),
+            token(context),
             bump_text(self.bump())
         )
     }
 
-    fn effect(&self, _site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
+    fn effect(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
         if !self.into.contains(".etcdops-") {
             return Err(format!("`into: {}` needs `.etcdops-` in its name", self.into));
         }
@@ -240,33 +242,33 @@ impl Action for EtcdRestore {
         parse_initial_cluster(&self.initial_cluster).map(|_| ())
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        restore_probe(site, seen, &self.into, |service| self.restore(site, service))
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        restore_probe(context, seen, &self.into, |service| self.restore(context, service))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(site.host_name()).ok()?;
-        let restore = self.restore(site, service).ok()?;
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(context.host_name()).ok()?;
+        let restore = self.restore(context, service).ok()?;
         // An etcd in a restart loop would bootstrap an empty cluster as soon as it may write there.
         let is_parent = |path: &str| {
             !service.is_active() && self.wal_into.iter().chain([&self.into]).any(|new| inside(new, path).is_some())
         };
         if let Some(create) = MakeDirectories::of(service, is_parent) {
-            return Some(observation::on_host(site, create));
+            return Some(observation::on_host(context, create));
         }
-        Some(restore_call(site, restore))
+        Some(restore_call(context, restore))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         let tool = self.inside().map_or("etcdutl", |_| UNPACK);
-        let name = self.name.clone().unwrap_or_else(|| site.host_name().to_owned());
-        let peer_urls = site.host.and_then(|host| host.peer_url.clone()).unwrap_or_default();
+        let name = self.name.clone().unwrap_or_else(|| context.host_name().to_owned());
+        let peer_urls = context.host.and_then(|host| host.peer_url.clone()).unwrap_or_default();
         let restore = Restore {
-            data_dir: site.host.and_then(|host| host.data_dir.clone()).unwrap_or_default(),
+            data_dir: context.host.and_then(|host| host.data_dir.clone()).unwrap_or_default(),
             user: Some("etcd".to_owned()),
-            ..self.restore_with(site, tool, name, peer_urls)
+            ..self.restore_with(context, tool, name, peer_urls)
         };
-        vec![observation::on_host(site, restore)]
+        vec![observation::on_host(context, restore)]
     }
 
     fn repeatable(&self) -> bool {

@@ -11,7 +11,7 @@ use crate::host::service::ServiceSeen;
 use crate::op::host::Restore;
 use crate::op::{Call, Observations};
 use crate::step::restoring::parse_initial_cluster;
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Site, observation};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, observation};
 
 /// Builds an archived data directory for a host that lacks the restore tool. Transfer it with `file.carry` and unpack
 /// it with `etcd.restore`.
@@ -43,12 +43,12 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl EtcdRestoreFor {
-    fn archive(&self, site: &Site<'_>) -> String {
+    fn archive(&self, context: &StepContext<'_>) -> String {
         let name = format!("{}.etcdops-data.tar", safe_name(&self.host));
-        site.own_file(&name).unwrap_or_default()
+        context.own_file(&name).unwrap_or_default()
     }
 
-    fn restore_with(&self, site: &Site<'_>, tool: &str) -> Result<Restore, String> {
+    fn restore_with(&self, context: &StepContext<'_>, tool: &str) -> Result<Restore, String> {
         let members = parse_initial_cluster(&self.initial_cluster)?;
         let Some((_, urls)) = members.iter().find(|(member, _)| *member == self.name) else {
             return Err(format!("{} of {} is not among {}", self.name, self.host, self.initial_cluster));
@@ -57,14 +57,14 @@ impl EtcdRestoreFor {
             tool: tool.to_owned(),
             file: self.file.to_string(),
             sha256: self.sha256.to_string(),
-            into: self.archive(site),
+            into: self.archive(context),
             wal_into: None,
             data_dir: String::new(),
             user: None,
             name: self.name.clone(),
             initial_cluster: self.initial_cluster.clone(),
             peer_urls: urls.join(","),
-            token: token(site),
+            token: token(context),
             bump: self.bump.unwrap_or(0),
             pack: true,
             inside: None,
@@ -72,44 +72,44 @@ impl EtcdRestoreFor {
         })
     }
 
-    fn restore(&self, site: &Site<'_>, service: &ServiceSeen) -> Result<Restore, String> {
-        let (tool, _) = fitting(service, site.host_name(), self.bump.unwrap_or(0))?;
+    fn restore(&self, context: &StepContext<'_>, service: &ServiceSeen) -> Result<Restore, String> {
+        let (tool, _) = fitting(service, context.host_name(), self.bump.unwrap_or(0))?;
         if self.file.known().is_none() || self.sha256.known().is_none() {
             return Err("the file is not known yet".to_owned());
         }
-        self.restore_with(site, service.tool_command(tool))
+        self.restore_with(context, service.tool_command(tool))
     }
 }
 
 impl Action for EtcdRestoreFor {
-    fn describe(&self, site: &Site<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         format!(
             "restore {} for {}, which lacks the tool, into {}, for the new cluster {} with the token {}{}; nothing is stopped for it",
             self.file,
             self.host,
-            self.archive(site),
+            self.archive(context),
             self.initial_cluster,
-            token(site),
+            token(context),
             bump_text(self.bump.unwrap_or(0))
         )
     }
 
-    fn effect(&self, site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
-        self.restore_with(site, "").map(|_| ())
+    fn effect(&self, context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
+        self.restore_with(context, "").map(|_| ())
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        restore_probe(site, seen, &self.archive(site), |service| self.restore(site, service))
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        restore_probe(context, seen, &self.archive(context), |service| self.restore(context, service))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let restore = self.restore(site, seen.service(site.host_name()).ok()?).ok()?;
-        Some(restore_call(site, restore))
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let restore = self.restore(context, seen.service(context.host_name()).ok()?).ok()?;
+        Some(restore_call(context, restore))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        let call = |restore| observation::on_host(site, restore);
-        self.restore_with(site, "etcdutl").map(call).into_iter().collect()
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let call = |restore| observation::on_host(context, restore);
+        self.restore_with(context, "etcdutl").map(call).into_iter().collect()
     }
 
     fn repeatable(&self) -> bool {
@@ -127,7 +127,7 @@ mod tests {
     use crate::op::host::{HostAnswer, StatSeen};
     use crate::op::{HostOp, Observation, To};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, site_of, site_on};
+    use crate::step::membership::tests::{WithAnswers, with_context, with_host_context};
 
     fn for_two() -> EtcdRestoreFor {
         EtcdRestoreFor {
@@ -153,11 +153,11 @@ mod tests {
 
     #[test]
     fn it_is_made_under_the_name_of_the_host_that_lacks_the_tool_and_told_with_its_own_digest() {
-        site_on("etcd-1", |site| {
+        with_host_context("etcd-1", |context| {
             let action = for_two();
             let nothing = seen(StatSeen::default(), StatSeen::default(), StatSeen::default());
-            assert!(matches!(action.probed(site, None, &nothing), Err(Undone::NotYet(_))));
-            let Some(Call { to: To::Host { op: HostOp::Restore(restore), .. }, .. }) = action.called(site, &nothing)
+            assert!(matches!(action.probed(context, None, &nothing), Err(Undone::NotYet(_))));
+            let Some(Call { to: To::Host { op: HostOp::Restore(restore), .. }, .. }) = action.called(context, &nothing)
             else {
                 panic!("nothing is restored");
             };
@@ -166,23 +166,24 @@ mod tests {
             assert!(restore.into.ends_with("/files/etcd-2.etcdops-data.tar"), "{}", restore.into);
             let file = StatSeen { kind: Some("file".to_owned()), sha256: Some("cd".to_owned()), ..StatSeen::default() };
             let proof = StatSeen { content: Some(format!("{}\n", restore.stamp())), ..file.clone() };
-            let Ok(output) = action.probed(site, None, &seen(file.clone(), proof.clone(), StatSeen::default())) else {
+            let Ok(output) = action.probed(context, None, &seen(file.clone(), proof.clone(), StatSeen::default()))
+            else {
                 panic!("it is there");
             };
             assert_eq!(output["sha256"], "cd");
             let foreign = seen(file.clone(), StatSeen::default(), StatSeen::default());
-            let foreign = action.probed(site, None, &foreign);
+            let foreign = action.probed(context, None, &foreign);
             assert!(matches!(foreign, Err(Undone::Conflict(_))), "{foreign:?}");
-            let old = action.probed(site, None, &seen(file, StatSeen::default(), proof));
+            let old = action.probed(context, None, &seen(file, StatSeen::default(), proof));
             assert!(matches!(&old, Err(Undone::NotYet(why)) if why.contains("restored again")), "{old:?}");
         });
     }
 
     #[test]
     fn a_name_that_the_new_cluster_lacks_is_refused_before_anything_changes() {
-        site_of(|site| {
+        with_context(|context| {
             let action = EtcdRestoreFor { name: "three".to_owned(), ..for_two() };
-            let why = action.effect(site, &mut Model::default()).unwrap_err();
+            let why = action.effect(context, &mut Model::default()).unwrap_err();
             assert!(why.contains("three of etcd-2 is not among"), "{why}");
         });
     }

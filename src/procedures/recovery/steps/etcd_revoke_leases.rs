@@ -8,7 +8,7 @@ use crate::etcd_files::leased::Leased;
 use crate::etcd_files::revocation::Revocation;
 use crate::etcd_files::wal::{Appendix, HardState};
 use crate::op::{self, Call, CopySeen, Observations};
-use crate::step::{Action, ActionKind, Deferred, Probe, Site, Undone, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Deferred, Probe, StepContext, Undone, conflict, not_yet, observation};
 
 /// Appends lease revocations to the WAL of a stopped and fenced member. etcd applies them at its next start, before
 /// it serves clients. This needs no credentials.
@@ -46,9 +46,9 @@ impl EtcdRevokeLeases {
     }
 
     /// The entries that the WAL still needs. `None`: it has all of them.
-    fn missing(&self, site: &Site<'_>, copy: &CopySeen, recovered: &Leased) -> Option<Appendix> {
+    fn missing(&self, context: &StepContext<'_>, copy: &CopySeen, recovered: &Leased) -> Option<Appendix> {
         // The request IDs are the same on all hosts, and identify this run's entries after an interruption.
-        let base = u64::from(crc32c::crc32c(site.run.as_str().as_bytes())) << 30;
+        let base = u64::from(crc32c::crc32c(context.run.as_str().as_bytes())) << 30;
         let requests = self.revoke.known()?.requests(base, recovered);
         let count = requests.len() as u64;
         let written = copy.wal_end.request.checked_sub(base).filter(|written| *written <= count).unwrap_or(0);
@@ -79,15 +79,15 @@ impl EtcdRevokeLeases {
 }
 
 impl Action for EtcdRevokeLeases {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let Some(revoke) = self.revoke.known() else { return "revoke leases in the WAL".to_owned() };
         let leases = counted(revoke.leases.len() as u64, "lease", "leases");
         let patroni = if revoke.patroni.is_empty() { "" } else { " and reset Patroni's election" };
         format!("revoke {leases}{patroni} in the WAL")
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let copy = seen.ask(site.host_name(), op::ReadCopy)?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let copy = seen.ask(context.host_name(), op::ReadCopy)?;
         if copy.running {
             return conflict("etcd is running, so its WAL cannot be changed");
         }
@@ -96,18 +96,21 @@ impl Action for EtcdRevokeLeases {
             return conflict(format!("the data directory is not intact: {why}"));
         }
         let recovered = self.recovered(copy, seen)?;
-        if self.revoke.known().is_some_and(|revoke| revoke.is_empty() || self.missing(site, copy, recovered).is_none())
+        if self
+            .revoke
+            .known()
+            .is_some_and(|revoke| revoke.is_empty() || self.missing(context, copy, recovered).is_none())
         {
             return Ok(json!({}));
         }
         not_yet("the WAL does not revoke the leases yet")
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let copy = seen.ask(site.host_name(), op::ReadCopy).ok()?;
-        let appendix = self.missing(site, copy, self.recovered(copy, seen).ok()?)?;
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let copy = seen.ask(context.host_name(), op::ReadCopy).ok()?;
+        let appendix = self.missing(context, copy, self.recovered(copy, seen).ok()?)?;
         let data_dir = copy.data_dir.clone()?;
-        Some(observation::on_host(site, op::AppendWal { data_dir, end: copy.wal_end.clone(), appendix }))
+        Some(observation::on_host(context, op::AppendWal { data_dir, end: copy.wal_end.clone(), appendix }))
     }
 
     fn repeatable(&self) -> bool {
@@ -119,7 +122,7 @@ impl Action for EtcdRevokeLeases {
 mod tests {
     use super::*;
     use crate::cluster::member::Id;
-    use crate::step::membership::tests::site_on;
+    use crate::step::membership::tests::with_host_context;
 
     fn action(alone: bool) -> EtcdRevokeLeases {
         let revoke = Deferred::Known(Revocation { leases: vec![7, 8], ..Revocation::default() });
@@ -142,23 +145,23 @@ mod tests {
 
     #[test]
     fn a_survivor_commits_the_entries_after_those_that_it_has_applied() {
-        site_on("etcd-1", |site| {
-            let appendix = action(true).missing(site, &killed(), &Leased::default()).unwrap();
+        with_host_context("etcd-1", |context| {
+            let appendix = action(true).missing(context, &killed(), &Leased::default()).unwrap();
             assert_eq!((appendix.first, appendix.removed, appendix.state.commit), (12, vec![2, 3], 15));
         });
     }
 
     #[test]
     fn an_interrupted_append_is_repeated_at_the_same_index() {
-        site_on("etcd-1", |site| {
-            let base = u64::from(crc32c::crc32c(site.run.as_str().as_bytes())) << 30;
-            let first = action(false).missing(site, &killed(), &Leased::default()).unwrap();
+        with_host_context("etcd-1", |context| {
+            let base = u64::from(crc32c::crc32c(context.run.as_str().as_bytes())) << 30;
+            let first = action(false).missing(context, &killed(), &Leased::default()).unwrap();
             assert_eq!((first.first, first.state.commit), (14, 10));
             let mut copy = killed();
             (copy.last_index, copy.wal_end.request) = (14, base + 1);
-            assert_eq!(action(false).missing(site, &copy, &copy.leased), Some(first));
+            assert_eq!(action(false).missing(context, &copy, &copy.leased), Some(first));
             (copy.last_index, copy.wal_end.request) = (15, base + 2);
-            assert_eq!(action(false).missing(site, &copy, &copy.leased), None);
+            assert_eq!(action(false).missing(context, &copy, &copy.leased), None);
         });
     }
 }

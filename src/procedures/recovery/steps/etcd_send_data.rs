@@ -10,7 +10,7 @@ use crate::cluster::model::Model;
 use crate::host::service::ServiceSeen;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, CallError, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, Site, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, conflict, not_yet, observation};
 
 /// Archives the data directory and WAL of a stopped, fenced member on another host. The data is streamed through this
 /// machine. Nothing is deleted.
@@ -61,42 +61,42 @@ pub(super) fn folders(data_dir: &str, wal_dir: Option<&str>) -> String {
 }
 
 impl EtcdSendData {
-    fn path(&self, site: &Site<'_>) -> String {
-        let name = [site.cluster.name.as_str(), site.host_name()].map(safe_name).join("-");
-        format!("{}/{name}-{}.tar", self.folder.trim_end_matches('/'), site.run)
+    fn path(&self, context: &StepContext<'_>) -> String {
+        let name = [context.cluster.name.as_str(), context.host_name()].map(safe_name).join("-");
+        format!("{}/{name}-{}.tar", self.folder.trim_end_matches('/'), context.run)
     }
 
-    fn send(&self, site: &Site<'_>) -> HostOp {
+    fn send(&self, context: &StepContext<'_>) -> HostOp {
         op::SendData {
             data_dir: self.data_dir.clone(),
             wal_dir: self.wal_dir.clone(),
             to: self.to.clone(),
-            path: self.path(site),
+            path: self.path(context),
         }
         .into()
     }
 }
 
 impl Action for EtcdSendData {
-    fn describe(&self, site: &Site<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         format!(
             "send {}, through this machine, to {}:{}",
             folders(&self.data_dir, self.wal_dir.as_deref()),
             self.to,
-            self.path(site)
+            self.path(context)
         )
     }
 
-    fn effect(&self, site: &Site<'_>, _model: &mut Model) -> Result<(), String> {
-        if self.to == site.host_name() {
+    fn effect(&self, context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
+        if self.to == context.host_name() {
             return Err(format!("the old data of {} would stay on {}", self.to, self.to));
         }
         Ok(())
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let path = self.path(site);
-        let (stat, service) = (seen.stat(&self.to, &path), seen.service(site.host_name()));
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let path = self.path(context);
+        let (stat, service) = (seen.stat(&self.to, &path), seen.service(context.host_name()));
         let stat = stat?;
         match stat.kind.as_deref() {
             Some("file") => {
@@ -113,8 +113,8 @@ impl Action for EtcdSendData {
         }
     }
 
-    fn call(&self, site: &Site<'_>, _seen: &Observations) -> Option<Call> {
-        Some(observation::slow_on_host(site, self.send(site), Span::seconds(600)))
+    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+        Some(observation::slow_on_host(context, self.send(context), Span::seconds(600)))
     }
 
     fn repeatable(&self) -> bool {
@@ -132,7 +132,7 @@ mod tests {
     use crate::op::Observation;
     use crate::op::host::{HostAnswer, StatSeen};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, site_on};
+    use crate::step::membership::tests::{WithAnswers, with_host_context};
 
     fn seen(stat: StatSeen, service: ServiceSeen) -> Vec<Observation> {
         vec![Observation::Host(HostAnswer::Stat(stat)), Observation::Host(HostAnswer::Service(Box::new(service)))]
@@ -152,10 +152,11 @@ mod tests {
             data_dir: Some("/var/lib/etcd/x".to_owned()),
             ..ServiceSeen::default()
         };
-        site_on("etcd-1", |site| {
-            let path = format!("/srv/old/c-etcd-1-{}.tar", site.run);
-            assert_eq!(action.path(site), path);
-            let probe = |stat: StatSeen, service: &ServiceSeen| action.probed(site, None, &seen(stat, service.clone()));
+        with_host_context("etcd-1", |context| {
+            let path = format!("/srv/old/c-etcd-1-{}.tar", context.run);
+            assert_eq!(action.path(context), path);
+            let probe =
+                |stat: StatSeen, service: &ServiceSeen| action.probed(context, None, &seen(stat, service.clone()));
             assert!(matches!(probe(StatSeen::default(), &stopped), Err(Undone::NotYet(_))));
             for (service, words) in [
                 (ServiceSeen { fenced: false, ..stopped.clone() }, "not fenced"),
@@ -181,7 +182,7 @@ mod tests {
             };
             assert_eq!((&output["path"], &output["size"]), (&json!(path), &json!(10_240)));
             let itself = EtcdSendData { to: "etcd-1".to_owned(), ..action.clone() };
-            assert!(itself.effect(site, &mut Model::default()).is_err());
+            assert!(itself.effect(context, &mut Model::default()).is_err());
         });
     }
 }

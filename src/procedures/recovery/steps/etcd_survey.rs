@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::member::Id;
 use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
 use crate::op::{self, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext};
 
 /// Reads a host's data directory and reports its member, WAL and database. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -73,22 +73,22 @@ impl Action for EtcdSurvey {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "inspect the WAL and the database in the data directory".to_owned()
     }
 
     /// A host that does not respond is reported as an unusable data directory: the others must still be seen.
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        Ok(match seen.ask(site.host_name(), op::ReadCopy) {
-            Ok(copy) => output(site, (copy, self.old_data(copy)), true, &why(copy)),
-            Err(why) => output(site, (&CopySeen::default(), None), false, &why.to_string()),
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        Ok(match seen.ask(context.host_name(), op::ReadCopy) {
+            Ok(copy) => output(context, (copy, self.old_data(copy)), true, &why(copy)),
+            Err(why) => output(context, (&CopySeen::default(), None), false, &why.to_string()),
         })
     }
 }
 
 /// `old`: the data that was put aside and would return. `read`: the host has responded.
-fn output(site: &Site<'_>, (copy, old): (&CopySeen, Option<&SetAsideData>), read: bool, why: &str) -> Value {
-    let hosts = copy.members.iter().filter_map(|member| site.cluster.host_of_member(member));
+fn output(context: &StepContext<'_>, (copy, old): (&CopySeen, Option<&SetAsideData>), read: bool, why: &str) -> Value {
+    let hosts = copy.members.iter().filter_map(|member| context.cluster.host_of_member(member));
     let member_hosts: Vec<&str> = hosts.map(|host| host.name.as_str()).collect();
     let mut place = copy.data_dir.clone().unwrap_or_default();
     if old.is_some_and(|old| old.only_member) {
@@ -97,7 +97,7 @@ fn output(site: &Site<'_>, (copy, old): (&CopySeen, Option<&SetAsideData>), read
     json!({
         "members": copy.members,
         "member_hosts": member_hosts,
-        "dead_quorum": site.cluster.quorum_on(copy.voting_members(), site.dead),
+        "dead_quorum": context.cluster.quorum_on(copy.voting_members(), context.dead),
         "read": read,
         "intact": copy.intact(),
         "empty": copy.is_empty(),

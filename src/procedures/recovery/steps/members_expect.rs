@@ -7,7 +7,7 @@ use crate::base::counted::counted;
 use crate::cluster::member::Member;
 use crate::cluster::model::{Model, ModelMember};
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Probe, Site};
+use crate::step::{Action, ActionKind, Probe, StepContext};
 
 /// Sets the member list that later steps are planned with, for a cluster that cannot report it. All members count as
 /// down. Each later change verifies the list against the cluster.
@@ -27,7 +27,7 @@ pub struct MembersExpect {
 pub const KIND: ActionKind = ActionKind::of::<MembersExpect>("members.expect");
 
 impl Action for MembersExpect {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("expect the {} of cluster {}", counted(self.members.len() as u64, "member", "members"), self.cluster)
     }
 
@@ -35,7 +35,7 @@ impl Action for MembersExpect {
         true
     }
 
-    fn effect(&self, site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         if model.has_quorum() || model.is_out_of_sight() {
             return Err("the cluster has quorum, so its own member list counts".to_owned());
         }
@@ -43,7 +43,7 @@ impl Action for MembersExpect {
         let down = |member: &Member| ModelMember {
             id: Some(member.id),
             name: member.name.clone(),
-            host: site.cluster.host_of_member(member).map(|host| host.name.clone()),
+            host: context.cluster.host_of_member(member).map(|host| host.name.clone()),
             peer_urls: member.peer_urls.clone(),
             client_urls: member.client_urls.clone(),
             learner: member.learner,
@@ -55,7 +55,7 @@ impl Action for MembersExpect {
         Ok(())
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, _seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, _seen: &Observations) -> Probe {
         Ok(json!({}))
     }
 }

@@ -7,7 +7,7 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::StoredBackup;
 use crate::op::{self, CopySeen, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
 /// Finds the members on hosts declared dead, and whether they could form a quorum. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -39,11 +39,11 @@ impl Action for RecoveryDead {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "find the members of hosts that are declared dead".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let copies = seen.ask_each(&self.copies_on, &op::ReadCopy);
         let copies = copies.iter().filter_map(|(_, copy)| copy.ok());
         let backup = self.backup.as_ref().and_then(|name| seen.library().ok()?.find(name));
@@ -56,7 +56,7 @@ impl Action for RecoveryDead {
         if let Some(backup) = backup.filter(|_| members.is_empty()) {
             members.extend(&backup.manifest.content.members);
         }
-        Ok(json!({ "members": members, "quorum": have_quorum(site, &self.known, backup, copies) }))
+        Ok(json!({ "members": members, "quorum": have_quorum(context, &self.known, backup, copies) }))
     }
 }
 
@@ -69,13 +69,14 @@ pub(super) fn cannot_take_part(host: &str) -> String {
 
 /// Whether the dead alone would have a quorum, according to any source.
 pub(super) fn have_quorum<'c>(
-    site: &Site<'_>,
+    context: &StepContext<'_>,
     known: &Remembered,
     backup: Option<&StoredBackup>,
     mut copies: impl Iterator<Item = &'c CopySeen>,
 ) -> bool {
-    let among = |members: &[Member]| site.cluster.quorum_on(members.iter().filter(|member| !member.learner), site.dead);
+    let among =
+        |members: &[Member]| context.cluster.quorum_on(members.iter().filter(|member| !member.learner), context.dead);
     among(&known.members)
         || backup.is_some_and(|backup| among(&backup.manifest.content.members))
-        || copies.any(|copy| site.cluster.quorum_on(copy.voting_members(), site.dead))
+        || copies.any(|copy| context.cluster.quorum_on(copy.voting_members(), context.dead))
 }

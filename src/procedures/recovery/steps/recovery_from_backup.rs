@@ -19,7 +19,7 @@ use crate::op::Observations;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Loss, OtherLoss, serves_behind_login};
 use crate::step::actions::service_inspect::member::{as_member, is_configured};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, Undone, conflict};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, Undone, conflict};
 
 /// Assigns each host its role in a restore, and computes the data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -92,20 +92,20 @@ impl Action for RecoveryFromBackup {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("find out what a restore of {} needs and loses", self.backup)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        if let Some(dead) = self.members.iter().find(|host| site.dead.contains(host)) {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        if let Some(dead) = self.members.iter().find(|host| context.dead.contains(host)) {
             return conflict(recovery_dead::cannot_take_part(dead));
         }
-        let remains = Remains::ask(site, seen)?;
+        let remains = Remains::ask(context, seen)?;
         let backup = remains.backup(&self.backup)?;
         let clients = client_data(backup, seen);
         let wanted = &Self { known: self.known.clone().choosing(self.copy_of.as_deref()), ..self.clone() };
-        let revisions = Revisions::of(wanted, site, &remains, backup, clients.kubernetes);
-        Restoration { wanted, site, remains, backup, clients, revisions }.output(seen)
+        let revisions = Revisions::of(wanted, context, &remains, backup, clients.kubernetes);
+        Restoration { wanted, context, remains, backup, clients, revisions }.output(seen)
     }
 }
 
@@ -118,7 +118,7 @@ fn client_data(backup: &StoredBackup, seen: &Observations) -> ClientData {
 
 struct Restoration<'a> {
     wanted: &'a RecoveryFromBackup,
-    site: &'a Site<'a>,
+    context: &'a StepContext<'a>,
     remains: Remains<'a>,
     backup: &'a StoredBackup,
     clients: ClientData,
@@ -127,7 +127,7 @@ struct Restoration<'a> {
 
 impl Restoration<'_> {
     fn lease_plan(&self, seen: &Observations, loss: &Loss) -> Result<LeasePlan, Undone> {
-        let assessment = self.remains.assess(self.site, &self.wanted.known);
+        let assessment = self.remains.assess(self.context, &self.wanted.known);
         let last = LastState::of(&assessment, self.may_take_writes(), None);
         // The preview of `--from-copy` has no backup to read yet.
         let previewed = self.wanted.copy_of.as_deref().filter(|_| self.backup.is_forecast);
@@ -144,11 +144,11 @@ impl Restoration<'_> {
                 self.is_other(host) && !self.keeps_data_in_place(host.name) && host.service.is_some_and(path)
             })
         };
-        let entries = self.units().map(|(service, site)| as_member(service, &site));
+        let entries = self.units().map(|(service, context)| as_member(service, &context));
         let loss = self.loss();
-        let mut briefing = Briefing::new(self.site, &self.remains, &loss);
+        let mut briefing = Briefing::new(self.context, &self.remains, &loss);
         // These apply to the backup even if they are no loss.
-        let of_backup = self.remains.backup_loss(self.site, &self.wanted.known, self.backup);
+        let of_backup = self.remains.backup_loss(self.context, &self.wanted.known, self.backup);
         let stated = loss.warnings();
         for warning in of_backup.warnings().into_iter().filter(|warning| !stated.contains(warning)) {
             briefing.warn(warning);
@@ -199,18 +199,20 @@ impl Restoration<'_> {
     }
 
     /// The units of the members, each with the context of its host.
-    fn units(&self) -> impl Iterator<Item = (&ServiceSeen, Site<'_>)> {
+    fn units(&self) -> impl Iterator<Item = (&ServiceSeen, StepContext<'_>)> {
         let members = self.remains.hosts.iter().filter(|host| self.is_member(host));
-        members.filter_map(|host| Some((host.service?, Site { host: self.site.cluster.host(host.name), ..*self.site })))
+        members.filter_map(|host| {
+            Some((host.service?, StepContext { host: self.context.cluster.host(host.name), ..*self.context }))
+        })
     }
 
     /// The members that the backup does not know, and those whose unit has no peer URL.
     fn newcomers(&self) -> Vec<&str> {
         let recorded: Vec<&String> = self.backup.manifest.content.peer_urls().collect();
         let is_recorded =
-            |name: &str| self.site.cluster.host(name).is_some_and(|host| self.remains.has_peer_url(host, &recorded));
-        let unset = self.units().filter(|(service, site)| !is_configured(service, site));
-        let unset = unset.filter_map(|(_, site)| Some(site.host?.name.as_str()));
+            |name: &str| self.context.cluster.host(name).is_some_and(|host| self.remains.has_peer_url(host, &recorded));
+        let unset = self.units().filter(|(service, context)| !is_configured(service, context));
+        let unset = unset.filter_map(|(_, context)| Some(context.host?.name.as_str()));
         self.members().filter(|host| !is_recorded(host)).chain(unset.filter(|host| is_recorded(host))).collect()
     }
 
@@ -235,8 +237,8 @@ impl Restoration<'_> {
     /// A backup that was just made from a host loses what that host's data lacks, unless the cluster still takes writes.
     fn loss(&self) -> Loss {
         let known = &self.wanted.known;
-        let of_backup = self.remains.backup_loss(self.site, known, self.backup);
-        let assessment = self.remains.assess(self.site, known);
+        let of_backup = self.remains.backup_loss(self.context, known, self.backup);
+        let assessment = self.remains.assess(self.context, known);
         let host = self.wanted.copy_of.as_deref();
         let Some(copy) = host.and_then(|host| assessment.copies().on(host)) else { return of_backup };
         let mut loss = assessment.restore_loss(copy);
@@ -268,7 +270,7 @@ impl Restoration<'_> {
             let count = counted(self.revisions.in_logs, "revision", "revisions");
             briefing.warn(format!("The WAL on a host may hold up to {count} more, which would also be lost."));
         }
-        if let Some(v2) = self.remains.v2_backup(self.site, &self.wanted.known) {
+        if let Some(v2) = self.remains.v2_backup(self.context, &self.wanted.known) {
             briefing.warn(format!("Data of the v2 API is not restored. Backup {} has such data.", v2.manifest.name));
         }
         briefing.encryption_keys(&self.clients);
@@ -314,14 +316,14 @@ impl Restoration<'_> {
     }
 
     fn next_steps(&self, briefing: &mut Briefing<'_>) {
-        let (known, run) = (&self.wanted.known, self.site.run);
+        let (known, run) = (&self.wanted.known, self.context.run);
         let (members, leaving, others) = (self.members().collect::<Vec<_>>(), self.leaving(), self.others());
         if self.backup.manifest.has_auth_disabled() {
             let v2_default = self.units().filter_map(|(service, _)| service.version).any(|it| it.series() < (3, 4));
-            enable_auth::next_steps(briefing, self.site.cluster, members.first().copied(), v2_default);
+            enable_auth::next_steps(briefing, self.context.cluster, members.first().copied(), v2_default);
         }
         briefing.unfenced_hosts(
-            recovery_dead::have_quorum(self.site, known, Some(self.backup), self.remains.copies()),
+            recovery_dead::have_quorum(self.context, known, Some(self.backup), self.remains.copies()),
             &self.wanted.without,
         );
         if !self.revisions.passes_clients() {

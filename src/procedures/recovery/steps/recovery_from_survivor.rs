@@ -13,7 +13,7 @@ use crate::cluster::observed::Remembered;
 use crate::host::service::cold_copy;
 use crate::op::{self, CopySeen, Observations};
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, conflict};
 
 /// The disk space for a run's records on a host, in bytes.
 const NOTES: u64 = 1 << 20;
@@ -87,13 +87,13 @@ impl Action for RecoveryFromSurvivor {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "find the member with the newest data, and what a recovery from it loses".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let remains = Remains::ask(site, seen)?;
-        let assessment = remains.assess(site, &self.known.clone().choosing(self.survivor.as_deref()));
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let remains = Remains::ask(context, seen)?;
+        let assessment = remains.assess(context, &self.known.clone().choosing(self.survivor.as_deref()));
         let newest = self.default_survivor(&assessment);
         // Without a usable data directory any host will do: the condition `newest` gives the reason.
         let any = || remains.hosts.last().map(|host| host.name);
@@ -106,22 +106,22 @@ impl Action for RecoveryFromSurvivor {
         if !self.onto.is_empty() && !self.onto.iter().any(|host| host == name) {
             return conflict(format!("the survivor {name} must be one of the members ({})", self.onto.join(", ")));
         }
-        if let Some(dead) = self.onto.iter().find(|host| site.dead.contains(host)) {
+        if let Some(dead) = self.onto.iter().find(|host| context.dead.contains(host)) {
             return conflict(recovery_dead::cannot_take_part(dead));
         }
         let chosen = newest.zip(survivor.copy.ok()).filter(|_| self.survivor.is_none());
-        if let Some(choice) = chosen.and_then(|chosen| assessment.history_choice(chosen, site.dead)) {
+        if let Some(choice) = chosen.and_then(|chosen| assessment.history_choice(chosen, context.dead)) {
             return conflict(format!("{}\n{}", choice.saw, choice.hint));
         }
         // If this read fails, the plan announces the unverified pages as a possible loss.
         if survivor.copy.is_ok_and(|copy| copy.eligible() && copy.unread.is_some()) {
             let _replaces_the_partial_read = seen.ask(name, op::ReadWholeCopy);
         }
-        let state_root = site.cluster.host(name).map(Host::state_root).unwrap_or_default();
+        let state_root = context.cluster.host(name).map(Host::state_root).unwrap_or_default();
         let free = seen.ask(name, op::Disk { path: state_root }).map(|disk| disk.free);
         let unread = CopySeen::default();
         let last = LastState::of(&assessment, false, survivor.copy.ok());
-        let rebuild = Rebuild::new(self, site, &remains, &assessment, survivor, survivor.copy.unwrap_or(&unread));
+        let rebuild = Rebuild::new(self, context, &remains, &assessment, survivor, survivor.copy.unwrap_or(&unread));
         let has_room = free.ok().is_none_or(|free| free >= rebuild.copy_size());
         Ok(rebuild.output(&last, has_room))
     }
@@ -150,7 +150,7 @@ impl RecoveryFromSurvivor {
 
 struct Rebuild<'a> {
     wanted: &'a RecoveryFromSurvivor,
-    site: &'a Site<'a>,
+    context: &'a StepContext<'a>,
     remains: &'a Remains<'a>,
     survivor: &'a HostRemains<'a>,
     copy: &'a CopySeen,
@@ -166,13 +166,13 @@ struct Rebuild<'a> {
 impl<'a> Rebuild<'a> {
     fn new(
         wanted: &'a RecoveryFromSurvivor,
-        site: &'a Site<'a>,
+        context: &'a StepContext<'a>,
         remains: &'a Remains<'a>,
         assessment: &Assessment<'_>,
         survivor: &'a HostRemains<'a>,
         copy: &'a CopySeen,
     ) -> Self {
-        let homes = copy.members.iter().filter_map(|member| site.cluster.host_of_member(member));
+        let homes = copy.members.iter().filter_map(|member| context.cluster.host_of_member(member));
         let homes: Vec<&str> = homes.map(|host| host.name.as_str()).collect();
         // On an empty host that carries no member there is nothing to keep from serving.
         let is_idle = |host: &HostRemains<'_>| {
@@ -195,7 +195,7 @@ impl<'a> Rebuild<'a> {
             |host: &&&str| remains.model.has_quorum() && remains.model.on_host(host).is_some_and(|member| member.up);
         let serving: Vec<String> = discarded.iter().filter(serves).map(|host| (*host).to_owned()).collect();
         loss.other.extend((!serving.is_empty()).then_some(OtherLoss::SinceRollback(serving)));
-        Self { wanted, site, remains, survivor, copy, stopped, members, discarded, highest, loss }
+        Self { wanted, context, remains, survivor, copy, stopped, members, discarded, highest, loss }
     }
 
     fn copy_size(&self) -> u64 {
@@ -253,7 +253,7 @@ impl<'a> Rebuild<'a> {
 
     fn briefing(&self, leases: &LeasePlan) -> Briefing<'_> {
         let (name, then) = (self.survivor.name, self.wanted.then.as_str());
-        let mut briefing = Briefing::new(self.site, self.remains, &self.loss);
+        let mut briefing = Briefing::new(self.context, self.remains, &self.loss);
         if self.loss.revisions > 0 {
             briefing.warn(format!(
                 "{name} is at revision {}, but clients have seen {}. A host that is only powered off may have the rest.",
@@ -262,7 +262,7 @@ impl<'a> Rebuild<'a> {
             ));
         }
         briefing.unfenced_hosts(
-            recovery_dead::have_quorum(self.site, &self.wanted.known, None, self.remains.copies()),
+            recovery_dead::have_quorum(self.context, &self.wanted.known, None, self.remains.copies()),
             &self.wanted.without,
         );
         leases.brief(&mut briefing);

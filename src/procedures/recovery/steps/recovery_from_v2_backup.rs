@@ -11,7 +11,7 @@ use super::remains::Remains;
 use crate::base::quote::quote;
 use crate::cluster::observed::Remembered;
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site, conflict};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, conflict};
 
 /// Assigns each host its role in a restore of v2 data, and computes the data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -52,18 +52,18 @@ impl Action for RecoveryFromV2Backup {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("find out what a recovery from {} needs and loses", self.backup)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        if site.dead.contains(&self.host) {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        if context.dead.contains(&self.host) {
             return conflict(recovery_dead::cannot_take_part(&self.host));
         }
-        let remains = Remains::ask(site, seen)?;
+        let remains = Remains::ask(context, seen)?;
         let backup = remains.backup(&self.backup)?;
         let urls: Vec<&String> = backup.manifest.content.peer_urls().collect();
-        let recorded = site.cluster.hosts.iter().filter(|host| remains.has_peer_url(host, &urls));
+        let recorded = context.cluster.hosts.iter().filter(|host| remains.has_peer_url(host, &urls));
         let recorded: Vec<String> = recorded.map(|host| host.name.clone()).collect();
         let members = if recorded.is_empty() { &self.otherwise } else { &recorded };
         let is_member = |name: &str| name == self.host || members.iter().any(|member| member == name);
@@ -72,11 +72,11 @@ impl Action for RecoveryFromV2Backup {
         let recovered = [&[self.host.as_str()][..], &joiners].concat();
         let fenced: Vec<&str> = stopped.iter().copied().filter(|host| !recovered.contains(host)).collect();
 
-        let loss = remains.backup_loss(site, &self.known, backup);
-        let mut briefing = Briefing::new(site, &remains, &loss);
+        let loss = remains.backup_loss(context, &self.known, backup);
+        let mut briefing = Briefing::new(context, &remains, &loss);
         briefing.replaces_data(backup, &self.known);
-        briefing.unfenced_hosts(recovery_dead::have_quorum(site, &self.known, Some(backup), remains.copies()), &[]);
-        let assessment = remains.assess(site, &self.known);
+        briefing.unfenced_hosts(recovery_dead::have_quorum(context, &self.known, Some(backup), remains.copies()), &[]);
+        let assessment = remains.assess(context, &self.known);
         let last = LastState::of(&assessment, remains.model.has_quorum(), None);
         let leased = leases::of_backup(seen, backup, self.leases, &last)?;
         let lease_plan = LeasePlan::new(&leased, self.leases, !loss.is_nothing(), &last);

@@ -7,7 +7,7 @@ use crate::cluster::observed::{Observed, Remembered, Standing};
 use crate::host::service::cold_copy;
 use crate::op::{self, CopySeen, Observations};
 use crate::procedures::recovery::assess::{Footprint, read_copy};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
 /// Determines whether a host outside the serving cluster has writes that the cluster lacks. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -38,14 +38,14 @@ impl Action for RecoveryOwnWrites {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("compare the data on {} with that of the cluster", self.on)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let found = self.data_to_save(site, seen.cluster()?, seen);
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let found = self.data_to_save(context, seen.cluster()?, seen);
         let has_space = || {
-            let disk = seen.ask(&self.on, op::Disk { path: site.cluster.host(&self.on)?.state_root() }).ok()?;
+            let disk = seen.ask(&self.on, op::Disk { path: context.cluster.host(&self.on)?.state_root() }).ok()?;
             Some(disk.free > cold_copy::needed_space(seen.service(&self.on).ok()?))
         };
         Ok(json!({
@@ -58,8 +58,13 @@ impl Action for RecoveryOwnWrites {
 }
 
 impl RecoveryOwnWrites {
-    fn data_to_save<'s>(&self, site: &Site<'_>, observed: &Observed, seen: &'s Observations) -> Option<&'s CopySeen> {
-        let host = site.cluster.host(&self.on).filter(|host| !site.dead.contains(&host.name))?;
+    fn data_to_save<'s>(
+        &self,
+        context: &StepContext<'_>,
+        observed: &Observed,
+        seen: &'s Observations,
+    ) -> Option<&'s CopySeen> {
+        let host = context.cluster.host(&self.on).filter(|host| !context.dead.contains(&host.name))?;
         let healthy =
             || observed.members.iter().filter(|row| row.standing == Standing::Healthy && row.member.is_some());
         if !self.assume && healthy().any(|row| row.host.as_ref() == Some(&self.on)) {
@@ -80,7 +85,7 @@ impl RecoveryOwnWrites {
                 .then(|| read_copy(seen, host))
         });
         let (copy, kept) = (copy?, kept?.ok()?);
-        let is_unrelated = Footprint { cluster: site.cluster, known: &self.known }.excludes(host, copy);
+        let is_unrelated = Footprint { cluster: context.cluster, known: &self.known }.excludes(host, copy);
         (copy.may_have_own_writes(kept) && !is_unrelated).then_some(copy)
     }
 }

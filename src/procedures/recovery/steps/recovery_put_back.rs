@@ -17,7 +17,7 @@ use crate::op::Observations;
 use crate::op::copy::{CopySeen, SetAsideData};
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Assessment, OldData};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
 /// Determines what is lost if data directories that were moved aside are put back. Read-only, for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -74,16 +74,16 @@ impl Action for RecoveryPutBack {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "determine what is lost if the old data is put back".to_owned()
     }
 
     /// If no old data can be put back, the condition `old_copies` refuses the plan and gives the reason.
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         // The data that a recovery has left in place may complete the old quorum.
         let known = Remembered { placement: Placement::default(), ..self.known.clone() };
-        let history = history(site, &known, seen.library().ok());
-        let assessment = Assessment::ask(site.cluster, seen, &self.among, history);
+        let history = history(context, &known, seen.library().ok());
+        let assessment = Assessment::ask(context.cluster, seen, &self.among, history);
         let named = self.of_cluster.as_ref().and_then(|id| id.parse().ok());
         let found = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
         let mut output = json!({
@@ -111,8 +111,8 @@ impl Action for RecoveryPutBack {
         output["revoke"] = leases.revoke();
         output["first"] = json!(first.hosts);
         output["term"] = json!(first.term);
-        let remains = Remains::ask(site, seen)?;
-        let mut briefing = Briefing::new(site, &remains, &old.loss);
+        let remains = Remains::ask(context, seen)?;
+        let mut briefing = Briefing::new(context, &remains, &old.loss);
         leases.brief(&mut briefing);
         let Some((host, data, member)) = raised else {
             if is_stale {

@@ -9,7 +9,7 @@ use crate::cluster::observed::Remembered;
 use crate::etcd_files::revocation::Revocation;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::{Assessment, History};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext};
 
 /// Reads Patroni's keys again after etcd has stopped, so that a restore keeps a pause or failover that followed its
 /// plan. Read-only.
@@ -35,15 +35,15 @@ impl Action for RecoveryRefreshPatroni {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "read the final state of any Patroni cluster".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let (mut revoke, mut output) = (self.revoke.clone(), json!({}));
         for election in &mut revoke.patroni {
             let Some(rules) = election.rules.as_mut().filter(|rules| !rules.manual) else { continue };
-            let assessment = Assessment::ask(site.cluster, seen, &self.among, History::of(&self.known));
+            let assessment = Assessment::ask(context.cluster, seen, &self.among, History::of(&self.known));
             let last = assessment.survivor().and_then(|(_, copy)| copy.leased.patroni_at(&election.prefix));
             if let Some(last) = last.filter(|last| last.system == election.system && !last.unsettled) {
                 *rules = rules_of(last);

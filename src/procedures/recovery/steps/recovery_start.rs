@@ -9,7 +9,7 @@ use crate::cluster::observed::Remembered;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::Assessment;
 use crate::step::explain::hangs;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
 /// Finds the hosts on which etcd can start without data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -41,13 +41,13 @@ impl Action for RecoveryStart {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "find the hosts on which etcd can be started".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let history = history(site, &self.known, seen.library().ok());
-        let assessment = Assessment::ask(site.cluster, seen, &self.among, history);
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let history = history(context, &self.known, seen.library().ok());
+        let assessment = Assessment::ask(context.cluster, seen, &self.among, history);
         let start = assessment.start();
         let observed = seen.cluster()?;
         let is_hung = |host: &&String| {

@@ -13,12 +13,12 @@ use crate::procedures::recovery::assess::{
 };
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
 use crate::step::api_server::ApiServer;
-use crate::step::{Site, Undone};
+use crate::step::{StepContext, Undone};
 
 /// The last observed state of the cluster, and its backups. `backup_store` is `None` if the store is unreadable.
-pub(super) fn history(site: &Site<'_>, known: &Remembered, library: Option<&Shelf>) -> History {
+pub(super) fn history(context: &StepContext<'_>, known: &Remembered, library: Option<&Shelf>) -> History {
     match library {
-        Some(library) => History::with_store(site.cluster, known, library, site.run.reference_time()),
+        Some(library) => History::with_store(context.cluster, known, library, context.run.reference_time()),
         None => History::of(known),
     }
 }
@@ -67,49 +67,54 @@ pub(super) struct Remains<'a> {
 }
 
 impl<'a> Remains<'a> {
-    pub(super) fn ask(site: &Site<'a>, seen: &'a Observations) -> Result<Self, Undone> {
-        let alive = site.cluster.hosts.iter().filter(|host| !site.dead.contains(&host.name));
+    pub(super) fn ask(context: &StepContext<'a>, seen: &'a Observations) -> Result<Self, Undone> {
+        let alive = context.cluster.hosts.iter().filter(|host| !context.dead.contains(&host.name));
         let hosts = alive.map(|Host { name, .. }| HostRemains {
             name,
             service: seen.service(name).ok(),
             copy: read_copy(seen, name),
         });
         let hosts: Vec<_> = hosts.collect();
-        let has_control_plane = hosts.iter().any(|host| ApiServer::on(site.cluster, host.name, seen).is_some());
+        let has_control_plane = hosts.iter().any(|host| ApiServer::on(context.cluster, host.name, seen).is_some());
         Ok(Self { hosts, has_control_plane, seen, library: seen.library().ok(), model: seen.cluster()?.model() })
     }
 
-    pub(super) fn assess(&self, site: &Site<'a>, known: &Remembered) -> Assessment<'a> {
+    pub(super) fn assess(&self, context: &StepContext<'a>, known: &Remembered) -> Assessment<'a> {
         let copies = self.hosts.iter().map(|host| (host.name, host.copy));
-        Assessment::of(site.cluster, copies, history(site, known, self.library))
+        Assessment::of(context.cluster, copies, history(context, known, self.library))
     }
 
     /// How far a backup goes, and how it relates to the cluster.
-    pub(super) fn revision_of(&self, site: &Site<'_>, known: &Remembered, kept: &StoredBackup) -> BackupRevision {
-        let now = site.run.reference_time();
-        let candidates = self.library.map(|all| BackupCandidate::all(all, site.cluster, known, now));
+    pub(super) fn revision_of(
+        &self,
+        context: &StepContext<'_>,
+        known: &Remembered,
+        kept: &StoredBackup,
+    ) -> BackupRevision {
+        let now = context.run.reference_time();
+        let candidates = self.library.map(|all| BackupCandidate::all(all, context.cluster, known, now));
         let candidate = candidates.iter().flatten().find(|candidate| candidate.kept == kept);
         candidate.map_or_else(|| BackupRevision::other(kept), BackupCandidate::revision)
     }
 
     /// The newest backup with data of the v2 API.
-    pub(super) fn v2_backup(&self, site: &Site<'_>, known: &Remembered) -> Option<&'a StoredBackup> {
-        self.library?.newest_v2(known.cluster_id, site.run.reference_time())
+    pub(super) fn v2_backup(&self, context: &StepContext<'_>, known: &Remembered) -> Option<&'a StoredBackup> {
+        self.library?.newest_v2(known.cluster_id, context.run.reference_time())
     }
 
     /// What the restore of a backup loses.
-    pub(super) fn backup_loss(&self, site: &Site<'a>, known: &Remembered, kept: &StoredBackup) -> Loss {
-        let (assessment, manifest) = (self.assess(site, known), &kept.manifest);
+    pub(super) fn backup_loss(&self, context: &StepContext<'a>, known: &Remembered, kept: &StoredBackup) -> Loss {
+        let (assessment, manifest) = (self.assess(context, known), &kept.manifest);
         let voters =
-            UnmanagedVoters::of(site.cluster, site.dead, &assessment.copies(), known, &manifest.content.members);
-        let has_v2_data = self.copies().any(|copy| copy.v2_data) || self.v2_backup(site, known).is_some();
+            UnmanagedVoters::of(context.cluster, context.dead, &assessment.copies(), known, &manifest.content.members);
+        let has_v2_data = self.copies().any(|copy| copy.v2_data) || self.v2_backup(context, known).is_some();
         let fewer_keys = self.library.filter(|_| !kept.is_forecast).and_then(|library| library.key_loss_warning(kept));
         let is_comparable = !kept.is_forecast && !manifest.is_altered() && manifest.salvaged.is_none();
         let data = is_comparable.then(|| self.data_of(&assessment, kept));
         assessment.backup_loss(RestoredBackup {
             data,
-            revision: self.revision_of(site, known, kept),
-            age: manifest.age(site.run.reference_time()),
+            revision: self.revision_of(context, known, kept),
+            age: manifest.age(context.run.reference_time()),
             rewound: manifest.rewound(),
             empty_hosts: voters.bare,
             drops_v2_data: has_v2_data && !manifest.is_v2_backup(),

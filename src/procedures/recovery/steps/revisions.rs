@@ -4,7 +4,7 @@ use crate::cluster::observed::Remembered;
 use crate::etcd_files::StoredBackup;
 use crate::op::CopySeen;
 use crate::procedures::recovery::assess::LEAST_BUMP;
-use crate::step::Site;
+use crate::step::StepContext;
 
 use super::recovery_from_backup::RecoveryFromBackup;
 use super::remains::Remains;
@@ -43,14 +43,14 @@ impl Revisions {
     /// `kubernetes`: the backup has keys of Kubernetes.
     pub(super) fn of(
         wanted: &RecoveryFromBackup,
-        site: &Site<'_>,
+        context: &StepContext<'_>,
         remains: &Remains<'_>,
         kept: &StoredBackup,
         kubernetes: bool,
     ) -> Self {
         let (known, backup) = (&wanted.known, &kept.manifest);
-        let revision = remains.revision_of(site, known, kept);
-        let lost = remains.assess(site, known).revisions_lost_by(revision);
+        let revision = remains.revision_of(context, known, kept);
+        let lost = remains.assess(context, known).revisions_lost_by(revision);
 
         let restored = revision.revision;
         let cluster = revision.cluster.or(known.cluster_id);

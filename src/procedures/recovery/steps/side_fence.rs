@@ -11,7 +11,7 @@ use crate::cluster::side::ServingSide;
 use crate::op::{Call, Observations};
 use crate::step::actions::service_stop::ServiceStop;
 use crate::step::majority::DataRisk;
-use crate::step::{Action, ActionKind, Probe, Risk, Site};
+use crate::step::{Action, ActionKind, Probe, Risk, StepContext};
 
 /// Stops, fences and disables etcd on one side of a split cluster. The quorum of that side is not protected. It is
 /// refused unless another side keeps serving.
@@ -65,39 +65,39 @@ impl Action for SideFence {
         Risk::Destroy
     }
 
-    fn describe(&self, site: &Site<'_>) -> String {
-        stop().describe(site)
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        stop().describe(context)
     }
 
-    fn loses(&self, site: &Site<'_>) -> Option<String> {
-        stop().loses(site)
+    fn loses(&self, context: &StepContext<'_>) -> Option<String> {
+        stop().loses(context)
     }
 
     /// The model may describe this side, so all that is known afterwards is that another one serves.
-    fn effect(&self, _site: &Site<'_>, model: &mut Model) -> Result<(), String> {
+    fn effect(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         *model = Model { proved: true, ..Model::default() };
         Ok(())
     }
 
-    fn check_majority(&self, _site: &Site<'_>, _model: &Model, seen: &Observations) -> Result<(), DataRisk> {
+    fn check_majority(&self, _context: &StepContext<'_>, _model: &Model, seen: &Observations) -> Result<(), DataRisk> {
         self.check(seen.cluster().map_or(&[], |observed| &observed.sides))
     }
 
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let stopped = stop().probe(site, before, seen);
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let stopped = stop().probe(context, before, seen);
         // The other side may have failed since the plan was made.
-        if stopped.is_err() && site.attempts == 0 {
+        if stopped.is_err() && context.attempts == 0 {
             self.check_other_side(&seen.cluster()?.sides)?;
         }
         stopped
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        stop().call(site, seen)
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        stop().call(context, seen)
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        stop().by_hand(site)
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        stop().by_hand(context)
     }
 
     fn ignores_cluster_state(&self) -> bool {

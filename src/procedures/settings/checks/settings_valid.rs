@@ -10,7 +10,7 @@ use crate::procedures::settings::change::{Change, Rejection};
 use crate::procedures::settings::member::MemberChange;
 use crate::procedures::settings::rules;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
-use crate::step::{Site, observation};
+use crate::step::{StepContext, observation};
 
 /// A rolling restart can change these settings safely, and the etcd version on each host accepts them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -36,15 +36,15 @@ impl From<Rejection> for Unmet {
 }
 
 impl Condition for SettingsValid {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         "the new settings are valid on every member".to_owned()
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let change = Change::parse(&self.set, &self.unset)?;
         let reports =
             seen.ask_each(&self.on, &op::CheckFlags { binary: EtcdBinary::InUse, flags: rules::flags(&change) });
-        let members: Vec<_> = self.on.iter().map(|host| MemberChange::of(site, host, &change, seen)).collect();
+        let members: Vec<_> = self.on.iter().map(|host| MemberChange::of(context, host, &change, seen)).collect();
         let rows = &seen.cluster()?.members;
         if let Some(row) = rows.iter().find(|row| row.member.is_some() && row.host.is_none()) {
             let saw = format!("the inventory has no host for the member {}", observation::name(row));

@@ -18,7 +18,7 @@ use crate::op::host::{Command, FileState};
 use crate::op::{self, Call, CallError, Fault, Observations};
 use crate::procedures::settings::change::{Change, Rejection};
 use crate::procedures::settings::member::MemberChange;
-use crate::step::{Action, ActionKind, Probe, Site, Undone, not_yet, observation};
+use crate::step::{Action, ActionKind, Probe, StepContext, Undone, not_yet, observation};
 
 /// Edits etcd's settings and restarts it, unless it already runs with them. If the member does not come back, the
 /// previous configuration is restored and the step fails.
@@ -64,10 +64,10 @@ impl From<Rejection> for Undone {
 }
 
 impl SettingsApply {
-    fn next(&self, site: &Site<'_>, seen: &Observations) -> Result<Next, Undone> {
+    fn next(&self, context: &StepContext<'_>, seen: &Observations) -> Result<Next, Undone> {
         let change = Change::parse(&self.set, &self.unset)?;
-        let is_restarted = observation::last_call_succeeded(site, seen);
-        let member = MemberChange::of(site, site.host_name(), &change, seen)?;
+        let is_restarted = observation::last_call_succeeded(context, seen);
+        let member = MemberChange::of(context, context.host_name(), &change, seen)?;
         if member.service.fenced {
             return Err(Undone::Conflict(
                 "etcd is fenced on this host, so a restart would leave it stopped".to_owned(),
@@ -75,7 +75,7 @@ impl SettingsApply {
         }
         let edits = member.edits()?;
         // An interrupted call may have edited the files without restarting etcd.
-        let may_be_outdated = site.attempts > 0 && !is_restarted && !member.is_process_known();
+        let may_be_outdated = context.attempts > 0 && !is_restarted && !member.is_process_known();
         if !edits.is_empty() || member.is_outdated() || may_be_outdated {
             return Ok(Next::Apply(edits.into_iter().map(|edit| placed(edit, member.config)).collect()));
         }
@@ -102,13 +102,13 @@ impl SettingsApply {
 }
 
 /// The call that restores the configuration from before this step and restarts etcd. Its error reports the outcome.
-pub fn rollback(site: &Site<'_>, why: &str) -> Call {
-    reconfigure(site, Reconfiguration::Restore { why: why.to_owned() })
+pub fn rollback(context: &StepContext<'_>, why: &str) -> Call {
+    reconfigure(context, Reconfiguration::Restore { why: why.to_owned() })
 }
 
-fn reconfigure(site: &Site<'_>, what: Reconfiguration) -> Call {
-    let id = sha256_hex(site.step.as_bytes()).chars().take(12).collect();
-    observation::slow_on_host(site, op::Reconfigure { id, what }, CALL_TIMEOUT)
+fn reconfigure(context: &StepContext<'_>, what: Reconfiguration) -> Call {
+    let id = sha256_hex(context.step.as_bytes()).chars().take(12).collect();
+    observation::slow_on_host(context, op::Reconfigure { id, what }, CALL_TIMEOUT)
 }
 
 fn has_exited(service: &ServiceSeen) -> bool {
@@ -129,14 +129,14 @@ fn placed(edit: Edit, config: &ConfigSeen) -> SettingsEdit {
 }
 
 impl Action for SettingsApply {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let with = (!self.set.is_empty()).then(|| format!("with {}", self.set.join(", ")));
         let without = (!self.unset.is_empty()).then(|| format!("without {}", self.unset.join(", ")));
         format!("restart etcd {}", with.into_iter().chain(without).collect::<Vec<_>>().join(" and "))
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        match self.next(site, seen)? {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        match self.next(context, seen)? {
             Next::Nothing => Ok(json!({})),
             Next::Apply(_) => not_yet("etcd does not run with the new settings"),
             Next::Wait => not_yet("etcd is not healthy yet"),
@@ -144,17 +144,17 @@ impl Action for SettingsApply {
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let what = match self.next(site, seen).ok()? {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let what = match self.next(context, seen).ok()? {
             Next::Nothing | Next::Wait => return None,
             Next::Apply(edits) => Reconfiguration::Apply(edits),
             Next::Restore(why) => Reconfiguration::Restore { why },
         };
-        Some(reconfigure(site, what))
+        Some(reconfigure(context, what))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        let Some(host) = site.host else { return Vec::new() };
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let Some(host) = context.host else { return Vec::new() };
         let (place, afterwards) = service::manager(host).settings_by_hand();
         let place = host.service.env_file.as_deref().unwrap_or(place);
         let change = Change::parse(&self.set, &self.unset).unwrap_or_default();
@@ -162,16 +162,16 @@ impl Action for SettingsApply {
             Some(value) => format!("# in {place}: set {name} to {value}"),
             None => format!("# in {place}: remove {name}"),
         });
-        let run = |line| observation::on_host(site, op::Run { command: Command::Script(line), become_root: true });
+        let run = |line| observation::on_host(context, op::Run { command: Command::Script(line), become_root: true });
         let edits = lines.chain(afterwards.map(str::to_owned)).map(run);
-        edits.chain([observation::on_host(site, op::Restart)]).collect()
+        edits.chain([observation::on_host(context, op::Restart)]).collect()
     }
 
     fn takes_member_down(&self) -> bool {
         true
     }
 
-    fn left_behind(&self, _site: &Site<'_>, error: &CallError, _seen: &Observations) -> Option<String> {
+    fn left_behind(&self, _context: &StepContext<'_>, error: &CallError, _seen: &Observations) -> Option<String> {
         (error.fault == Fault::Refused).then(|| "to find the cause: etcdops logs --since 15m".to_owned())
     }
 

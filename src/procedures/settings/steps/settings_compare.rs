@@ -14,7 +14,7 @@ use crate::op::Observations;
 use crate::procedures::settings::change::Change;
 use crate::procedures::settings::effective::HIDDEN;
 use crate::procedures::settings::member::{MODE, MemberChange, RETENTION};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
 /// Compares the settings of the members with the requested ones. Invalid requests change no host, and are reported
 /// by `settings_valid`. Read-only.
@@ -51,13 +51,13 @@ impl Action for SettingsCompare {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "compare the settings of the members".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let change = Change::parse(&self.set, &self.unset).unwrap_or_default();
-        let members: Vec<_> = self.hosts.iter().map(|host| MemberChange::of(site, host, &change, seen)).collect();
+        let members: Vec<_> = self.hosts.iter().map(|host| MemberChange::of(context, host, &change, seen)).collect();
         let with_edits = members.iter().flatten().filter_map(|member| Some((member, member.edits().ok()?)));
         let changed: Vec<_> = with_edits.filter(|(member, edits)| !edits.is_empty() || member.is_outdated()).collect();
         let diffs = grouped(changed.iter().map(|(member, edits)| (member.host, diff(member, edits))));

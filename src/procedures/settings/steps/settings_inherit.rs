@@ -13,7 +13,7 @@ use crate::op::{self, Observations};
 use crate::procedures::settings::change::Change;
 use crate::procedures::settings::effective::{Inspected, Source, group_of, on_member, preferred};
 use crate::procedures::settings::member::{MemberChange, RETENTION};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, Site};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
 /// Computes the edits that give a joining member the cluster's quota, compaction and request limits. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -43,19 +43,20 @@ const INHERITED: [&str; 4] = [quota::SETTING, RETENTION, "max-request-bytes", "m
 
 impl SettingsInherit {
     /// The hosts that define the cluster's settings. Hosts that join earlier in the same plan are not among them.
-    fn sources<'a>(&'a self, site: &Site<'_>, seen: &'a Observations) -> Vec<(&'a str, ServiceSeen)> {
+    fn sources<'a>(&'a self, context: &StepContext<'_>, seen: &'a Observations) -> Vec<(&'a str, ServiceSeen)> {
         if let Some(host) = self.like.as_deref() {
             return seen.service(host).into_iter().map(|service| (host, after_start(service))).collect();
         }
         let members = seen.cluster().into_iter().flat_map(|observed| &observed.members);
         let hosts =
             members.filter(|row| row.member.is_some() && row.version.is_some()).filter_map(|row| row.host.as_ref());
-        let services = seen.ask_each(hosts.filter(|host| !site.dead.contains(host)), &op::InspectService).into_iter();
+        let services =
+            seen.ask_each(hosts.filter(|host| !context.dead.contains(host)), &op::InspectService).into_iter();
         let running = services.filter_map(|(host, service)| Some((host, service.ok().filter(|one| one.is_active())?)));
         // The process that is replaced on the same host must not undo the operator's edits.
         running
             .map(|(host, service)| {
-                (host, if host == site.host_name() { after_start(service) } else { service.clone() })
+                (host, if host == context.host_name() { after_start(service) } else { service.clone() })
             })
             .collect()
     }
@@ -66,14 +67,14 @@ impl Action for SettingsInherit {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "compare the settings with those of the cluster".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (host, sources) = (site.host_name(), self.sources(site, seen));
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let (host, sources) = (context.host_name(), self.sources(context, seen));
         let (mut change, mut warnings, mut unknown) = (Change::default(), Vec::new(), Vec::new());
-        let own = after_start(MemberChange::of(site, host, &change, seen)?.service);
+        let own = after_start(MemberChange::of(context, host, &change, seen)?.service);
         for name in INHERITED {
             let readable = sources.iter().filter(|(_, service)| is_readable(name, service));
             let members: Vec<_> = readable.map(|(host, service)| inspected(host, service)).collect();
@@ -87,7 +88,7 @@ impl Action for SettingsInherit {
                 .iter()
                 .map(|(name, one)| ((*name).to_owned(), one.value.clone().filter(|_| one.source != Source::Default)));
             let part = Change(explicit.collect());
-            if MemberChange::of(site, host, &part, seen)?.edits().is_ok() {
+            if MemberChange::of(context, host, &part, seen)?.edits().is_ok() {
                 change.0.extend(part.0);
             } else {
                 let lines = values.iter().filter_map(|(name, one)| Some(format!("{name}={}", one.value.as_ref()?)));
@@ -100,7 +101,7 @@ impl Action for SettingsInherit {
         if !unknown.is_empty() {
             warnings.push(format!("{host} keeps its own {}. The members' values cannot be read.", and_list(&unknown)));
         }
-        let member = MemberChange::of(site, host, &change, seen)?;
+        let member = MemberChange::of(context, host, &change, seen)?;
         let (files, mut lines) = diff(&member, &member.edits().unwrap_or_default());
         if !lines.is_empty() {
             lines.insert(0, format!("{files} on {host}, to match the cluster"));

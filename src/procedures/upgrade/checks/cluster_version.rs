@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::cluster::host::Host;
 use crate::op::Observations;
 use crate::op::http::HttpRequest;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// The members have agreed on this cluster version.
@@ -23,19 +23,19 @@ pub struct ClusterVersion {
 pub const KIND: ConditionKind = ConditionKind::of::<ClusterVersion>("cluster_version");
 
 impl ClusterVersion {
-    fn hosts<'a>(&'a self, site: &'a Site<'_>) -> impl Iterator<Item = &'a Host> {
-        self.on.iter().filter_map(|name| site.cluster.host(name))
+    fn hosts<'a>(&'a self, context: &'a StepContext<'_>) -> impl Iterator<Item = &'a Host> {
+        self.on.iter().filter_map(|name| context.cluster.host(name))
     }
 }
 
 impl Condition for ClusterVersion {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         format!("the members have agreed on version {}", self.is)
     }
 
-    fn judge(&self, site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let mut said = Vec::new();
-        let urls = self.hosts(site).filter_map(|host| host.client_url.as_deref());
+        let urls = self.hosts(context).filter_map(|host| host.client_url.as_deref());
         let answers: Vec<_> = urls.map(|url| seen.http(HttpRequest::get(url, "/version"))).collect();
         for answer in answers {
             let body: Value = serde_json::from_str(&answer?.body).unwrap_or_default();

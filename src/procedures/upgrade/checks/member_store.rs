@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::op::{self, Observations};
 use crate::procedures::upgrade::steps::etcd_upgrade_path::gates::why_wrong;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse_without_hint};
 
 /// No current member is marked as removed in the hosts' data. etcd 3.6 would drop such a member.
@@ -19,11 +19,11 @@ pub struct MemberStore {
 pub const KIND: ConditionKind = ConditionKind::of::<MemberStore>("member_store");
 
 impl Condition for MemberStore {
-    fn text(&self, _site: &Site<'_>) -> String {
+    fn text(&self, _context: &StepContext<'_>) -> String {
         "no current member is marked as removed in the data (3.6 would expel it)".to_owned()
     }
 
-    fn judge(&self, _site: &Site<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
         for (host, copy) in seen.ask_each(&self.on, &op::ReadCopy) {
             let copy = copy?;
             if let Some(id) = copy.wrongly_removed.first() {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations, To};
-use crate::step::{Action, ActionKind, Probe, Site, conflict, membership, not_yet, unknown};
+use crate::step::{Action, ActionKind, Probe, StepContext, conflict, membership, not_yet, unknown};
 
 /// Makes the running cluster convert its data for the previous minor version. Requires etcd 3.6 or later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -25,7 +25,7 @@ impl ClusterDowngrade {
 }
 
 impl Action for ClusterDowngrade {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("convert the data to the format of {}, which disables newer features", self.to)
     }
 
@@ -33,7 +33,7 @@ impl Action for ClusterDowngrade {
         true
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let Ok(to) = self.to.parse::<Version>() else {
             return conflict(format!("`{}` is not a version of etcd", self.to));
         };
@@ -48,14 +48,14 @@ impl Action for ClusterDowngrade {
         not_yet("not requested yet")
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let observed = seen.cluster().ok()?;
         let through = observed.members.iter().find(|member| member.standing == Standing::Healthy)?;
-        Some(site.call(To::Etcd { endpoint: through.endpoint.clone(), op: self.op() }))
+        Some(context.call(To::Etcd { endpoint: through.endpoint.clone(), op: self.op() }))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        membership::by_hand(site, self.op())
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        membership::by_hand(context, self.op())
     }
 
     fn repeatable(&self) -> bool {
@@ -83,7 +83,7 @@ fn reporting(observed: &Observed) -> Option<&MemberSeen> {
 }
 
 impl Action for CancelDowngrade {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "cancel the downgrade, so that the members can agree on the newer version again".to_owned()
     }
 
@@ -91,7 +91,7 @@ impl Action for CancelDowngrade {
         true
     }
 
-    fn probe(&self, _site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let observed = seen.cluster()?;
         match (observed.downgrade_to, reporting(observed)) {
             (Some(to), _) => not_yet(format!("a downgrade to {}.{} is in progress", to.major, to.minor)),
@@ -100,13 +100,13 @@ impl Action for CancelDowngrade {
         }
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
         let through = reporting(seen.cluster().ok()?)?;
-        Some(site.call(To::Etcd { endpoint: through.endpoint.clone(), op: EtcdOp::CancelDowngrade }))
+        Some(context.call(To::Etcd { endpoint: through.endpoint.clone(), op: EtcdOp::CancelDowngrade }))
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        membership::by_hand(site, EtcdOp::CancelDowngrade)
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        membership::by_hand(context, EtcdOp::CancelDowngrade)
     }
 
     fn repeatable(&self) -> bool {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::op::host::upgrade::OFTEN;
 use crate::op::{self, Call, EtcdOp, Observations, To};
-use crate::step::{Action, ActionKind, Output, Probe, Site, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, StepContext, not_yet, observation};
 
 /// Makes the member write a Raft snapshot, so that a newer etcd does not replay older WAL entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -23,12 +23,12 @@ const EACH: &str = "10";
 const ENTRIES: u32 = 30;
 
 impl Action for RaftSnapshot {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "restart etcd to write a raft snapshot, because the next version cannot read older WAL entries".to_owned()
     }
 
-    fn probe(&self, site: &Site<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = observation::unit(site, seen)?;
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
+        let service = observation::unit(context, seen)?;
         let wanted = before.and_then(|before| before.get("index")?.as_u64());
         match (wanted, service.raft_snapshot) {
             (Some(wanted), Some(at)) if at >= wanted => Ok(json!({ "index": at })),
@@ -37,32 +37,32 @@ impl Action for RaftSnapshot {
     }
 
     /// The snapshot must cover all entries up to now.
-    fn before(&self, _site: &Site<'_>, seen: &Observations) -> Value {
+    fn before(&self, _context: &StepContext<'_>, seen: &Observations) -> Value {
         let observed = seen.cluster().ok();
         let members = observed.into_iter().flat_map(|observed| &observed.members);
         json!({ "index": members.filter_map(|member| member.raft_index).max() })
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(site.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let service = seen.service(context.host_name()).ok()?;
         if !service.overrides.contains_key(OFTEN) {
             let op = op::SetOverride { name: OFTEN.to_owned(), settings: [(COUNT.to_owned(), EACH.to_owned())].into() };
-            return Some(observation::on_host(site, op));
+            return Some(observation::on_host(context, op));
         }
         let running = service.setting(COUNT);
         if running != Some(EACH) {
-            return Some(observation::on_host(site, op::Restart));
+            return Some(observation::on_host(context, op::Restart));
         }
-        let member = seen.cluster().ok()?.on_host(site.host_name())?;
-        Some(site.call(To::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::LogEntries { count: ENTRIES } }))
+        let member = seen.cluster().ok()?.on_host(context.host_name())?;
+        Some(context.call(To::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::LogEntries { count: ENTRIES } }))
     }
 
-    fn is_under_way(&self, site: &Site<'_>, seen: &Observations) -> bool {
-        crate::step::actions::service_restart::is_being_restarted(site, seen)
+    fn is_under_way(&self, context: &StepContext<'_>, seen: &Observations) -> bool {
+        crate::step::actions::service_restart::is_being_restarted(context, seen)
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        vec![observation::on_host(site, op::Restart)]
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        vec![observation::on_host(context, op::Restart)]
     }
 
     fn takes_member_down(&self) -> bool {

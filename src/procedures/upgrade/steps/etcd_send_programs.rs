@@ -12,7 +12,7 @@ use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::HostOp;
 use crate::op::host::check_flags::EtcdBinary;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Probe, Site, Undone, conflict, not_yet, observation, unknown};
+use crate::step::{Action, ActionKind, Probe, StepContext, Undone, conflict, not_yet, observation, unknown};
 
 /// Uploads the binaries of an etcd version and tests them on the host. It does not install them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -33,8 +33,8 @@ const PROGRAMS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 const TIMEOUT: Span = Span::seconds(600);
 
 /// The place of a binary on the host before it is installed.
-pub(super) fn place(site: &Site<'_>, program: &str, version: &str) -> String {
-    site.own_file(&format!("{program}-{version}")).unwrap_or_default()
+pub(super) fn place(context: &StepContext<'_>, program: &str, version: &str) -> String {
+    context.own_file(&format!("{program}-{version}")).unwrap_or_default()
 }
 
 /// Runs a command in the directory of this machine that has the binaries of a version.
@@ -59,8 +59,8 @@ struct ProgramToSend {
 }
 
 impl SendPrograms {
-    fn programs(&self, site: &Site<'_>, seen: &Observations) -> Result<Vec<ProgramToSend>, String> {
-        let Install::Binaries(folder) = install(self.from.as_ref(), site)? else {
+    fn programs(&self, context: &StepContext<'_>, seen: &Observations) -> Result<Vec<ProgramToSend>, String> {
+        let Install::Binaries(folder) = install(self.from.as_ref(), context)? else {
             return Err("no directory with binaries was given".to_owned());
         };
         let mut lines = seen.bastion(digest_command(folder, &self.version), true)?.stdout.lines();
@@ -80,9 +80,9 @@ impl SendPrograms {
     }
 
     /// The first binary that is not on the host yet.
-    fn next_missing(&self, site: &Site<'_>, seen: &Observations) -> Result<Option<ProgramToSend>, String> {
-        for program in self.programs(site, seen)? {
-            let there = seen.stat(site.host_name(), &place(site, program.name, &self.version))?;
+    fn next_missing(&self, context: &StepContext<'_>, seen: &Observations) -> Result<Option<ProgramToSend>, String> {
+        for program in self.programs(context, seen)? {
+            let there = seen.stat(context.host_name(), &place(context, program.name, &self.version))?;
             if there.sha256.as_ref() != Some(&program.sha256) {
                 return Ok(Some(program));
             }
@@ -90,9 +90,9 @@ impl SendPrograms {
         Ok(None)
     }
 
-    fn put(&self, site: &Site<'_>, program: ProgramToSend) -> HostOp {
+    fn put(&self, context: &StepContext<'_>, program: ProgramToSend) -> HostOp {
         op::PutFile {
-            path: place(site, program.name, &self.version),
+            path: place(context, program.name, &self.version),
             local: program.local,
             sha256: program.sha256,
             mode: Some("755".to_owned()),
@@ -103,15 +103,16 @@ impl SendPrograms {
 }
 
 impl Action for SendPrograms {
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("upload and test the binaries of etcd {}", self.version)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let [server, ..] = PROGRAMS.map(|program| seen.stat(site.host_name(), &place(site, program, &self.version)));
-        let binary = EtcdBinary::Sent(place(site, PROGRAMS[0], &self.version));
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        let [server, ..] =
+            PROGRAMS.map(|program| seen.stat(context.host_name(), &place(context, program, &self.version)));
+        let binary = EtcdBinary::Sent(place(context, PROGRAMS[0], &self.version));
         let trial = op::CheckFlags { binary, flags: Vec::new() };
-        let (said, missing) = (seen.ask(site.host_name(), trial), self.next_missing(site, seen));
+        let (said, missing) = (seen.ask(context.host_name(), trial), self.next_missing(context, seen));
         server?;
         if let Some(program) = missing.map_err(Undone::Conflict)? {
             return not_yet(format!("{} is not there", program.name));
@@ -128,21 +129,21 @@ impl Action for SendPrograms {
         conflict(format!(
             "the uploaded binary is not etcd {} or does not run on {}: {found}",
             self.version,
-            site.host_name()
+            context.host_name()
         ))
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        let program = self.next_missing(site, seen).ok()??;
-        Some(Call { timeout: TIMEOUT, ..observation::on_host(site, self.put(site, program)) })
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        let program = self.next_missing(context, seen).ok()??;
+        Some(Call { timeout: TIMEOUT, ..observation::on_host(context, self.put(context, program)) })
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        let Ok(Install::Binaries(folder)) = install(self.from.as_ref(), site) else {
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let Ok(Install::Binaries(folder)) = install(self.from.as_ref(), context) else {
             return Vec::new();
         };
         let local = format!("{folder}/{}/etcd", self.version);
         let program = ProgramToSend { name: PROGRAMS[0], local, sha256: String::new() };
-        vec![observation::on_host(site, self.put(site, program))]
+        vec![observation::on_host(context, self.put(context, program))]
     }
 }

@@ -13,7 +13,7 @@ use crate::host::settings::renamed;
 use crate::host::settings::writer::{self, WantedSettings};
 use crate::op::host::upgrade::{OFTEN, SettingsEdit};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Site, Undone, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, StepContext, Undone, not_yet, observation};
 
 /// Installs another etcd version, migrates the settings and restarts etcd. If etcd fails to start, the host restores
 /// the old binaries and settings.
@@ -37,10 +37,10 @@ const TIMEOUT: Span = Span::seconds(1800);
 
 impl EtcdUpgrade {
     /// The operation without any change of the settings.
-    fn op(&self, site: &Site<'_>) -> Option<op::Upgrade> {
-        let from = match install(self.from.as_ref(), site).ok()? {
+    fn op(&self, context: &StepContext<'_>) -> Option<op::Upgrade> {
+        let from = match install(self.from.as_ref(), context).ok()? {
             Install::Binaries(_) => {
-                let etcd = place(site, "etcd", &self.version);
+                let etcd = place(context, "etcd", &self.version);
                 let folder = etcd.rsplit_once('/').map(|(folder, _)| folder.to_owned());
                 Install::Binaries(folder.unwrap_or_default())
             }
@@ -53,15 +53,15 @@ impl EtcdUpgrade {
         self.version.parse().map_err(|_| Undone::Conflict(format!("`{}` is not a version of etcd", self.version)))
     }
 
-    fn settings(&self, site: &Site<'_>, seen: &Observations) -> Result<SettingsChange, Undone> {
-        let host = site.host_name();
+    fn settings(&self, context: &StepContext<'_>, seen: &Observations) -> Result<SettingsChange, Undone> {
+        let host = context.host_name();
         let (service, config) = (seen.service(host), seen.ask(host, op::ReadConfig));
         let (service, config) = (service?, config?);
         let wanted = renamed::for_version(config, self.wanted()?.version()).map_err(Undone::Conflict)?;
         if wanted != WantedSettings::default() && service.overrides.contains_key(OFTEN) {
             return Ok(SettingsChange::Overridden);
         }
-        let unit = site.host.map_or("etcd", |host| host.service.unit.as_str());
+        let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
         let edits = writer::edits(unit, config, &wanted).map_err(|refused| {
             Undone::Conflict(format!("{}. Change by hand on {host}: {}", refused.why, refused.lines.join("  ")))
         })?;
@@ -88,8 +88,8 @@ enum SettingsChange {
 }
 
 impl Action for EtcdUpgrade {
-    fn describe(&self, site: &Site<'_>) -> String {
-        let how = match install(self.from.as_ref(), site) {
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        let how = match install(self.from.as_ref(), context) {
             Ok(Install::Package(name)) => format!(" (package {name})"),
             Ok(Install::Command(command)) if !command.is_empty() => format!(" ({command})"),
             Ok(Install::Command(_)) => " (the inventory's command)".to_owned(),
@@ -101,34 +101,34 @@ impl Action for EtcdUpgrade {
         )
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         let wanted = self.wanted()?;
-        let (service, observed) = (observation::unit(site, seen), seen.cluster());
+        let (service, observed) = (observation::unit(context, seen), seen.cluster());
         let service = service?;
         let installed = service.version.filter(|version| wanted.is(*version));
-        let member = observed.ok().and_then(|observed| observed.on_host(site.host_name()));
+        let member = observed.ok().and_then(|observed| observed.on_host(context.host_name()));
         let running = member.and_then(|member| member.version);
         if let (Some(installed), true) = (installed, running.is_some_and(|version| wanted.is(version))) {
             return Ok(json!({ "version": installed }));
         }
-        self.settings(site, seen)?;
+        self.settings(context, seen)?;
         not_yet(match running {
             Some(running) => format!("etcd {running} runs"),
             None => "etcd does not respond".to_owned(),
         })
     }
 
-    fn call(&self, site: &Site<'_>, seen: &Observations) -> Option<Call> {
-        Some(match self.settings(site, seen).ok()? {
-            SettingsChange::Overridden => observation::on_host(site, op::DropOverride { name: OFTEN.to_owned() }),
+    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+        Some(match self.settings(context, seen).ok()? {
+            SettingsChange::Overridden => observation::on_host(context, op::DropOverride { name: OFTEN.to_owned() }),
             SettingsChange::Ready { edits, flags } => {
-                observation::slow_on_host(site, op::Upgrade { edits, flags, ..self.op(site)? }, TIMEOUT)
+                observation::slow_on_host(context, op::Upgrade { edits, flags, ..self.op(context)? }, TIMEOUT)
             }
         })
     }
 
-    fn by_hand(&self, site: &Site<'_>) -> Vec<Call> {
-        self.op(site).map(|op| observation::slow_on_host(site, op, TIMEOUT)).into_iter().collect()
+    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+        self.op(context).map(|op| observation::slow_on_host(context, op, TIMEOUT)).into_iter().collect()
     }
 
     fn takes_member_down(&self) -> bool {

@@ -18,7 +18,7 @@ use crate::host::service::ServiceSeen;
 use crate::op::host::{Command, RunOutput};
 use crate::op::http::HttpRequest;
 use crate::op::{self, Answered, CopySeen, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, Site, Undone, membership, observation};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, Undone, membership, observation};
 
 /// Computes the intermediate versions of an upgrade, and checks that etcd can start with each. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -55,8 +55,8 @@ const OUTPUT: &[Output] = &[
 ];
 
 /// The installation method, from the step or else from the inventory.
-pub(super) fn install<'a>(given: Option<&'a Install>, site: &Site<'a>) -> Result<&'a Install, String> {
-    given.or(site.cluster.install.as_ref()).ok_or_else(|| {
+pub(super) fn install<'a>(given: Option<&'a Install>, context: &StepContext<'a>) -> Result<&'a Install, String> {
+    given.or(context.cluster.install.as_ref()).ok_or_else(|| {
         "no source for the new version is configured. Give --binaries DIR, --package NAME or --command COMMAND (to `etcdops run`: --set \
          binaries=DIR, …), or write `install: {binaries: DIR}` under the cluster in the inventory"
             .to_owned()
@@ -76,8 +76,8 @@ fn programs_in(folder: &str, seen: &Observations) -> Result<Vec<room::LocalProgr
 
 impl UpgradePath {
     /// Queries the installable versions, either on this machine or on the hosts.
-    fn offers<'s>(&self, site: &Site<'_>, seen: &'s Observations) -> Vec<Answered<'s, RunOutput>> {
-        match install(self.from.as_ref(), site) {
+    fn offers<'s>(&self, context: &StepContext<'_>, seen: &'s Observations) -> Vec<Answered<'s, RunOutput>> {
+        match install(self.from.as_ref(), context) {
             Ok(Install::Binaries(folder)) => vec![seen.bastion(room::list_command(folder), false)],
             Ok(Install::Package(name)) => {
                 let command = Command::Argv(["apt-cache", "madison", name].map(str::to_owned).to_vec());
@@ -91,11 +91,11 @@ impl UpgradePath {
     /// The versions that can be installed on every host; `None`: unknown, because the operator's command installs them.
     fn available_versions(
         &self,
-        site: &Site<'_>,
+        context: &StepContext<'_>,
         seen: &Observations,
         to: WantedVersion,
     ) -> Result<Option<Vec<Version>>, String> {
-        match install(self.from.as_ref(), site)? {
+        match install(self.from.as_ref(), context)? {
             Install::Command(_) => Ok(None),
             Install::Binaries(folder) => {
                 let programs = programs_in(folder, seen)?;
@@ -119,7 +119,7 @@ impl UpgradePath {
             }
             Install::Package(name) => {
                 let mut common: Option<Vec<Version>> = None;
-                for (host, offer) in self.hosts.iter().zip(self.offers(site, seen)) {
+                for (host, offer) in self.hosts.iter().zip(self.offers(context, seen)) {
                     let offered = versions_of_apt(&offer?.stdout);
                     if offered.is_empty() {
                         return Err(format!(
@@ -136,16 +136,16 @@ impl UpgradePath {
         }
     }
 
-    fn path(&self, site: &Site<'_>, seen: &Observations) -> Result<Value, String> {
+    fn path(&self, context: &StepContext<'_>, seen: &Observations) -> Result<Value, String> {
         let to: WantedVersion =
             self.to.parse().map_err(|error: crate::cluster::version::NoVersion| error.to_string())?;
         let (units, observed) = (seen.ask_each(&self.hosts, &op::InspectForUpgrade), seen.cluster());
-        let _asked = self.offers(site, seen);
+        let _asked = self.offers(context, seen);
         let old = || self.hosts.iter().filter(|_| self.old);
         let copies: Vec<&CopySeen> = old().filter_map(|host| seen.ask(host, op::ReadCopy).ok()).collect();
         let client_url = |host: &String| {
             let listed = || Some(observed.as_ref().ok()?.on_host(host)?.endpoint.as_str());
-            site.cluster.host(host)?.client_url.as_deref().or_else(listed)
+            context.cluster.host(host)?.client_url.as_deref().or_else(listed)
         };
         let has_v2_keys = has_v2_keys(old().filter_map(client_url), seen);
         let observed = observed?;
@@ -155,7 +155,7 @@ impl UpgradePath {
         let units = units.collect::<Result<BTreeMap<&str, &ServiceSeen>, String>>()?;
         // If all members run this version already, nothing is installed, and no source of binaries is needed.
         let is_there = running.iter().all(|version| to == WantedVersion::exactly(*version));
-        let available = if is_there { None } else { self.available_versions(site, seen, to)? };
+        let available = if is_there { None } else { self.available_versions(context, seen, to)? };
         let (lowest, highest) = (running.iter().min(), running.iter().max());
         let (Some(lowest), Some(highest)) = (lowest.copied(), highest.copied()) else {
             return Err("no member reports its version".to_owned());
@@ -180,11 +180,12 @@ impl UpgradePath {
             },
         };
         let checked = path.check(&units, &copies)?;
-        let validator = validation::Validator { source: install(self.from.as_ref(), site).ok(), units: &units, seen };
+        let validator =
+            validation::Validator { source: install(self.from.as_ref(), context).ok(), units: &units, seen };
         let notes = [checked.notes, validator.validate(&checked.settings)?].concat();
         let versions: Vec<String> = steps.iter().map(WantedVersion::to_string).collect();
         let last = versions.last().cloned().unwrap_or_else(|| lowest.to_string());
-        let sent = match install(self.from.as_ref(), site) {
+        let sent = match install(self.from.as_ref(), context) {
             Ok(Install::Binaries(folder)) if !is_there => Some(programs_in(folder, seen)?),
             _ => None,
         };
@@ -246,12 +247,12 @@ impl Action for UpgradePath {
         Risk::Look
     }
 
-    fn describe(&self, _site: &Site<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("find the upgrade path to etcd {}", self.to)
     }
 
-    fn probe(&self, site: &Site<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        self.path(site, seen).map_err(Undone::Conflict)
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+        self.path(context, seen).map_err(Undone::Conflict)
     }
 }
 

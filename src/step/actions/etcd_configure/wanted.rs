@@ -10,14 +10,18 @@ use crate::cluster::version::NoVersion;
 use crate::host::settings::called::AdvertisedUrl;
 use crate::host::settings::writer::WantedSettings;
 use crate::host::settings::{ConfigSeen, renamed, variable_of};
-use crate::step::Site;
+use crate::step::StepContext;
 
 /// The setting with which etcd finds the members of a new cluster through DNS.
 pub(super) const BY_DNS: &str = "discovery-srv";
 
-pub(super) fn of(action: &EtcdConfigure, site: &Site<'_>, seen: &ConfigSeen) -> Result<WantedSettings, String> {
+pub(super) fn of(
+    action: &EtcdConfigure,
+    context: &StepContext<'_>,
+    seen: &ConfigSeen,
+) -> Result<WantedSettings, String> {
     let without = action.unset.iter().map(|name| seen.key_for(name)).collect();
-    let mut wanted = WantedSettings { set: action.own_settings(site), without, ready_within: action.ready_within };
+    let mut wanted = WantedSettings { set: action.own_settings(context), without, ready_within: action.ready_within };
     if let Some(version) = &action.for_version {
         let version: upgrade::WantedVersion = version.parse().map_err(|error: NoVersion| error.to_string())?;
         let own = renamed::for_version(seen, version.version())?;
@@ -41,7 +45,7 @@ pub(super) fn of(action: &EtcdConfigure, site: &Site<'_>, seen: &ConfigSeen) -> 
     });
     let conflicting: Vec<String> = conflicting.cloned().collect();
     wanted.without.extend(conflicting);
-    add_urls(action, &mut wanted.set, members, (site, seen))?;
+    add_urls(action, &mut wanted.set, members, (context, seen))?;
     Ok(wanted)
 }
 
@@ -50,7 +54,7 @@ fn add_urls(
     action: &EtcdConfigure,
     set: &mut BTreeMap<String, String>,
     members: &str,
-    (site, seen): (&Site<'_>, &ConfigSeen),
+    (context, seen): (&StepContext<'_>, &ConfigSeen),
 ) -> Result<(), String> {
     let name = set.get("name").cloned().unwrap_or_default();
     let own: Vec<&str> = members
@@ -75,7 +79,7 @@ fn add_urls(
         let same_addresses = seen.value("listen-peer-urls").map(with_tls).filter(|urls| exact && hears_peers(urls));
         default_to("listen-peer-urls", same_addresses.map_or_else(|| listen_urls(&own), Ok)?);
     }
-    let client = site.host.and_then(|host| host.client_url.as_deref()).map(on_its_host);
+    let client = context.host.and_then(|host| host.client_url.as_deref()).map(on_its_host);
     let Some(client) = client.as_deref().map(|url| url.trim_end_matches('/')) else {
         return Ok(());
     };
@@ -101,10 +105,10 @@ fn add_urls(
 
 impl EtcdConfigure {
     /// The settings in the step's own parameters.
-    fn own_settings(&self, site: &Site<'_>) -> BTreeMap<String, String> {
+    fn own_settings(&self, context: &StepContext<'_>) -> BTreeMap<String, String> {
         let mut set = self.settings.clone();
         let name = self.name.as_deref();
-        let name = name.or_else(|| self.initial_cluster.as_ref().map(|_| site.host_name()));
+        let name = name.or_else(|| self.initial_cluster.as_ref().map(|_| context.host_name()));
         let state = self.state.map(|state| match state {
             ClusterState::New => "new",
             ClusterState::Existing => "existing",
@@ -120,8 +124,8 @@ impl EtcdConfigure {
     }
 
     /// The settings that the step asks for, whatever the host has now.
-    pub(super) fn asked(&self, site: &Site<'_>) -> BTreeMap<String, String> {
-        let mut set = self.own_settings(site);
+    pub(super) fn asked(&self, context: &StepContext<'_>) -> BTreeMap<String, String> {
+        let mut set = self.own_settings(context);
         if let Some(members) = self.initial_cluster.as_ref().filter(|_| !set.contains_key(BY_DNS)) {
             set.insert("initial-cluster".to_owned(), members.to_string());
         }
@@ -129,8 +133,8 @@ impl EtcdConfigure {
     }
 
     /// The settings as lines of an environment file, for a person to write.
-    pub(super) fn lines_by_hand(&self, site: &Site<'_>) -> Vec<String> {
-        let set = self.asked(site);
+    pub(super) fn lines_by_hand(&self, context: &StepContext<'_>) -> Vec<String> {
+        let set = self.asked(context);
         let mut lines: Vec<String> =
             set.iter().map(|(key, value)| format!("{}=\"{value}\"", variable_of(key))).collect();
         if set.contains_key("initial-cluster") {
@@ -205,7 +209,7 @@ mod tests {
     use crate::cluster::host::Host;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::step::Deferred;
-    use crate::step::membership::tests::{site_of, site_on};
+    use crate::step::membership::tests::{with_context, with_host_context};
 
     /// The new URLs of a member that has this client URL in the inventory, and these settings.
     fn urls(client_url: &str, set: &[(&str, &str)], urls_of_inventory: bool) -> BTreeMap<String, String> {
@@ -224,8 +228,8 @@ mod tests {
             ..EtcdConfigure::default()
         };
         let mut found = None;
-        site_of(|site| {
-            let there = Site { host: Some(&host), ..*site };
+        with_context(|context| {
+            let there = StepContext { host: Some(&host), ..*context };
             found = Some(of(&configure, &there, &seen).unwrap());
         });
         let set = found.unwrap().set;
@@ -239,8 +243,8 @@ mod tests {
         let setting = Setting { value: "true".to_owned(), from: SettingFrom::Flag };
         let settings = ["enable-v2", "discovery"].map(|key| (key.to_owned(), setting.clone()));
         let seen = ConfigSeen { settings: settings.into(), ..ConfigSeen::default() };
-        site_on("etcd-4", |site| {
-            assert_eq!(of(&configure, site, &seen).unwrap().without, ["enable-v2", "discovery"]);
+        with_host_context("etcd-4", |context| {
+            assert_eq!(of(&configure, context, &seen).unwrap().without, ["enable-v2", "discovery"]);
         });
     }
 

@@ -4,7 +4,7 @@ use crate::host::settings::{self, Setting, SettingFrom};
 use crate::op::Observation;
 use crate::op::host::{HostAnswer, LogSeen};
 use crate::step::Undone;
-use crate::step::membership::tests::{WithAnswers, site_of};
+use crate::step::membership::tests::{WithAnswers, with_context};
 
 fn set((key, value): &(&str, &str)) -> (String, Setting) {
     let setting = Setting { value: (*value).to_owned(), from: SettingFrom::Process };
@@ -85,12 +85,12 @@ fn a_process_that_cannot_be_read_has_no_known_level_and_answers_no_question_abou
     let inspect = |process| ServiceInspect { log_level: true, process, ..ServiceInspect::default() };
     assert!(level(&service, None).starts_with("not known"));
     let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
-    site_of(|site| {
-        let Err(Undone::Unknown(why)) = inspect(true).probed(site, None, &seen) else {
+    with_context(|context| {
+        let Err(Undone::Unknown(why)) = inspect(true).probed(context, None, &seen) else {
             panic!("what is decided by it must wait");
         };
         assert_eq!(why, "cannot be read");
-        assert!(inspect(false).probed(site, None, &seen).is_ok());
+        assert!(inspect(false).probed(context, None, &seen).is_ok());
     });
 }
 
@@ -102,7 +102,7 @@ fn what_runs_beside_its_unit_could_not_be_stopped() {
         let inspect = ServiceInspect { by_unit: true, ..ServiceInspect::default() };
         let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
         let mut found = None;
-        site_of(|site| found = Some(inspect.probed(site, None, &seen)));
+        with_context(|context| found = Some(inspect.probed(context, None, &seen)));
         found.unwrap()
     };
     for good in [judged(true, "active", &[2379, 2380]), judged(true, "inactive", &[]), judged(false, "inactive", &[])] {
@@ -124,10 +124,10 @@ fn a_masked_unit_is_in_the_way_only_while_etcd_runs_in_it() {
         ..ServiceSeen::default()
     };
     let inspect = ServiceInspect { by_unit: true, ..ServiceInspect::default() };
-    site_of(|site| {
+    with_context(|context| {
         let probe = |service: &ServiceSeen| {
             let seen = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
-            inspect.probed(site, None, &seen)
+            inspect.probed(context, None, &seen)
         };
         let Err(Undone::Conflict(why)) = probe(&service) else {
             panic!("it could be neither stopped nor fenced");
@@ -173,7 +173,7 @@ fn a_loopback_address_is_the_members_only_if_the_inventory_has_no_better_one() {
         (None, "etcd-1=http://127.0.0.1:2380"),
     ] {
         let host = Host { peer_url: peer_url.map(str::to_owned), ..Host::named("etcd-1") };
-        site_of(|site| assert_eq!(as_member(&unit, &Site { host: Some(&host), ..*site }), member));
+        with_context(|context| assert_eq!(as_member(&unit, &StepContext { host: Some(&host), ..*context }), member));
     }
 }
 
@@ -187,9 +187,9 @@ fn settings_that_are_not_understood_name_no_member() {
         ..ServiceSeen::default()
     };
     let host = Host { peer_url: Some("http://10.0.0.1:2380".to_owned()), ..Host::named("etcd-1") };
-    site_of(|site| {
-        let site = Site { host: Some(&host), ..*site };
-        assert_eq!(as_member(&unit, &site), "etcd-1=http://10.0.0.1:2380");
-        assert!(is_configured(&unit, &site), "a restore has no reason to change its settings");
+    with_context(|context| {
+        let context = StepContext { host: Some(&host), ..*context };
+        assert_eq!(as_member(&unit, &context), "etcd-1=http://10.0.0.1:2380");
+        assert!(is_configured(&unit, &context), "a restore has no reason to change its settings");
     });
 }

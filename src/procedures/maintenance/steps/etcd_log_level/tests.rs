@@ -3,7 +3,7 @@ use crate::cluster::host::Host;
 use crate::host::settings::{Setting, SettingFrom};
 use crate::op::Observation;
 use crate::op::host::{HostAnswer, LogSeen};
-use crate::step::membership::tests::{WithAnswers, site_of};
+use crate::step::membership::tests::{WithAnswers, with_context};
 
 #[test]
 fn the_level_is_set_on_the_member_of_the_host_and_not_on_one_of_this_machine() {
@@ -13,8 +13,8 @@ fn the_level_is_set_on_the_member_of_the_host_and_not_on_one_of_this_machine() {
             ServiceSeen { settings: [("advertise-client-urls".to_owned(), setting)].into(), ..ServiceSeen::default() };
         let host = Host { client_url: client_url.map(str::to_owned), ..Host::named("etcd-1") };
         let mut found = None;
-        site_of(|site| {
-            let there = Site { host: Some(&host), ..*site };
+        with_context(|context| {
+            let there = StepContext { host: Some(&host), ..*context };
             found = client_url_of(&there, &service);
         });
         found
@@ -40,8 +40,8 @@ fn levels_have_the_names_that_the_old_logger_knows() {
         let action = EtcdLogLevel { level: level.to_owned(), lasts: None };
         let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
         let mut body = None;
-        site_of(|site| {
-            let now = Site { attempts, ..*site };
+        with_context(|context| {
+            let now = StepContext { attempts, ..*context };
             body = action.called(&now, &seen).map(|call| match call.to {
                 To::Http(request) => request.body.unwrap_or_default(),
                 other => format!("{other:?}"),

@@ -4,7 +4,7 @@ use super::*;
 use crate::op::host::HostAnswer;
 use crate::op::{self, HostOp, LibraryAnswer, LibraryOp, Look, Observation};
 use crate::step::condition::tests::WithAnswers;
-use crate::step::membership::tests::site_of;
+use crate::step::membership::tests::with_context;
 
 fn has(free: u64, device: Option<&str>) -> Observation {
     Observation::Host(HostAnswer::Disk(DiskSeen { free, total: 1 << 40, device: device.map(str::to_owned) }))
@@ -31,27 +31,27 @@ fn needs(free: f64) -> DiskSpace {
 
 #[test]
 fn the_fullest_disk_decides() {
-    site_of(|site| {
+    with_context(|context| {
         let disk = needs(2048.0);
         let has = |free| has(free, None);
-        assert_eq!(disk.asks(site).len(), 2);
-        assert!(disk.judged(site, &[has(4096), has(2048)]).is_ok());
-        let not = disk.judged(site, &[has(4096), has(1000)]);
+        assert_eq!(disk.asks(context).len(), 2);
+        assert!(disk.judged(context, &[has(4096), has(2048)]).is_ok());
+        let not = disk.judged(context, &[has(4096), has(1000)]);
         assert!(matches!(not, Err(Unmet::No { saw, .. }) if saw.contains("etcd-2")));
-        let not = disk.judged(site, &[has(40), has(1000)]);
+        let not = disk.judged(context, &[has(40), has(1000)]);
         assert!(matches!(not, Err(Unmet::No { saw, .. }) if saw.contains("etcd-1") && saw.contains("etcd-2")));
-        assert!(matches!(disk.judged(site, &[]), Err(Unmet::Unknown(_))));
+        assert!(matches!(disk.judged(context, &[]), Err(Unmet::Unknown(_))));
     });
 }
 
 #[test]
 fn this_machine_needs_room_for_backups() {
-    site_of(|site| {
+    with_context(|context| {
         let disk = DiskSpace { library: 5000.0, ..needs(1000.0) };
-        assert_eq!(disk.asks(site).last(), Some(&Look::Library(LibraryOp::Room)));
+        assert_eq!(disk.asks(context).last(), Some(&Look::Library(LibraryOp::Room)));
         let judged = |room| {
             let seen = [has(4096, None), has(4096, None), Observation::Library(LibraryAnswer::Room(room))];
-            disk.judged(site, &seen)
+            disk.judged(context, &seen)
         };
         assert!(judged(5000).is_ok());
         assert!(matches!(judged(4999), Err(Unmet::No { saw, .. }) if saw.contains("this machine")));
@@ -60,7 +60,7 @@ fn this_machine_needs_room_for_backups() {
 
 #[test]
 fn needs_on_the_same_file_system_are_summed() {
-    site_of(|site| {
+    with_context(|context| {
         let disk = DiskSpace {
             of: vec!["etcd-1".to_owned()],
             log: 500.0,
@@ -74,7 +74,7 @@ fn needs_on_the_same_file_system_are_summed() {
             ..needs(1000.0)
         };
         let paths: Vec<String> = disk
-            .asks(site)
+            .asks(context)
             .into_iter()
             .map(|look| match look {
                 Look::Host { op: HostOp::Disk(op::Disk { path }), .. } => path,
@@ -83,21 +83,21 @@ fn needs_on_the_same_file_system_are_summed() {
             .collect();
         assert_eq!(paths, ["/srv/data", "/srv/log", "/var/lib/etcdops"]);
         let apart = [has(1000, Some("1")), has(500, Some("2")), has(300, Some("3"))];
-        assert!(disk.judged(site, &apart).is_ok());
+        assert!(disk.judged(context, &apart).is_ok());
         let together = [has(1499, Some("1")), has(1499, Some("1")), has(300, Some("3"))];
-        let Err(Unmet::No { saw, .. }) = disk.judged(site, &together) else {
+        let Err(Unmet::No { saw, .. }) = disk.judged(context, &together) else {
             panic!("1500 are needed");
         };
         assert_eq!(saw, "etcd-1 has only 1.5 KiB free for /srv/data and /srv/log, 1.5 KiB needed");
         let beside = DiskSpace { found: Vec::new(), ..disk };
-        let beside = beside.paths(site, "etcd-1", &Leaving::new());
+        let beside = beside.paths(context, "etcd-1", &Leaving::new());
         assert!(beside.len() == 2 && (beside[0].bytes - 1500.0).abs() < 1.0, "no log of its own: {}", beside[0].bytes);
     });
 }
 
 #[test]
 fn programs_need_room_where_they_are_installed() {
-    site_of(|site| {
+    with_context(|context| {
         let found =
             HostPaths { host: "etcd-1".to_owned(), program_dir: Some("/opt/bin".to_owned()), ..HostPaths::default() };
         let disk = DiskSpace {
@@ -109,7 +109,7 @@ fn programs_need_room_where_they_are_installed() {
         };
         let judge = |free: [u64; 3], devices: [&str; 3]| {
             let seen: Vec<_> = free.iter().zip(devices).map(|(free, device)| has(*free, Some(device))).collect();
-            disk.judged(site, &seen)
+            disk.judged(context, &seen)
         };
         assert!(judge([100, 200, 300], ["1", "2", "3"]).is_ok());
         let Err(Unmet::No { saw, .. }) = judge([100, 199, 300], ["1", "2", "3"]) else {
@@ -124,11 +124,12 @@ fn programs_need_room_where_they_are_installed() {
 /// Its need as a member and its need for others are on one disk, which must have space for both.
 #[test]
 fn the_helper_needs_additional_room() {
-    site_of(|site| {
+    with_context(|context| {
         let disk = DiskSpace { own: 300.0, helper: Some("etcd-2".to_owned()), helping: 500.0, ..needs(1000.0) };
         let on = |free| has(free, Some("1"));
-        let judge =
-            |disk: &DiskSpace, free: &[u64]| disk.judged(site, &free.iter().map(|free| on(*free)).collect::<Vec<_>>());
+        let judge = |disk: &DiskSpace, free: &[u64]| {
+            disk.judged(context, &free.iter().map(|free| on(*free)).collect::<Vec<_>>())
+        };
         assert!(judge(&disk, &[1300, 1300, 1800, 1800]).is_ok());
         let Err(Unmet::No { saw, .. }) = judge(&disk, &[1300, 1300, 1799, 1799]) else {
             panic!("each would fit, and both do not");
@@ -136,7 +137,7 @@ fn the_helper_needs_additional_room() {
         assert!(saw.starts_with("etcd-2 has only"), "{saw}");
         // A helper that is not among the hosts needs space only for uploads and for what it restores.
         let apart = DiskSpace { of: vec!["etcd-1".to_owned()], ..disk };
-        assert_eq!(apart.asks(site).len(), 3);
+        assert_eq!(apart.asks(context).len(), 3);
         assert!(judge(&apart, &[1300, 1300, 800]).is_ok());
         assert!(matches!(judge(&apart, &[1300, 1300, 799]), Err(Unmet::No { .. })));
     });
@@ -160,11 +161,11 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
         hint: Some("or so".to_owned()),
         ..needs(1000.0)
     };
-    site_of(|site| {
-        assert_eq!(disk.asks(site).len(), 5, "what leaves, their disks, and that of the keeper");
+    with_context(|context| {
+        assert_eq!(disk.asks(context).len(), 5, "what leaves, their disks, and that of the keeper");
         let judge = |disk: &DiskSpace, one: u64, room: u64| {
             let answers = [old(700, 600), old(700, 600), has(one, None), has(400, None), has(room, None)];
-            disk.judged(site, &answers)
+            disk.judged(context, &answers)
         };
         assert!(judge(&disk, 400, 1400).is_ok());
         for (one, room, words) in
@@ -183,7 +184,7 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
             ..disk.clone()
         };
         let answers = |room| [old(700, 600), has(400, None), has(room, Some("1")), has(room, Some("1"))];
-        assert!(both.judged(site, &answers(1700)).is_ok());
-        assert!(matches!(both.judged(site, &answers(1699)), Err(Unmet::No { .. })));
+        assert!(both.judged(context, &answers(1700)).is_ok());
+        assert!(matches!(both.judged(context, &answers(1699)), Err(Unmet::No { .. })));
     });
 }

@@ -12,10 +12,10 @@ use crate::op::{CallError, Fault, HttpAnswer, Look, Observation};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::checks::dead::Dead;
 use crate::procedures::recovery::checks::startable::Startable;
-use crate::step::Site;
+use crate::step::StepContext;
 use crate::step::condition::tests::WithAnswers;
 use crate::step::condition::{Unmet, Verdict};
-use crate::step::membership::tests::{observed, site_of, three};
+use crate::step::membership::tests::{observed, three, with_context};
 
 /// The data directory of member `number` of five.
 fn copy(number: u64, commit: u64, last: (u64, u64), term: u64) -> CopySeen {
@@ -73,15 +73,15 @@ fn no_members() -> Observation {
 }
 
 /// Five hosts with URLs.
-fn on_five(test: impl FnOnce(&Site<'_>)) {
-    site_of(|site| {
+fn on_five(test: impl FnOnce(&StepContext<'_>)) {
+    with_context(|context| {
         let hosts = (1..=5).map(|number| Host {
             peer_url: Some(format!("http://etcd-{number}:2380")),
             client_url: Some(format!("http://etcd-{number}:2379")),
             ..Host::named(&format!("etcd-{number}"))
         });
-        let cluster = ClusterConfig { hosts: hosts.collect(), ..site.cluster.clone() };
-        test(&Site { cluster: &cluster, ..*site });
+        let cluster = ClusterConfig { hosts: hosts.collect(), ..context.cluster.clone() };
+        test(&StepContext { cluster: &cluster, ..*context });
     });
 }
 
@@ -104,12 +104,12 @@ fn newest(is: &str, dead: &[u64]) -> Newest {
 }
 
 /// The verdict when the dead are silent.
-fn judge(site: &Site<'_>, condition: &Newest, copies: Vec<Observation>) -> Verdict {
-    let wanted = condition.asks(site).len();
+fn judge(context: &StepContext<'_>, condition: &Newest, copies: Vec<Observation>) -> Verdict {
+    let wanted = condition.asks(context).len();
     let mut seen = vec![no_members()];
     seen.extend(copies);
     seen.resize_with(wanted, || gone(Fault::Connect));
-    condition.judged(site, &seen)
+    condition.judged(context, &seen)
 }
 
 #[track_caller]
@@ -126,31 +126,31 @@ fn refused(verdict: Verdict, word: &str) -> String {
 
 #[test]
 fn a_member_that_lost_its_data_does_not_count_for_the_quorum() {
-    on_five(|site| {
+    on_five(|context| {
         // Two have all, and a third that had lost its data was started at a boot.
         let copies =
             || vec![read(copy(1, 400, (5, 401), 5)), read(copy(2, 400, (5, 401), 5)), read(copy(3, 4, (2, 5), 2))];
         let wanted = newest("etcd-1", &[4, 5]);
-        refused(judge(site, &wanted, copies()), "makes a quorum (3 of 5 voters)");
+        refused(judge(context, &wanted, copies()), "makes a quorum (3 of 5 voters)");
         let knowing = Newest { empty: names(&[3]), ..wanted };
-        let verdict = judge(site, &knowing, copies());
+        let verdict = judge(context, &knowing, copies());
         assert!(verdict.is_ok(), "{verdict:?}");
         // A newer data directory still counts, even if the host had no data before.
         let newer = vec![read(copy(1, 400, (5, 401), 5)), read(copy(3, 500, (5, 500), 5))];
         let knowing = Newest { among: names(&[1, 3]), ..knowing };
-        refused(judge(site, &knowing, newer), "the data on etcd-3 is newer");
+        refused(judge(context, &knowing, newer), "the data on etcd-3 is newer");
     });
 }
 
 #[test]
 fn the_commit_index_decides_and_an_inflated_term_does_not() {
-    on_five(|site| {
+    on_five(|context| {
         let stale = || read(copy(1, 51, (5, 60), 21));
         let good = || read(copy(2, 400, (5, 401), 5));
         let dead = &[3, 4, 5];
-        let verdict = judge(site, &newest("etcd-1", dead), vec![stale(), good()]);
+        let verdict = judge(context, &newest("etcd-1", dead), vec![stale(), good()]);
         refused(verdict, "--from-survivor etcd-2");
-        let Ok(saw) = judge(site, &newest("etcd-2", dead), vec![stale(), good()]) else {
+        let Ok(saw) = judge(context, &newest("etcd-2", dead), vec![stale(), good()]) else {
             panic!("the newest is the newest");
         };
         assert!(saw.contains("etcd-2: committed up to 400, 1 entry after that, possibly acknowledged"), "{saw}");
@@ -161,59 +161,59 @@ fn the_commit_index_decides_and_an_inflated_term_does_not() {
 
 #[test]
 fn the_last_entry_settles_a_tie_and_the_database_counts_as_committed() {
-    on_five(|site| {
+    on_five(|context| {
         let dead = &[3, 4, 5];
         let copies = || vec![read(copy(1, 400, (5, 410), 9)), read(copy(2, 400, (6, 405), 6))];
-        refused(judge(site, &newest("etcd-1", dead), copies()), "etcd-2 is newer");
-        assert!(judge(site, &newest("etcd-2", dead), copies()).is_ok());
+        refused(judge(context, &newest("etcd-1", dead), copies()), "etcd-2 is newer");
+        assert!(judge(context, &newest("etcd-2", dead), copies()).is_ok());
         let ahead = CopySeen { consistent_index: 401, ..copy(1, 390, (5, 410), 9) };
         let copies = vec![read(ahead), read(copy(2, 400, (6, 405), 6))];
-        refused(judge(site, &newest("etcd-2", dead), copies), "etcd-1 is newer");
+        refused(judge(context, &newest("etcd-2", dead), copies), "etcd-1 is newer");
     });
 }
 
 #[test]
 fn enough_intact_voters_are_started_instead() {
-    on_five(|site| {
+    on_five(|context| {
         let copies = |third: Observation| vec![read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), third];
         let dead = &[4, 5];
-        let verdict = judge(site, &newest("etcd-1", dead), copies(read(copy(3, 8, (2, 8), 2))));
+        let verdict = judge(context, &newest("etcd-1", dead), copies(read(copy(3, 8, (2, 8), 2))));
         let text = refused(verdict, "recover --start");
         assert!(text.contains("3 of 5 voters"), "{text}");
         let broken = CopySeen { damage: vec!["log: a record's checksum".to_owned()], ..copy(3, 8, (2, 8), 2) };
-        let Ok(saw) = judge(site, &newest("etcd-1", dead), copies(read(broken))) else {
+        let Ok(saw) = judge(context, &newest("etcd-1", dead), copies(read(broken))) else {
             panic!("a damaged copy makes no quorum");
         };
         assert!(saw.contains("the data on etcd-3 is corrupt"), "{saw}");
         let learner = CopySeen { part: MemberRole::Learner, ..copy(9, 8, (2, 8), 2) };
-        assert!(judge(site, &newest("etcd-1", dead), copies(read(learner))).is_ok());
+        assert!(judge(context, &newest("etcd-1", dead), copies(read(learner))).is_ok());
     });
 }
 
 /// At the next boot they would be the old quorum, next to the survivor.
 #[test]
 fn no_survivor_is_forced_while_others_have_a_unit_with_another_name() {
-    on_five(|site| {
+    on_five(|context| {
         let unnamed = |number| read(CopySeen { unit: false, ..copy(number, 9, (2, 9), 2) });
         let survivor = || read(copy(1, 9, (2, 9), 2));
         let wanted = newest("etcd-1", &[4, 5]);
-        let verdict = judge(site, &wanted, vec![survivor(), unnamed(2), unnamed(3)]);
+        let verdict = judge(context, &wanted, vec![survivor(), unnamed(2), unnamed(3)]);
         refused(verdict, "unit that the inventory names does not exist on etcd-2 and etcd-3");
-        let verdict = judge(site, &wanted, vec![survivor(), unnamed(2), read(CopySeen::default())]);
+        let verdict = judge(context, &wanted, vec![survivor(), unnamed(2), read(CopySeen::default())]);
         refused(verdict, "service: {unit: …}");
     });
 }
 
 #[test]
 fn an_unread_copy_may_be_newer() {
-    on_five(|site| {
+    on_five(|context| {
         let copies = vec![read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), gone(Fault::Timeout)];
-        let text = refused(judge(site, &newest("etcd-1", &[4, 5]), copies), "--dead etcd-3");
+        let text = refused(judge(context, &newest("etcd-1", &[4, 5]), copies), "--dead etcd-3");
         assert!(text.contains("may be newer"), "{text}");
         // A host that was read and has no data any more cannot be newer.
         let wiped = read(CopySeen { unit: true, ..CopySeen::default() });
         let copies = vec![read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), wiped];
-        let Ok(saw) = judge(site, &newest("etcd-1", &[4, 5]), copies) else {
+        let Ok(saw) = judge(context, &newest("etcd-1", &[4, 5]), copies) else {
             panic!("it does not refuse the restore");
         };
         assert!(saw.contains("etcd-3 has no data in its data directory (is its disk mounted?)"), "{saw}");
@@ -222,11 +222,11 @@ fn an_unread_copy_may_be_newer() {
 
 #[test]
 fn no_survivor_is_forced_while_a_member_knows_a_leader() {
-    on_five(|site| {
+    on_five(|context| {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
         let mut seen = vec![Observation::Cluster(Box::new(observed(three())))];
         seen.push(read(copy(1, 9, (2, 9), 2)));
-        refused(condition.judged(site, &seen), "knows a leader");
+        refused(condition.judged(context, &seen), "knows a leader");
     });
 }
 
@@ -240,7 +240,7 @@ fn a_remembered_leader_is_waited_out() {
 
 #[test]
 fn a_forced_start_may_be_finished() {
-    on_five(|site| {
+    on_five(|context| {
         let alone = || CopySeen { voters: vec![Id(1)], ..copy(1, 9, (2, 9), 2) };
         let serves = Observation::Cluster(Box::new(observed(three())));
         // It leads, and a learner is left to be removed; or its host was restarted, and it does not run.
@@ -248,28 +248,28 @@ fn a_forced_start_may_be_finished() {
             let judged = |forced, copy| {
                 let condition = Newest { forced, ..newest("etcd-1", &[2, 3, 4, 5]) };
                 let mut seen = vec![cluster.clone(), read(copy)];
-                seen.resize_with(condition.asks(site).len(), || gone(Fault::Connect));
-                condition.judged(site, &seen)
+                seen.resize_with(condition.asks(context).len(), || gone(Fault::Connect));
+                condition.judged(context, &seen)
             };
             assert!(judged(true, alone()).is_ok());
             assert!(matches!(judged(false, alone()), Err(Unmet::No { .. })), "a cluster of one is not lost");
         }
         let condition = Newest { forced: true, ..newest("etcd-1", &[2, 3, 4, 5]) };
         let others = [serves, read(copy(1, 9, (2, 9), 2))];
-        refused(condition.judged(site, &others), "knows a leader");
+        refused(condition.judged(context, &others), "knows a leader");
     });
 }
 
 #[test]
 fn a_host_that_answers_any_other_host_is_not_dead() {
-    on_five(|site| {
+    on_five(|context| {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
-        let looks = condition.asks(site);
+        let looks = condition.asks(context);
         let with = |place: usize, observation: Observation| {
             let mut seen = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
             seen.resize_with(looks.len(), || gone(Fault::Connect));
             seen[place] = observation;
-            condition.judged(site, &seen)
+            condition.judged(context, &seen)
         };
         let place = |wanted: &dyn Fn(&Look) -> bool| looks.iter().position(wanted).unwrap();
         let shell = place(&|look| *look == Look::service("etcd-2"));
@@ -291,11 +291,11 @@ fn a_host_that_answers_any_other_host_is_not_dead() {
 
 #[test]
 fn too_few_voters_are_not_started() {
-    on_five(|site| {
+    on_five(|context| {
         let condition = Startable { hosts: names(&[1, 2, 3]), seen: 0, of_cluster: None };
         let judge = |third: Observation| {
             let seen = [read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), third];
-            condition.judged(site, &seen)
+            condition.judged(context, &seen)
         };
         assert!(judge(read(copy(3, 1, (1, 1), 1))).is_ok());
         let wiped = CopySeen { unit: true, ..CopySeen::default() };
@@ -311,13 +311,13 @@ fn too_few_voters_are_not_started() {
 /// `data-dir` led to a new directory on all hosts, and etcd founded the cluster once more, under the same IDs.
 #[test]
 fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
-    on_five(|site| {
+    on_five(|context| {
         let young = |number: u64| CopySeen { revision: 1, ..copy(number, 8, (2, 8), 2) };
         let seen: Vec<Observation> = (1..=5).map(|number| read(young(number))).collect();
         let start = |seen_at: u64, cluster: u64| {
             let of_cluster = Some(Id(cluster).to_string());
             let condition = Startable { hosts: names(&[1, 2, 3, 4, 5]), seen: seen_at, of_cluster };
-            condition.judged(site, &seen)
+            condition.judged(context, &seen)
         };
         refused(start(36, 0xc1), "at revision 1, but the cluster was last seen at revision 36");
         assert!(start(1, 0xc1).is_ok());
@@ -330,7 +330,7 @@ fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
         let back = |copies: &[CopySeen]| {
             let hosts = names(&[1, 2, 3, 4, 5]);
             let read = hosts.iter().map(String::as_str).zip(copies.iter().map(Ok));
-            let assessment = Assessment::of(site.cluster, read, History::default());
+            let assessment = Assessment::of(context.cluster, read, History::default());
             assessment.old_data(None, |_| true).first().map(|found| found.directories.len())
         };
         assert_eq!(back(&with_old(&[1, 2, 3, 4, 5])), Some(5));
@@ -341,11 +341,11 @@ fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
 
 #[test]
 fn dead_hosts_are_checked_from_all_others() {
-    on_five(|site| {
+    on_five(|context| {
         let condition = Dead { hosts: names(&[5]), asked_from: names(&[1, 2]), quorum: false, members: Vec::new() };
-        let looks = condition.asks(site);
+        let looks = condition.asks(context);
         let silent = || vec![gone(Fault::Connect); looks.len()];
-        let found = |condition: &Dead| match condition.judged(site, &silent()) {
+        let found = |condition: &Dead| match condition.judged(context, &silent()) {
             Ok(saw) => saw,
             other => panic!("{other:?}"),
         };
@@ -358,34 +358,34 @@ fn dead_hosts_are_checked_from_all_others() {
         };
         let mut seen = silent();
         seen[asked("etcd-2")] = ran(0);
-        refused(condition.judged(site, &seen), "etcd-5 is not dead: its client port, asked from etcd-2");
+        refused(condition.judged(context, &seen), "etcd-5 is not dead: its client port, asked from etcd-2");
         let mut seen = silent();
         seen[asked("etcd-5")] = gone(Fault::Sudo);
-        refused(condition.judged(site, &seen), "etcd-5 is not dead: its shell");
+        refused(condition.judged(context, &seen), "etcd-5 is not dead: its shell");
         // If another host cannot be asked, this says nothing about the dead one.
         let mut seen = silent();
         seen[asked("etcd-2")] = gone(Fault::Sudo);
-        assert!(condition.judged(site, &seen).is_ok());
+        assert!(condition.judged(context, &seen).is_ok());
         let none = Dead { hosts: Vec::new(), ..condition };
-        assert!(none.asks(site).is_empty());
-        assert!(none.judged(site, &[]).is_ok());
+        assert!(none.asks(context).is_empty());
+        assert!(none.judged(context, &[]).is_ok());
     });
 }
 
 #[test]
 fn copies_of_several_clusters_are_refused() {
-    on_five(|site| {
+    on_five(|context| {
         // The leftovers of an earlier recovery have the higher index.
         let old = CopySeen { cluster: Some(Id(0xc0)), ..copy(1, 900, (5, 900), 5) };
         let copies = || vec![read(old.clone()), read(copy(2, 400, (5, 400), 5))];
         let dead = &[3, 4, 5];
         for host in ["etcd-1", "etcd-2"] {
-            refused(judge(site, &newest(host, dead), copies()), "data of several clusters");
+            refused(judge(context, &newest(host, dead), copies()), "data of several clusters");
         }
         let named = Newest { named: true, ..newest("etcd-2", dead) };
-        let verdict = judge(site, &named, copies());
+        let verdict = judge(context, &named, copies());
         assert!(matches!(&verdict, Ok(saw) if saw.contains("data of another cluster")), "{verdict:?}");
         let start = Startable { hosts: names(&[1, 2]), seen: 0, of_cluster: None };
-        refused(start.judged(site, &copies()), "data of several clusters");
+        refused(start.judged(context, &copies()), "data of several clusters");
     });
 }

@@ -6,18 +6,18 @@ use crate::procedures::recovery::checks::old_copies::OldCopiesUsable;
 /// A disk that was not mounted: etcd founded the cluster again there, with nothing in it.
 #[test]
 fn a_copy_without_a_key_is_neither_a_survivor_nor_started() {
-    on_five(|site| {
+    on_five(|context| {
         let blank = |number| read(CopySeen { sound_database: true, ..copy(number, 3, (1, 3), 1) });
         let full = |number| read(CopySeen { sound_database: true, revision: 90, ..copy(number, 99, (2, 99), 2) });
         let began_again = "restarted with an empty data directory";
         let dead = &[3, 4, 5];
-        refused(judge(site, &Newest { seen: 90, ..newest("etcd-1", dead) }, vec![blank(1), blank(2)]), began_again);
-        refused(judge(site, &newest("etcd-1", dead), vec![blank(1), full(2)]), began_again);
-        assert!(judge(site, &newest("etcd-2", dead), vec![blank(1), full(2)]).is_ok());
-        assert!(judge(site, &newest("etcd-1", dead), vec![blank(1), blank(2)]).is_ok(), "it never had any key");
+        refused(judge(context, &Newest { seen: 90, ..newest("etcd-1", dead) }, vec![blank(1), blank(2)]), began_again);
+        refused(judge(context, &newest("etcd-1", dead), vec![blank(1), full(2)]), began_again);
+        assert!(judge(context, &newest("etcd-2", dead), vec![blank(1), full(2)]).is_ok());
+        assert!(judge(context, &newest("etcd-1", dead), vec![blank(1), blank(2)]).is_ok(), "it never had any key");
 
         let start = |seen, copies: &[Observation]| {
-            Startable { hosts: names(&[1, 2, 3]), seen, of_cluster: None }.judged(site, copies)
+            Startable { hosts: names(&[1, 2, 3]), seen, of_cluster: None }.judged(context, copies)
         };
         refused(start(0, &[blank(1), full(2), full(3)]), "2 of 5 voters intact, 3 needed; etcd on etcd-1 restarted");
         refused(start(90, &[blank(1), blank(2), blank(3)]), "to start it as it is: etcdops start etcd-1 etcd-2 etcd-3");
@@ -27,13 +27,13 @@ fn a_copy_without_a_key_is_neither_a_survivor_nor_started() {
 
 #[test]
 fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
-    on_five(|site| {
+    on_five(|context| {
         let aside = |number| read(CopySeen { unit: true, beside: vec![old(number)], ..CopySeen::default() });
         let blank = |running| read(CopySeen { sound_database: true, running, ..copy(3, 3, (1, 3), 1) });
         let full = || read(CopySeen { revision: 36, ..copy(3, 40, (1, 40), 1) });
         let judged = |on: &[u64], third: Observation| {
             let condition = OldCopiesUsable { on: names(on), among: names(&[1, 2, 3]), ..OldCopiesUsable::default() };
-            condition.judged(site, &[aside(1), aside(2), third])
+            condition.judged(context, &[aside(1), aside(2), third])
         };
         assert!(judged(&[1, 2], full()).is_ok(), "a host that is not named has the third copy");
         refused(judged(&[1, 2], blank(false)), "not enough of them");
@@ -43,7 +43,7 @@ fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
         let with_new_data = |running| {
             let condition =
                 OldCopiesUsable { on: names(&[1, 2, 3]), among: names(&[1, 2, 3, 4]), ..OldCopiesUsable::default() };
-            condition.judged(site, &[aside(1), aside(2), aside(3), blank(running)])
+            condition.judged(context, &[aside(1), aside(2), aside(3), blank(running)])
         };
         assert!(with_new_data(false).is_ok(), "etcd is stopped on the fourth host");
         refused(with_new_data(true), "not enough of them");
@@ -53,7 +53,7 @@ fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
 /// A restore left its old data on hosts, and the restored data was moved aside later.
 #[test]
 fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
-    on_five(|site| {
+    on_five(|context| {
         let of = |path: &str, cluster, changed, commit| {
             let path = path.to_owned();
             move |number| SetAsideData {
@@ -77,7 +77,7 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
                     last_cluster: last.map(str::to_owned),
                 };
                 let seen: Vec<Observation> = beside.into_iter().map(aside).chain([read(in_use)]).collect();
-                condition.judged(site, &seen)
+                condition.judged(context, &seen)
             };
         let nothing = CopySeen::default;
         let found = |verdict: Verdict| verdict.unwrap_or_else(|unmet| panic!("{unmet:?}"));
