@@ -17,7 +17,7 @@ use crate::engine::run::store::Store;
 use crate::engine::runbook::catalogue::Catalogue;
 use crate::engine::runbook::types::{ParameterType, Runbook};
 use crate::etcd_files::StoredBackup;
-use crate::observe::losses::LookResult;
+use crate::observe::losses::CurrentState;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, observe};
 use crate::procedures::backup::store;
@@ -280,13 +280,13 @@ fn ask(cluster: &ClusterConfig) -> Vec<Member> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
         let found = runtime.block_on(async {
             let transport = RealTransport::new(cluster, None, None).ok()?;
-            let look = observe(cluster, &transport, BUDGET, Depth::Brief);
-            tokio::time::timeout(BUDGET.0, look).await.ok()
+            let query = observe(cluster, &transport, BUDGET, Depth::Brief);
+            tokio::time::timeout(BUDGET.0, query).await.ok()
         });
         runtime.shutdown_background();
         let observed = found?;
         if observed.member_list_known {
-            let seen = LookResult { cluster, observed: &observed, keys: None, now: clock::now() };
+            let seen = CurrentState { cluster, observed: &observed, keys: None, now: clock::now() };
             let _ = LastKnown::of(&seen).write(&folders::cache());
         }
         Some(observed.members.into_iter().filter_map(|seen| seen.member).collect())

@@ -50,7 +50,7 @@ pub async fn run(context: &Context, args: &AlarmsArgs) -> Result<Exit, Failure> 
 }
 
 async fn list(context: &Context) -> Result<Exit, Failure> {
-    let (settings, transport, bound) = context.connected_to_look().await?;
+    let (settings, transport, bound) = context.load_and_connect_timed().await?;
     let started = Instant::now();
     let remaining = || Span(bound.0.saturating_sub(started.elapsed()));
     let cluster = &settings.cluster;

@@ -63,7 +63,7 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
         context.ui.say("Backups lack the CA and keys of Kubernetes. Save /etc/kubernetes/pki separately.");
     }
     // The losses of a recovery are computed from it.
-    let evidence = observe_with_evidence(&settings.cluster, &transport, settings.look_timeout(), Depth::Brief).await;
+    let evidence = observe_with_evidence(&settings.cluster, &transport, settings.query_timeout(), Depth::Brief).await;
     remember(context, &settings, &evidence.observed);
     Ok(Exit::Done)
 }

@@ -16,7 +16,7 @@ use crate::cluster::certificate::{Authority, Certificate, all};
 use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::observe::see;
 use crate::op::host::{CertificateSeen, CertificatesSeen};
-use crate::op::{self, Look};
+use crate::op::{self, Query};
 use crate::procedures::certs::listing::{HERE, Overview};
 use crate::session::act::{act, given};
 use crate::session::act_options::{ActOptions, Parameters};
@@ -136,12 +136,12 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;
     context.ui.status(Some("Reading certificates"));
-    let looks = hosts.iter().map(async |host| {
-        let look = Look::on_host(&host.name, op::Certificates);
-        let seen = see(&look, &settings.cluster, &transport, settings.look_timeout()).await;
+    let queries = hosts.iter().map(async |host| {
+        let query = Query::on_host(&host.name, op::Certificates);
+        let seen = see(&query, &settings.cluster, &transport, settings.query_timeout()).await;
         (host.name.clone(), seen.read::<CertificatesSeen>().cloned().map_err(Clone::clone))
     });
-    let mut seen = join_all(looks).await;
+    let mut seen = join_all(queries).await;
     context.ui.status(None);
     let silent = seen.iter().all(|(_, seen)| seen.is_err());
     seen.push((HERE.to_owned(), Ok(client_certificates(&settings.cluster.tls))));

@@ -25,7 +25,7 @@ use crate::transport::Transport;
 use crate::ui::{can_ask, clean_view};
 
 /// Long enough to read some pages of each data directory, and the digest of each file.
-const LOOK: Span = Span(Duration::from_secs(300));
+const QUERY_TIMEOUT: Span = Span(Duration::from_secs(300));
 /// The time limit for the removal on a host.
 const REMOVAL: Span = Span(Duration::from_secs(600));
 
@@ -168,9 +168,9 @@ async fn examine(
     let cluster = &settings.cluster;
     let all: Vec<&Host> = cluster.hosts.iter().collect();
     let (mut found, observed, listed, units) = tokio::join!(
-        ask(&all, transport, LOOK, true),
-        observe(cluster, transport, settings.look_timeout(), Depth::Thorough),
-        shelf(transport, LOOK),
+        ask(&all, transport, QUERY_TIMEOUT, true),
+        observe(cluster, transport, settings.query_timeout(), Depth::Thorough),
+        shelf(transport, QUERY_TIMEOUT),
         misplaced::units(settings, &cluster.hosts, transport)
     );
     // If two names lead to one host, its only data directory would count as two.
@@ -186,10 +186,10 @@ async fn examine(
     if found.iter().all(|(_, seen)| seen.is_err()) {
         return Err(Failure::new(Exit::Unknown, "cannot check any host for old data").hint("etcdops config check"));
     }
-    mark_other_histories(&mut found, &observed, transport, LOOK).await;
+    mark_other_histories(&mut found, &observed, transport, QUERY_TIMEOUT).await;
     let mut fates = decide(&found, &observed, &shelf);
     fates.retain(|fate| hosts.iter().any(|host| host.name == fate.host));
-    find_put_back(&mut fates, &observed, transport, LOOK).await;
+    find_put_back(&mut fates, &observed, transport, QUERY_TIMEOUT).await;
     Ok(fates)
 }
 

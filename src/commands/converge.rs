@@ -165,7 +165,7 @@ fn not_as_declared(cluster: &str, found: &[String], refused: Failure) -> Failure
 
 /// Whether the version is older than that of a member. `None`: all have it.
 async fn direction(settings: &Settings, transport: &dyn Transport, wanted: WantedVersion) -> Option<bool> {
-    let seen = observe(&settings.cluster, transport, settings.look_timeout(), Depth::Brief).await;
+    let seen = observe(&settings.cluster, transport, settings.query_timeout(), Depth::Brief).await;
     let versions: Vec<Version> = seen.members.iter().filter_map(|member| member.version).collect();
     if !versions.is_empty() && versions.iter().all(|version| wanted.is(*version)) {
         return None;

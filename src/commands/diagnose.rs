@@ -44,7 +44,7 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     if let Some(path) = &args.save {
         check_destination(path)?;
     }
-    let (settings, transport, timeout) = context.connected_to_look().await?;
+    let (settings, transport, timeout) = context.load_and_connect_timed().await?;
     let cluster = &settings.cluster;
     ui.status(Some(&format!("Sampling {} for {}", cluster.name, args.window)));
     if settings.knows_hosts {

@@ -70,7 +70,7 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
     if args.all {
         return fleet::run(context, args).await;
     }
-    let (settings, transport, left) = context.connected_to_look().await?;
+    let (settings, transport, left) = context.load_and_connect_timed().await?;
     let bound = time_limit(context.ui.manner.format, settings.timeout, left);
     let mut rounds = Rounds::new(args);
     let Some(interval) = args.watch else {
@@ -107,7 +107,7 @@ enum Mode {
 /// The same as `health`, and the problems that it shows.
 pub(super) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec<Problem>), Failure> {
     let (settings, transport) = context.connected().await?;
-    let bound = settings.look_timeout();
+    let bound = settings.query_timeout();
     let mut rounds = Rounds::default();
     let (evidence, health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::Once).await;
     show(context, &settings, &evidence, &health, &advice(context, &settings, &evidence, &health, &rounds), false);

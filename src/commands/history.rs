@@ -17,7 +17,7 @@ use crate::observe::losses::UnexplainedLoss;
 use crate::observe::{Depth, observe};
 use crate::op::library::TakeSnapshot;
 use crate::op::{Fault, LibraryOp};
-use crate::procedures::keys::history::{Listing, Query, search};
+use crate::procedures::keys::history::{HistoryQuery, Listing, search};
 use crate::procedures::keys::lookup::{Among, Found, find};
 use crate::session::calls::library;
 use crate::session::remembered::last_record;
@@ -62,7 +62,7 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
     let source = reader.open(&kept, None)?;
     let damaged = |damage| unreadable(&manifest.name, &damage);
     let (selection, similar) = select(ui, args, &source, &manifest.name)?;
-    let query = Query::of(manifest, &source, &selection).map_err(damaged)?;
+    let query = HistoryQuery::of(manifest, &source, &selection).map_err(damaged)?;
     let is_one_key = selection.key.is_some();
     let listing = Listing { limit: usize::from(args.rows), all: args.all || is_one_key, by_revision: is_one_key };
     let taken = (matches!(manifest.how, How::Live | How::History) && !manifest.is_altered()).then_some(manifest.taken);
@@ -108,7 +108,7 @@ pub(super) async fn save(context: &Context, settings: &Settings, transport: &Rea
             .hint("set one in the inventory: backups: {store: DIR}"));
     }
     ui.status(Some("Saving a snapshot"));
-    let observed = observe(cluster, transport, settings.look_timeout(), Depth::Brief).await;
+    let observed = observe(cluster, transport, settings.query_timeout(), Depth::Brief).await;
     let name = format!("{}-history", RunId::new(context.now()));
     let mut failure = Failure::refused(format!("cannot save a snapshot: no member of {} responds", cluster.name));
     for member in sources(&observed) {

@@ -60,7 +60,7 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;
-    let bound = settings.look_timeout();
+    let bound = settings.query_timeout();
     let mut stream = LogStream::since(context.now(), args.since);
     let reads = async {
         let checked = misplaced::unknown_services(context, &settings, &transport, (&hosts, !args.hosts.is_empty()));
@@ -114,11 +114,11 @@ async fn query<'h>(
     bound: Span,
     stream: &LogStream,
 ) -> Vec<Answer<'h>> {
-    let looks = hosts.iter().map(|host| {
-        let look = stream.look(&host.name, args.grep.as_deref(), context.now(), bound);
-        async move { Answer { host, log: ask_host(&host.name, look, transport, bound).await, now: context.now() } }
+    let queries = hosts.iter().map(|host| {
+        let query = stream.next_query(&host.name, args.grep.as_deref(), context.now(), bound);
+        async move { Answer { host, log: ask_host(&host.name, query, transport, bound).await, now: context.now() } }
     });
-    join_all(looks).await
+    join_all(queries).await
 }
 
 /// Shows new lines, sorted by time.
@@ -190,7 +190,7 @@ impl LogStream {
     }
 
     /// The query for what a host has logged since the last one. Both queries may take the whole time limit.
-    fn look(&self, host: &str, contains: Option<&str>, now: Timestamp, bound: Span) -> op::Log {
+    fn next_query(&self, host: &str, contains: Option<&str>, now: Timestamp, bound: Span) -> op::Log {
         let read = self.read.get(host);
         let since = now.duration_since(*read.unwrap_or(&self.oldest)).unsigned_abs();
         let most = if read.is_some() { MAX_NEW_LINES } else { MAX_LINES };
@@ -312,7 +312,7 @@ mod tests {
         let mut stream = LogStream::since(began, Span::seconds(600));
         let reaches = |stream: &LogStream, after: u64| {
             let now = began + Duration::from_secs(after);
-            stream.look("h", None, now, Span::seconds(10)).since.unwrap().0.as_secs()
+            stream.next_query("h", None, now, Span::seconds(10)).since.unwrap().0.as_secs()
         };
         assert!(reaches(&stream, 0) >= 600);
         assert!(reaches(&stream, 60) >= 660, "it has not been read yet");

@@ -7,8 +7,8 @@ use crate::cluster::member_lookup;
 use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::connect::RealTransport;
 use crate::observe;
-use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{CallError, Fault, Look, Observation};
+use crate::op::query::HOST_QUERY_TIMEOUT;
+use crate::op::{CallError, Fault, Observation, Query};
 use crate::procedures::health::unfenced;
 use crate::session::act::{act_on, given};
 use crate::session::act_options::{ActOptions, Parameters};
@@ -198,10 +198,10 @@ impl<'a> ConnectedCluster<'a> {
     }
 
     async fn is_unreachable(&self, host: &str) -> bool {
-        let look = Look::service(host);
-        let service = observe::see(&look, &self.settings.cluster, &self.transport, HOST_LOOK_BOUND).await;
+        let query = Query::service(host);
+        let service = observe::see(&query, &self.settings.cluster, &self.transport, HOST_QUERY_TIMEOUT).await;
         let is_away = |error: &CallError| matches!(error.fault, Fault::Name | Fault::Connect | Fault::Timeout);
-        matches!(&service, Observation::Blind(error) if is_away(error))
+        matches!(&service, Observation::Failed(error) if is_away(error))
     }
 
     async fn free_hosts(&self, observed: &Observed) -> Vec<(String, String)> {

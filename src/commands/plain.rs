@@ -59,7 +59,7 @@ fn described(name: &'static str, command: &'static RunbookCommand) -> Command {
     let arguments = header.arguments.iter().map(|one| argument(one, &command.parameters));
     let own = Command::new(name).args(arguments);
     // After the flags, which bring a description of their own.
-    if header.only_looks { own } else { ActOptions::augment_args(own) }.about(&header.about).long_about(None)
+    if header.read_only { own } else { ActOptions::augment_args(own) }.about(&header.about).long_about(None)
 }
 
 fn argument(argument: &'static CommandArgument, declared: &std::collections::BTreeMap<String, Parameter>) -> Arg {
@@ -143,7 +143,7 @@ impl FromArgMatches for PlainCommand {
         Ok(Self {
             command,
             parameters: given(names.map(|name| (name, value(matches, name, &command.parameters[name])))),
-            act: if command.header.only_looks { ActOptions::default() } else { ActOptions::from_arg_matches(matches)? },
+            act: if command.header.read_only { ActOptions::default() } else { ActOptions::from_arg_matches(matches)? },
         })
     }
 

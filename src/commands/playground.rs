@@ -151,7 +151,7 @@ async fn status(context: &Context, root: &Path) -> Result<Exit, Failure> {
         return Err(Failure::refused("no playground found").hint("etcdops playground up"));
     };
     let transport = playground::connect(root, &status.state);
-    let observed = playground::look(root, &status.state, &transport).await;
+    let observed = playground::query_members(root, &status.state, &transport).await;
     let answers = playground::answers(root, &status.state, &observed);
     if ui.is_json() {
         ui.json(&status_json(root, &status, &answers));

@@ -3,7 +3,7 @@
 mod choice;
 mod meanwhile;
 
-use self::meanwhile::look_again;
+use self::meanwhile::query_again;
 use super::runs;
 use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::run::begin::{self, RunContext};
@@ -69,7 +69,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         }
         return Ok(Exit::Done);
     }
-    let now = look_again(context, (&settings, &planned), stored, &transport).await?;
+    let now = query_again(context, (&settings, &planned), stored, &transport).await?;
     let undone = undone_services(&stored.plan, &stored.state, &transport).await;
     let state = stored.state.when_resumed(&stored.plan, undone.iter().map(|(step, call, _)| (*step, *call)));
     if !context.ui.is_json() {

@@ -79,7 +79,7 @@ async fn change(context: &Context, set: &[String], unset: &[String], options: &C
 }
 
 async fn show(context: &Context, args: &SettingsArgs) -> Result<Exit, Failure> {
-    let (settings, transport, timeout) = context.connected_to_look().await?;
+    let (settings, transport, timeout) = context.load_and_connect_timed().await?;
     let hosts = select_hosts(&settings, &[])?;
     let ui = &context.ui;
     ui.status(Some("Reading settings"));

@@ -93,7 +93,7 @@ fn remember(
 ) {
     let (observed, now) = (&evidence.observed, transport.now());
     if record.is_none() && found.differs() {
-        *record = Some(LastKnown::of(&evidence.look_result(cluster, now)));
+        *record = Some(LastKnown::of(&evidence.current_state(cluster, now)));
     }
     let Some(record) = record else { return };
     let agreed = record.hashes.update(found, observed, now);

@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::known_runs::KnownRuns;
-use super::losses::{LookResult, Lost};
+use super::losses::{CurrentState, Lost};
 use super::record::{Explains, LastKnown};
 use crate::cluster::member::Member;
 use crate::cluster::runs::summary::{Effect, RunSummary};
@@ -18,10 +18,10 @@ impl KnownRuns {
     pub fn record_after(
         &self,
         before: Option<&LastKnown>,
-        seen: &LookResult<'_>,
+        seen: &CurrentState<'_>,
         is_intended: Explains<'_>,
     ) -> Option<LastKnown> {
-        let is_explained = |seen: &LookResult<'_>, before: &LastKnown, lost: &Lost| {
+        let is_explained = |seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost| {
             self.explain(seen, before, lost) || is_intended(seen, before, lost)
         };
         if self.placement().is_unconfirmed(seen.cluster, seen.observed, before.and_then(|before| before.cluster_id)) {
@@ -43,7 +43,7 @@ impl KnownRuns {
     }
 
     /// Whether runs since the record have caused the loss, or have undone it.
-    fn explain(&self, seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
+    fn explain(&self, seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
         let found: Option<Timestamp> = before.finding(lost).and_then(|finding| finding.found.parse().ok());
         let effects = |counts: &dyn Fn(&RunSummary) -> bool| -> Vec<Effect> {
             self.unseen(before, seen.now)
@@ -68,7 +68,7 @@ impl KnownRuns {
 }
 
 /// Whether the loss is part of a state that an operator has accepted or restored since the record.
-pub fn is_accepted(accepted: &LastKnown, seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
+pub fn is_accepted(accepted: &LastKnown, seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
     let time = |record: &LastKnown| record.at.parse::<Timestamp>().ok();
     let is_comparable = *lost != Lost::Keys || accepted.keys.is_some();
     let is_new = |other: &Lost| other.is_like(lost) || matches!(other, Lost::Cluster { .. } | Lost::Revision { .. });
@@ -77,7 +77,7 @@ pub fn is_accepted(accepted: &LastKnown, seen: &LookResult<'_>, before: &LastKno
         && !seen.findings(accepted).iter().any(|finding| is_new(&finding.lost))
 }
 
-fn undoes(effects: &[Effect], seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
+fn undoes(effects: &[Effect], seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
     effects.iter().any(|effect| match (effect, lost) {
         (Effect::ReplacesData, _) | (Effect::KeepsSurvivor { .. }, Lost::Members { .. }) => true,
         // A survivor that had lost its data as well brings nothing back.
@@ -87,7 +87,7 @@ fn undoes(effects: &[Effect], seen: &LookResult<'_>, before: &LastKnown, lost: &
     })
 }
 
-fn causes(effects: &[Effect], seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
+fn causes(effects: &[Effect], seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
     let explains = |effect: &Effect| match (effect, lost) {
         (Effect::ReplacesData, _) | (Effect::KeepsSurvivor { .. }, Lost::Members { .. } | Lost::Revision { .. }) => {
             true
@@ -138,7 +138,7 @@ mod tests {
             run.changes.effects.push(effect);
             run
         });
-        let seen = LookResult { cluster: &cluster, observed, keys: None, now: minute(at) };
+        let seen = CurrentState { cluster: &cluster, observed, keys: None, now: minute(at) };
         KnownRuns::own(&cluster, runs).record_after(before, &seen, &|_, _, _| false).unwrap()
     }
 
@@ -176,7 +176,7 @@ mod tests {
         let (lost, cluster, mut run) = (after(Some(&before), (20, &fallen), None), cluster(), sample(25, "some"));
         run.changes.effects.push(Effect::ReplacesData);
         run.progress.abandoned = true;
-        let seen = LookResult { cluster: &cluster, observed: &fallen, keys: None, now: minute(30) };
+        let seen = CurrentState { cluster: &cluster, observed: &fallen, keys: None, now: minute(30) };
         let record = KnownRuns::own(&cluster, [run]).record_after(Some(&lost), &seen, &|_, _, _| false).unwrap();
         assert_eq!(record.findings, lost.findings);
     }

@@ -64,7 +64,7 @@ fn are_lost(now: u64, before: u64) -> bool {
 
 /// The state of a cluster as just observed, for comparison with [`LastKnown`].
 #[derive(Clone, Copy, Debug)]
-pub struct LookResult<'a> {
+pub struct CurrentState<'a> {
     pub cluster: &'a ClusterConfig,
     pub observed: &'a Observed,
     /// The number of keys, if they were counted.
@@ -72,7 +72,7 @@ pub struct LookResult<'a> {
     pub now: jiff::Timestamp,
 }
 
-impl LookResult<'_> {
+impl CurrentState<'_> {
     /// The new losses, and the earlier ones that have not been reverted.
     pub fn findings(&self, before: &LastKnown) -> Vec<UnexplainedLoss> {
         let mut open: Vec<UnexplainedLoss> = before.findings.clone();

@@ -39,14 +39,14 @@ use crate::cluster::observed::{MemberSeen, Observed, Standing};
 use crate::findings::Links;
 use crate::host::service::ServiceSeen;
 use crate::op::host::{HostOp, RecentLog};
-use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{Call, CallError, EtcdOp, Fault, Look, Observation, Query, To, Unwatched};
+use crate::op::query::HOST_QUERY_TIMEOUT;
+use crate::op::{Call, CallError, EtcdOp, Fault, HostQuery, Observation, Query, To, Unwatched};
 use crate::transport::{Transport, ask_host};
 
 use self::alarms::Alarm;
 use self::answers::Counted;
 use self::compare::Comparison;
-use self::losses::{LookResult, UnexplainedLoss};
+use self::losses::{CurrentState, UnexplainedLoss};
 use self::record::LastKnown;
 use self::separate::SeparateCluster;
 
@@ -121,13 +121,13 @@ impl Evidence {
     }
 
     /// The state to compare with the cluster's record.
-    pub fn look_result<'a>(&'a self, cluster: &'a ClusterConfig, now: jiff::Timestamp) -> LookResult<'a> {
-        LookResult { cluster, observed: &self.observed, keys: self.keys(), now }
+    pub fn current_state<'a>(&'a self, cluster: &'a ClusterConfig, now: jiff::Timestamp) -> CurrentState<'a> {
+        CurrentState { cluster, observed: &self.observed, keys: self.keys(), now }
     }
 
     /// Copies suspected divergence and unexplained losses from the record.
     pub fn apply_record(&mut self, record: &LastKnown, cluster: &ClusterConfig, now: jiff::Timestamp) {
-        self.observed.doubt = record.doubt(&self.look_result(cluster, now));
+        self.observed.doubt = record.doubt(&self.current_state(cluster, now));
         self.lost = Some(record.clone()).filter(|record| !record.findings.is_empty());
     }
 
@@ -240,14 +240,14 @@ pub fn observe_with_metrics<'a>(
         }
         evidence.observed.recorded_revision = record.as_ref().and_then(|record| record.revision);
         if let Some(record) = record {
-            evidence.observed.doubt = record.doubt(&evidence.look_result(cluster, transport.now()));
+            evidence.observed.doubt = record.doubt(&evidence.current_state(cluster, transport.now()));
         }
         evidence
     })
 }
 
 /// Sends a query to several hosts in parallel, and returns each host's result.
-pub(crate) async fn ask_hosts<Q: Query + Clone>(
+pub(crate) async fn ask_hosts<Q: HostQuery + Clone>(
     hosts: &[&Host],
     query: Q,
     transport: &dyn Transport,
@@ -269,40 +269,44 @@ pub(crate) const HASHING_BOUND: Span = Span(Duration::from_mins(30));
 /// Executes one query. An error becomes `Observation::Failed`. The future is boxed so that it is not compiled again for
 /// each caller.
 pub fn see<'a>(
-    look: &'a Look,
+    query: &'a Query,
     cluster: &'a ClusterConfig,
     transport: &'a dyn Transport,
     bound: Span,
 ) -> LocalBoxFuture<'a, Observation> {
     Box::pin(async move {
-        let to = match look {
-            Look::Cluster => {
+        let to = match query {
+            Query::Cluster => {
                 return Observation::Cluster(Box::new(observe(cluster, transport, bound, Depth::Brief).await));
             }
-            Look::Hashes { revision } => {
+            Query::Hashes { revision } => {
                 let observed = observe(cluster, transport, bound, Depth::Brief).await;
                 return Observation::Hashes(stores::all(&observed, *revision, transport, bound).await);
             }
-            Look::Comparison => {
+            Query::Comparison => {
                 return Observation::Comparison(Box::pin(compare::compare_voters(cluster, transport, bound)).await);
             }
-            Look::Health { .. } => {
+            Query::Health { .. } => {
                 let why = "only plans and runs can ask for the health checks";
-                return Observation::Blind(CallError::new(Fault::Unsupported, "check the cluster", &cluster.name, why));
+                return Observation::Failed(CallError::new(
+                    Fault::Unsupported,
+                    "check the cluster",
+                    &cluster.name,
+                    why,
+                ));
             }
-            Look::Host { host, op } => To::Host { host: host.clone(), op: op.clone(), tag: None },
-            Look::RootRole { endpoint } => To::Etcd { endpoint: endpoint.clone(), op: EtcdOp::CheckRootRole },
-            Look::Http(request) => To::Http(request.clone()),
-            Look::Bastion { command, .. } => To::Bastion { command: command.clone(), change: false },
-            Look::Library(op) => To::Library(op.clone()),
+            Query::Host { host, op } => To::Host { host: host.clone(), op: op.clone(), tag: None },
+            Query::RootRole { endpoint } => To::Etcd { endpoint: endpoint.clone(), op: EtcdOp::CheckRootRole },
+            Query::Http(request) => To::Http(request.clone()),
+            Query::Bastion { command, .. } => To::Bastion { command: command.clone(), change: false },
+            Query::Library(op) => To::Library(op.clone()),
         };
-        let timeout = match look {
-            Look::Host { op: HostOp::ReadCopy(_), .. } => READING_BOUND,
-            Look::Bastion { patient: true, .. } | Look::Host { op: HostOp::Stat(_) | HostOp::ReadWholeCopy(_), .. } => {
-                HASHING_BOUND
-            }
+        let timeout = match query {
+            Query::Host { op: HostOp::ReadCopy(_), .. } => READING_BOUND,
+            Query::Bastion { patient: true, .. }
+            | Query::Host { op: HostOp::Stat(_) | HostOp::ReadWholeCopy(_), .. } => HASHING_BOUND,
             // The listener and the hosts that connect to it must run at the same time.
-            Look::Host { op: HostOp::PeerListen(_) | HostOp::PeerReach(_), .. } => bound.max(HOST_LOOK_BOUND),
+            Query::Host { op: HostOp::PeerListen(_) | HostOp::PeerReach(_), .. } => bound.max(HOST_QUERY_TIMEOUT),
             _ => bound,
         };
         transport.perform(&Call { to, timeout }, &Unwatched).await.into()

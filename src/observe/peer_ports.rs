@@ -12,7 +12,7 @@ use futures_util::future::{Either, join_all, select};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::op::host::{HostAnswer, HostOp, PeerProof, PeerSeen};
-use crate::op::{self, Look, Observation};
+use crate::op::{self, Observation, Query};
 
 /// The maximum number of 5 s listening rounds in one test.
 const MOST_LISTENERS: u32 = 12;
@@ -30,7 +30,7 @@ enum ListenerState {
 }
 
 struct Ended<'a> {
-    look: &'a Look,
+    query: &'a Query,
     answer: Observation,
     at: Timestamp,
 }
@@ -39,35 +39,35 @@ struct Ended<'a> {
 ///
 /// Once all clients have connected, the result of an open-ended listener is inferred instead of awaited.
 pub(super) async fn in_parallel<'a, F>(
-    looks: &'a [Look],
+    queries: &'a [Query],
     now: impl Fn() -> Timestamp,
-    one: impl Fn(&'a Look) -> F,
+    one: impl Fn(&'a Query) -> F,
 ) -> Vec<Observation>
 where
     F: Future<Output = Observation>,
 {
-    let (listeners, others): (Vec<&Look>, Vec<&Look>) = looks.iter().partition(|look| listens_without_end(look));
+    let (listeners, others): (Vec<&Query>, Vec<&Query>) = queries.iter().partition(|query| listens_without_end(query));
     let have_answered = Cell::new(false);
-    let states: Vec<(&Look, Cell<ListenerState>)> =
-        listeners.iter().map(|look| (*look, Cell::new(ListenerState::Rounds(0)))).collect();
-    let listen = async |look: &'a Look, state: &Cell<ListenerState>| {
-        let mut answer = one(look).await;
+    let states: Vec<(&Query, Cell<ListenerState>)> =
+        listeners.iter().map(|query| (*query, Cell::new(ListenerState::Rounds(0)))).collect();
+    let listen = async |query: &'a Query, state: &Cell<ListenerState>| {
+        let mut answer = one(query).await;
         for round in 1..MOST_LISTENERS {
             if have_answered.get() || !has_listened(&answer) {
                 break;
             }
             state.set(ListenerState::Rounds(round));
-            answer = one(look).await;
+            answer = one(query).await;
         }
         state.set(ListenerState::Ended);
         answer
     };
-    let ask = async |look: &'a Look| {
-        let listener = states.iter().find(|(listener, _)| connects_to(look, listener));
+    let ask = async |query: &'a Query| {
+        let listener = states.iter().find(|(listener, _)| connects_to(query, listener));
         let state = || listener.map_or(ListenerState::Ended, |(_, state)| state.get());
         let mut attempts = 1;
         loop {
-            let (before, answer) = (state(), one(look).await);
+            let (before, answer) = (state(), one(query).await);
             let is_late = before != ListenerState::Ended && before == state();
             if !is_late || !was_refused(&answer) || attempts == MOST_ATTEMPTS {
                 return answer;
@@ -75,12 +75,12 @@ where
             attempts += 1;
         }
     };
-    let listening = Box::pin(join_all(states.iter().map(|(look, state)| listen(look, state))));
+    let listening = Box::pin(join_all(states.iter().map(|(query, state)| listen(query, state))));
     let asking = Box::pin(async {
-        let timed = async |look: &'a Look| Ended { look, answer: ask(look).await, at: now() };
+        let timed = async |query: &'a Query| Ended { query, answer: ask(query).await, at: now() };
         let mut attempts = 1;
         loop {
-            let ended = join_all(others.iter().map(|look| timed(look))).await;
+            let ended = join_all(others.iter().map(|query| timed(query))).await;
             if attempts == MOST_ATTEMPTS || !may_have_missed(&ended) {
                 have_answered.set(true);
                 return ended.into_iter().map(|ended| ended.answer).collect::<Vec<_>>();
@@ -96,35 +96,35 @@ where
         },
     };
     let (mut heard, mut answers) = (heard.into_iter(), answers.into_iter());
-    looks.iter().filter_map(|look| if listens_without_end(look) { heard.next() } else { answers.next() }).collect()
+    queries.iter().filter_map(|query| if listens_without_end(query) { heard.next() } else { answers.next() }).collect()
 }
 
 /// The listeners in `earlier` that must be restarted for `queries`. They become open-ended, because the earlier clients
 /// will not connect again.
-pub fn listeners_again(looks: &[Look], earlier: &[Look]) -> Vec<Look> {
-    let mut again: Vec<Look> = Vec::new();
-    for look in looks {
-        if looks.iter().chain(&again).any(|listener| connects_to(look, listener)) {
+pub fn listeners_again(queries: &[Query], earlier: &[Query]) -> Vec<Query> {
+    let mut again: Vec<Query> = Vec::new();
+    for query in queries {
+        if queries.iter().chain(&again).any(|listener| connects_to(query, listener)) {
             continue;
         }
-        if let Some(Look::Host { host, op: HostOp::PeerListen(listen) }) =
-            earlier.iter().rfind(|listener| connects_to(look, listener))
+        if let Some(Query::Host { host, op: HostOp::PeerListen(listen) }) =
+            earlier.iter().rfind(|listener| connects_to(query, listener))
         {
             let op = op::PeerListen { connections: None, ..listen.clone() }.into();
-            again.push(Look::Host { host: host.clone(), op });
+            again.push(Query::Host { host: host.clone(), op });
         }
     }
     again
 }
 
-fn listens_without_end(look: &Look) -> bool {
-    let Look::Host { op, .. } = look else { return false };
+fn listens_without_end(query: &Query) -> bool {
+    let Query::Host { op, .. } = query else { return false };
     matches!(op, HostOp::PeerListen(op::PeerListen { connections: None, .. }))
 }
 
-fn connects_to(look: &Look, listener: &Look) -> bool {
-    match (look, listener) {
-        (Look::Host { op: HostOp::PeerReach(reach), .. }, Look::Host { op: HostOp::PeerListen(listen), .. }) => {
+fn connects_to(query: &Query, listener: &Query) -> bool {
+    match (query, listener) {
+        (Query::Host { op: HostOp::PeerReach(reach), .. }, Query::Host { op: HostOp::PeerListen(listen), .. }) => {
             reach.patient && (&reach.address, reach.port) == (&listen.address, listen.port)
         }
         _ => false,
@@ -134,7 +134,7 @@ fn connects_to(look: &Look, listener: &Look) -> bool {
 /// Whether a client was refused, and its listener may not have been running at that time.
 fn may_have_missed(all: &[Ended<'_>]) -> bool {
     all.iter().filter(|host| was_refused(&host.answer)).any(|host| {
-        let mut listeners = all.iter().filter(|other| connects_to(host.look, other.look));
+        let mut listeners = all.iter().filter(|other| connects_to(host.query, other.query));
         listeners.any(|listener| {
             has_listened(&listener.answer) && listener.at.duration_since(host.at).abs() > FURTHEST_APART
         })
@@ -151,10 +151,10 @@ fn has_listened(answer: &Observation) -> bool {
 }
 
 /// Infers the listener's response from the clients' responses. Returns `None` unless all of them connected.
-fn answer_of_listener(looks: &[&Look], seen: &[Observation]) -> Option<Observation> {
+fn answer_of_listener(queries: &[&Query], seen: &[Observation]) -> Option<Observation> {
     let mut proof = None;
-    for (look, answer) in looks.iter().zip(seen) {
-        let Look::Host { op, .. } = look else { continue };
+    for (query, answer) in queries.iter().zip(seen) {
+        let Query::Host { op, .. } = query else { continue };
         if !matches!(op, HostOp::PeerReach(op::PeerReach { patient: true, .. })) {
             continue;
         }
@@ -176,16 +176,16 @@ mod tests {
     use super::*;
     use crate::host::service::LinkFault;
 
-    fn on(host: &str, op: HostOp) -> Look {
-        Look::Host { host: host.to_owned(), op }
+    fn on(host: &str, op: HostOp) -> Query {
+        Query::Host { host: host.to_owned(), op }
     }
 
-    fn listen() -> Look {
+    fn listen() -> Query {
         let op = op::PeerListen { address: "new".to_owned(), port: 2380, connections: None, tls: true };
         on("new", op.into())
     }
 
-    fn reach(host: &str) -> Look {
+    fn reach(host: &str) -> Query {
         let op = op::PeerReach { address: "new".to_owned(), port: 2380, tls: true, patient: true };
         on(host, op.into())
     }
@@ -199,47 +199,49 @@ mod tests {
     }
 
     /// Host `b` responds with the error `b`. The listener responds once the `listener` future completes.
-    async fn reported(look: &Look, b: Option<&str>, listener: impl Future<Output = ()>) -> Observation {
-        match look {
-            look if listens_without_end(look) => {
+    async fn reported(query: &Query, b: Option<&str>, listener: impl Future<Output = ()>) -> Observation {
+        match query {
+            query if listens_without_end(query) => {
                 listener.await;
                 peer(PeerProof::Tcp, Some("its own words"))
             }
-            Look::Host { host, .. } if host == "b" => peer(PeerProof::Tls, b),
+            Query::Host { host, .. } if host == "b" => peer(PeerProof::Tls, b),
             _ => peer(PeerProof::Tcp, None),
         }
     }
 
     #[test]
     fn a_listener_ends_with_the_last_connection() {
-        let looks = [reach("a"), listen(), reach("b")];
-        let all = in_parallel(&looks, Timestamp::default, |look| reported(look, None, std::future::pending()));
+        let queries = [reach("a"), listen(), reach("b")];
+        let all = in_parallel(&queries, Timestamp::default, |query| reported(query, None, std::future::pending()));
         let expected = [peer(PeerProof::Tcp, None), peer(PeerProof::Tls, None), peer(PeerProof::Tls, None)];
         assert_eq!(all.now_or_never().expect("the listener still waits"), expected);
     }
 
     #[tokio::test]
     async fn a_listener_is_waited_for_if_a_host_did_not_connect_or_there_is_none() {
-        let looks = [listen(), reach("b")];
+        let queries = [listen(), reach("b")];
         let why = Some("no answer in time");
-        let seen = in_parallel(&looks, Timestamp::default, |look| reported(look, why, tokio::task::yield_now())).await;
+        let seen =
+            in_parallel(&queries, Timestamp::default, |query| reported(query, why, tokio::task::yield_now())).await;
         assert_eq!(seen, [peer(PeerProof::Tcp, Some("its own words")), peer(PeerProof::Tls, why)]);
         let seen =
-            in_parallel(&looks[..1], Timestamp::default, |look| reported(look, None, tokio::task::yield_now())).await;
+            in_parallel(&queries[..1], Timestamp::default, |query| reported(query, None, tokio::task::yield_now()))
+                .await;
         assert_eq!(seen, [peer(PeerProof::Tcp, Some("its own words"))]);
     }
 
     #[tokio::test]
     async fn a_host_that_begins_late_still_finds_a_listener() {
-        let looks = [listen(), reach("a")];
+        let queries = [listen(), reach("a")];
         let pass = async |seconds: u32| {
             for _ in 0..seconds {
                 tokio::task::yield_now().await;
             }
         };
         let (is_listening, listeners) = (Cell::new(false), Cell::new(0));
-        let seen = in_parallel(&looks, Timestamp::default, async |look| {
-            if !listens_without_end(look) {
+        let seen = in_parallel(&queries, Timestamp::default, async |query| {
+            if !listens_without_end(query) {
                 pass(17).await;
                 return peer(PeerProof::Tcp, (!is_listening.get()).then_some("Connection refused"));
             }
@@ -256,10 +258,10 @@ mod tests {
     /// Returns the response and attempt count of a client that tries for 11 turns. The listener starts at turn
     /// `listens_from`.
     async fn reached(listens_from: u32, is_blocked: bool) -> (Observation, u32) {
-        let looks = [listen(), reach("a")];
+        let queries = [listen(), reach("a")];
         let (is_listening, attempts, delay) = (Cell::new(false), Cell::new(0), Cell::new(listens_from));
-        let mut seen = in_parallel(&looks, Timestamp::default, async |look| {
-            if listens_without_end(look) {
+        let mut seen = in_parallel(&queries, Timestamp::default, async |query| {
+            if listens_without_end(query) {
                 let delay = delay.take();
                 for turn in 0..delay + 5 {
                     is_listening.set(turn >= delay);
@@ -297,12 +299,12 @@ mod tests {
     /// listener and the client, in seconds.
     async fn counted(delays: [i64; 2], is_blocked: bool) -> (bool, u32) {
         let op = op::PeerListen { address: "new".to_owned(), port: 2380, connections: Some(1), tls: true };
-        let looks = [on("new", op.into()), reach("a")];
+        let queries = [on("new", op.into()), reach("a")];
         let (seconds, attempts, delays) = (Cell::new(0), Cell::new(0), delays.map(Cell::new));
         let is_listening = Cell::new(false);
         let now = || Timestamp::from_second(seconds.get()).unwrap();
-        let all = in_parallel(&looks, now, async |look| {
-            let is_listener = *look == looks[0];
+        let all = in_parallel(&queries, now, async |query| {
+            let is_listener = *query == queries[0];
             for _ in 0..delays[usize::from(!is_listener)].take() {
                 tokio::task::yield_now().await;
             }

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::hashes::Hashes;
-use super::losses::{LookResult, Lost, UnexplainedLoss};
+use super::losses::{CurrentState, Lost, UnexplainedLoss};
 use crate::base::clock::rfc3339;
 use crate::base::files::{FileError, create_private_dir, safe_name, write_private};
 use crate::base::id::RunId;
@@ -28,7 +28,7 @@ const LONG_AGO: jiff::SignedDuration = jiff::SignedDuration::from_mins(1);
 const SEEN_RUNS: usize = 8;
 
 /// Decides whether a loss between the record and the current state has a known cause.
-pub type Explains<'a> = &'a dyn Fn(&LookResult<'_>, &LastKnown, &Lost) -> bool;
+pub type Explains<'a> = &'a dyn Fn(&CurrentState<'_>, &LastKnown, &Lost) -> bool;
 
 /// The last known state. During an unexplained loss, the state before it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ impl LastKnown {
     ///
     /// The record is unchanged if the cluster ID is unknown. A member without quorum reports only a member list, and
     /// after a data loss that list comes from its configuration.
-    pub fn after(before: Option<&Self>, seen: &LookResult<'_>, is_explained: Explains<'_>) -> Option<Self> {
+    pub fn after(before: Option<&Self>, seen: &CurrentState<'_>, is_explained: Explains<'_>) -> Option<Self> {
         if !seen.observed.member_list_known {
             return None;
         }
@@ -111,7 +111,7 @@ impl LastKnown {
     }
 
     /// The record after the operator has accepted the observed state as correct.
-    pub fn accepted(before: Option<&Self>, seen: &LookResult<'_>) -> Self {
+    pub fn accepted(before: Option<&Self>, seen: &CurrentState<'_>) -> Self {
         let Some(before) = before else { return Self::of(seen) };
         let mut now = before.continued(seen, &seen.findings(before));
         if let Some(difference) = &mut now.hashes.difference {
@@ -124,7 +124,7 @@ impl LastKnown {
     }
 
     /// Builds a record of the current state, keeping the history that still matters after the `closed` losses.
-    fn continued(&self, seen: &LookResult<'_>, closed: &[UnexplainedLoss]) -> Self {
+    fn continued(&self, seen: &CurrentState<'_>, closed: &[UnexplainedLoss]) -> Self {
         let (hashes, earlier, seen_runs) = (self.hashes.clone(), self.earlier.clone(), self.seen_runs.clone());
         let mut now = Self { hashes, earlier, seen_runs, ..Self::of(seen) };
         // A diverged minority may be ahead. Its revision would make that of the majority look like a loss.
@@ -170,7 +170,7 @@ impl LastKnown {
     }
 
     /// The reasons to doubt that the observed voters hold the same data. A drop of the revision counts even before it is recorded.
-    pub fn doubt(&self, seen: &LookResult<'_>) -> Doubt {
+    pub fn doubt(&self, seen: &CurrentState<'_>) -> Doubt {
         let findings = if seen.observed.cluster_id.is_some() { seen.findings(self) } else { self.findings.clone() };
         let open = findings.iter().find(|finding| finding.is_revision_drop()).map(UnexplainedLoss::known);
         let mut doubt = Doubt { loss: open, difference: self.hashes.difference.clone() };
@@ -182,7 +182,7 @@ impl LastKnown {
     }
 
     /// Creates a record without any history.
-    pub fn of(seen: &LookResult<'_>) -> Self {
+    pub fn of(seen: &CurrentState<'_>) -> Self {
         let rows = &seen.observed.members;
         Self {
             schema: SCHEMA.to_owned(),

@@ -3,19 +3,20 @@
 use super::{peer_ports, see};
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
-use crate::op::{Look, Observation};
+use crate::op::{Observation, Query};
 use crate::transport::Transport;
 
 /// Returns one observation per query, in order. Duplicate queries are executed only once.
 pub async fn together(
-    looks: &[Look],
+    queries: &[Query],
     cluster: &ClusterConfig,
     transport: &dyn Transport,
     time_limit: Span,
 ) -> Vec<Observation> {
-    let (distinct, places) = distinct(looks);
+    let (distinct, places) = distinct(queries);
     let seen =
-        peer_ports::in_parallel(&distinct, || transport.now(), |look| see(look, cluster, transport, time_limit)).await;
+        peer_ports::in_parallel(&distinct, || transport.now(), |query| see(query, cluster, transport, time_limit))
+            .await;
     spread(seen, &places)
 }
 
@@ -47,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_looks_are_carried_out_once_and_each_gets_the_answer() {
+    fn duplicate_queries_share_one_response() {
         let (asked, places) = distinct(&["a", "b", "a", "c", "b"]);
         assert_eq!(asked, ["a", "b", "c"]);
         assert_eq!(spread(vec![1, 2, 3], &places), [1, 2, 1, 3, 2]);

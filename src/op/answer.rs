@@ -15,7 +15,7 @@ use super::host::{
 use super::http::HttpAnswer;
 use super::keys::KeysCompared;
 use super::library::{LibraryAnswer, LocalTool};
-use super::look::{Observation, StoresSeen};
+use super::query::{Observation, StoresSeen};
 use crate::cluster::observed::Observed;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{OffSiteCopies, Sent};
@@ -33,15 +33,14 @@ pub trait Answer {
 }
 
 /// The error for a response of an unexpected type, which indicates a bug.
-static WRONG_TYPE: LazyLock<CallError> = LazyLock::new(|| {
-    CallError::new(Fault::Garbage, "read the response", THIS_MACHINE, "unexpected response type")
-});
+static WRONG_TYPE: LazyLock<CallError> =
+    LazyLock::new(|| CallError::new(Fault::Garbage, "read the response", THIS_MACHINE, "unexpected response type"));
 
 impl Observation {
     /// Returns the typed response, or the query's error.
     pub fn read<T: Answer>(&self) -> Result<&T, &CallError> {
         match self {
-            Self::Blind(error) => Err(error),
+            Self::Failed(error) => Err(error),
             other => T::of(other).ok_or(&WRONG_TYPE),
         }
     }
@@ -55,7 +54,7 @@ impl From<Result<Reply, CallError>> for Observation {
             Ok(Reply::Library(answer)) => Self::Library(answer),
             Ok(Reply::Ran(ran)) => Self::Ran(ran),
             Ok(Reply::Etcd(answer)) => Self::Etcd(Box::new(answer)),
-            Err(error) => Self::Blind(error),
+            Err(error) => Self::Failed(error),
         }
     }
 }

@@ -57,7 +57,7 @@ pub mod restart;
 pub mod restart_without;
 pub mod restore;
 pub mod run;
-pub mod run_look;
+pub mod run_query;
 pub mod sample;
 pub mod script;
 pub mod search_events;
@@ -145,7 +145,7 @@ pub trait Op: Sync {
 }
 
 /// A read-only operation with a typed response.
-pub trait Query: Op + Into<HostOp> {
+pub trait HostQuery: Op + Into<HostOp> {
     type Answer: Answer + Clone + Into<HostAnswer>;
 
     /// Parses the script's output. For a multi-step query, the transport builds the response instead.
@@ -262,7 +262,7 @@ operations! {
         read_journal::ReadJournal,
         read_marker::ReadMarker,
         read_part::ReadPart,
-        run_look::RunLook,
+        run_query::RunQuery,
         sample::Sample,
         search_events::SearchEvents,
         search_log::SearchLog,

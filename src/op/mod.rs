@@ -10,19 +10,19 @@ pub mod host;
 pub mod http;
 pub mod keys;
 pub mod library;
-pub mod look;
 mod observations;
+pub mod query;
 
 pub use answer::{Answer, answer_in};
 pub use copy::{CopySeen, MemberRole};
 pub use error::{ALLOW_FORWARDING, CallError, FIND_OUT, Fault, THIS_MACHINE};
 pub use etcd::{EtcdAnswer, EtcdOp};
 pub use host::all::*;
-pub use host::{HostAnswer, HostOp, Op, Query, Tag};
+pub use host::{HostAnswer, HostOp, HostQuery, Op, Tag};
 pub use http::{HttpAnswer, HttpRequest};
 pub use library::{LibraryAnswer, LibraryOp};
-pub use look::{Look, Observation, StoreSeen, StoresSeen};
 pub use observations::{Answered, Observations};
+pub use query::{Observation, Query, StoreSeen, StoresSeen};
 
 use crate::base::duration::Span;
 

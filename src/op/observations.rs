@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 use super::host::{RunOutput, StatSeen};
 use super::library::LocalTool;
 use super::{
-    Answer, CallError, Fault, HttpAnswer, HttpRequest, InspectService, LibraryOp, Look, Observation, Query, Stat,
+    Answer, CallError, Fault, HostQuery, HttpAnswer, HttpRequest, InspectService, LibraryOp, Observation, Query, Stat,
     StoresSeen, THIS_MACHINE,
 };
 use crate::cluster::observed::Observed;
@@ -27,8 +27,8 @@ static NOT_SEEN_YET: LazyLock<CallError> =
 /// The executed queries and their results.
 #[derive(Debug, Default)]
 pub struct Observations {
-    seen: Vec<(Look, Observation)>,
-    missing: RefCell<Vec<Look>>,
+    seen: Vec<(Query, Observation)>,
+    missing: RefCell<Vec<Query>>,
     /// The number of cache misses, including repeated ones.
     misses: Cell<usize>,
 }
@@ -36,16 +36,16 @@ pub struct Observations {
 /// Methods for reading results.
 impl Observations {
     /// Returns the result of a query. If it has not run yet, records it as missing and returns an error.
-    pub fn read<T: Answer>(&self, look: &Look) -> Answered<'_, T> {
-        self.outcome(look).unwrap_or(Err(&NOT_SEEN_YET))
+    pub fn read<T: Answer>(&self, query: &Query) -> Answered<'_, T> {
+        self.outcome(query).unwrap_or(Err(&NOT_SEEN_YET))
     }
 
-    pub fn ask<Q: Query>(&self, host: &str, query: Q) -> Answered<'_, Q::Answer> {
-        self.read(&Look::on_host(host, query))
+    pub fn ask<Q: HostQuery>(&self, host: &str, query: Q) -> Answered<'_, Q::Answer> {
+        self.read(&Query::on_host(host, query))
     }
 
     /// Returns each host's result for the same query.
-    pub fn ask_each<'h, Q: Query + Clone, H: AsRef<str> + ?Sized + 'h>(
+    pub fn ask_each<'h, Q: HostQuery + Clone, H: AsRef<str> + ?Sized + 'h>(
         &self,
         hosts: impl IntoIterator<Item = &'h H>,
         query: &Q,
@@ -55,7 +55,7 @@ impl Observations {
 
     /// Every member and endpoint.
     pub fn cluster(&self) -> Answered<'_, Observed> {
-        self.read(&Look::Cluster)
+        self.read(&Query::Cluster)
     }
 
     /// The unit and process of a host.
@@ -69,21 +69,21 @@ impl Observations {
 
     /// The summary of every member's store at one revision (0: the latest that one of them reports).
     pub fn stores(&self, revision: u64) -> Answered<'_, StoresSeen> {
-        self.read(&Look::Hashes { revision })
+        self.read(&Query::Hashes { revision })
     }
 
     pub fn http(&self, request: HttpRequest) -> Answered<'_, HttpAnswer> {
-        self.read(&Look::Http(request))
+        self.read(&Query::Http(request))
     }
 
     /// The output of a read-only command on this machine. Set `long_running` if it reads large files.
     pub fn bastion(&self, command: String, patient: bool) -> Answered<'_, RunOutput> {
-        self.read(&Look::Bastion { command, patient })
+        self.read(&Query::Bastion { command, patient })
     }
 
     /// All backups in the store.
     pub fn library(&self) -> Answered<'_, Shelf> {
-        self.read(&Look::Library(LibraryOp::List))
+        self.read(&Query::Library(LibraryOp::List))
     }
 
     /// The named backup, or `None` if it does not exist.
@@ -98,45 +98,45 @@ impl Observations {
 
     /// The leased keys in the file of a backup.
     pub fn leased_keys(&self, kept: &StoredBackup) -> Answered<'_, Leased> {
-        self.read(&Look::Library(LibraryOp::LeasedKeys(Box::new(kept.clone()))))
+        self.read(&Query::Library(LibraryOp::LeasedKeys(Box::new(kept.clone()))))
     }
 
     fn stored(&self, op: LibraryOp) -> Result<Option<&StoredBackup>, &CallError> {
-        self.read::<Option<Box<StoredBackup>>>(&Look::Library(op)).map(Option::as_deref)
+        self.read::<Option<Box<StoredBackup>>>(&Query::Library(op)).map(Option::as_deref)
     }
 
     /// The named etcd binary, or `None` if this machine lacks it.
     pub fn tool(&self, name: &str) -> Result<Option<&LocalTool>, &CallError> {
-        self.read::<Option<LocalTool>>(&Look::tool(name)).map(Option::as_ref)
+        self.read::<Option<LocalTool>>(&Query::tool(name)).map(Option::as_ref)
     }
 
     /// Like [`Self::read`], but returns `None` if the query has not run yet.
-    pub fn outcome<T: Answer>(&self, look: &Look) -> Option<Answered<'_, T>> {
-        let found = self.find(look);
+    pub fn outcome<T: Answer>(&self, query: &Query) -> Option<Answered<'_, T>> {
+        let found = self.find(query);
         if found.is_none() {
             self.misses.set(self.misses.get() + 1);
             let mut missing = self.missing.borrow_mut();
-            if !missing.contains(look) {
-                missing.push(look.clone());
+            if !missing.contains(query) {
+                missing.push(query.clone());
             }
         }
         found.map(Observation::read)
     }
 
     /// Returns a cached response, without recording the query as missing.
-    pub fn peek<T: Answer>(&self, look: &Look) -> Option<&T> {
-        T::of(self.find(look)?)
+    pub fn peek<T: Answer>(&self, query: &Query) -> Option<&T> {
+        T::of(self.find(query)?)
     }
 
-    fn find(&self, look: &Look) -> Option<&Observation> {
-        self.seen.iter().find(|(made, _)| made == look).map(|(_, observation)| observation)
+    fn find(&self, query: &Query) -> Option<&Observation> {
+        self.seen.iter().find(|(made, _)| made == query).map(|(_, observation)| observation)
     }
 }
 
 /// Methods for the code that executes the queries.
 impl Observations {
     /// The queries that `read` requests from an empty cache.
-    pub fn wanted<T>(read: impl FnOnce(&Self) -> T) -> Vec<Look> {
+    pub fn wanted<T>(read: impl FnOnce(&Self) -> T) -> Vec<Query> {
         let nothing = Self::default();
         read(&nothing);
         nothing.take_missing()
@@ -149,35 +149,35 @@ impl Observations {
     }
 
     /// Returns and clears the list of missing queries.
-    pub fn take_missing(&self) -> Vec<Look> {
+    pub fn take_missing(&self) -> Vec<Query> {
         self.missing.take()
     }
 
     /// Adds an observation, replacing any earlier result of the same query.
-    pub fn add(&mut self, look: Look, observation: Observation) {
-        self.seen.retain(|(made, _)| *made != look);
-        self.seen.push((look, observation));
+    pub fn add(&mut self, query: Query, observation: Observation) {
+        self.seen.retain(|(made, _)| *made != query);
+        self.seen.push((query, observation));
     }
 
-    pub fn has(&self, look: &Look) -> bool {
-        self.find(look).is_some()
+    pub fn has(&self, query: &Query) -> bool {
+        self.find(query).is_some()
     }
 
-    pub fn has_failed(&self, look: &Look) -> bool {
-        matches!(self.find(look), Some(Observation::Blind(_)))
+    pub fn has_failed(&self, query: &Query) -> bool {
+        matches!(self.find(query), Some(Observation::Failed(_)))
     }
 
     pub fn is_empty(&self) -> bool {
         self.seen.is_empty()
     }
 
-    pub fn all(&self) -> impl Iterator<Item = &(Look, Observation)> {
+    pub fn all(&self) -> impl Iterator<Item = &(Query, Observation)> {
         self.seen.iter()
     }
 }
 
-impl FromIterator<(Look, Observation)> for Observations {
-    fn from_iter<I: IntoIterator<Item = (Look, Observation)>>(seen: I) -> Self {
+impl FromIterator<(Query, Observation)> for Observations {
+    fn from_iter<I: IntoIterator<Item = (Query, Observation)>>(seen: I) -> Self {
         Self { seen: seen.into_iter().collect(), ..Self::default() }
     }
 }
@@ -195,9 +195,9 @@ mod tests {
     fn each_question_gets_its_own_answer_in_any_order() {
         let silent = CallError::new(Fault::Timeout, "look at the service", "a", "no answer in time");
         let seen: Observations = [
-            (Look::service("a"), Observation::Blind(silent.clone())),
-            (Look::stat("b", "/x"), file(2)),
-            (Look::stat("a", "/x"), file(1)),
+            (Query::service("a"), Observation::Failed(silent.clone())),
+            (Query::stat("b", "/x"), file(2)),
+            (Query::stat("a", "/x"), file(1)),
         ]
         .into_iter()
         .collect();
@@ -207,14 +207,14 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_decided_from_a_look_that_was_not_made() {
+    fn evaluation_waits_for_missing_queries() {
         let mut seen = Observations::default();
         let exists = |seen: &Observations| seen.stat("a", "/x").is_ok();
         assert_eq!(seen.decide(exists), None);
         assert_eq!(seen.decide(exists), None, "also if that look is noted already");
-        assert_eq!(seen.peek::<StatSeen>(&Look::stat("b", "/x")), None);
-        assert_eq!(seen.take_missing(), [Look::stat("a", "/x")]);
-        seen.add(Look::stat("a", "/x"), file(1));
+        assert_eq!(seen.peek::<StatSeen>(&Query::stat("b", "/x")), None);
+        assert_eq!(seen.take_missing(), [Query::stat("a", "/x")]);
+        seen.add(Query::stat("a", "/x"), file(1));
         assert_eq!(seen.decide(exists), Some(true));
     }
 }

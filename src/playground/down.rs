@@ -98,10 +98,10 @@ fn alive(processes: &[(String, RecordedProcess)]) -> Vec<(String, RecordedProces
 }
 
 /// Waits until nothing is left. Returns what still is after the timeout.
-async fn left_after<T>(timeout: Duration, look: impl Fn() -> Vec<T>) -> Vec<T> {
+async fn left_after<T>(timeout: Duration, query: impl Fn() -> Vec<T>) -> Vec<T> {
     let end = Instant::now() + timeout;
     loop {
-        let left = look();
+        let left = query();
         if left.is_empty() || Instant::now() >= end {
             return left;
         }

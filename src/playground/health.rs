@@ -36,7 +36,7 @@ pub fn connect(root: &Path, state: &PlaygroundState) -> RealTransport {
 }
 
 /// Asks every member at once.
-pub async fn look(root: &Path, state: &PlaygroundState, transport: &dyn Transport) -> Observed {
+pub async fn query_members(root: &Path, state: &PlaygroundState, transport: &dyn Transport) -> Observed {
     observe(&cluster_config(root, state), transport, TIMEOUT, Depth::Brief).await
 }
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::down::refuse_foreign_files;
-use super::health::{MemberAnswer, answers, connect, has_member, look};
+use super::health::{MemberAnswer, answers, connect, has_member, query_members};
 use super::layout::{host_dir, log_path, write_host, write_inventory};
 use super::lock::make_and_lock;
 use super::process::{RecordedProcess, holders, read_pid_file};
@@ -134,8 +134,11 @@ fn size(members: usize, spare: usize) -> String {
 async fn dead_hosts(root: &Path, state: &PlaygroundState, transport: &dyn Transport) -> Vec<String> {
     let runs = |host: &&PlayHost| read_pid_file(&host_dir(root, &host.name)).is_some_and(RecordedProcess::alive);
     let (running, stopped): (Vec<&PlayHost>, Vec<&PlayHost>) = state.hosts.iter().partition(runs);
-    let observed =
-        if running.is_empty() || stopped.is_empty() { Observed::default() } else { look(root, state, transport).await };
+    let observed = if running.is_empty() || stopped.is_empty() {
+        Observed::default()
+    } else {
+        query_members(root, state, transport).await
+    };
     stopped.into_iter().filter(|host| has_member(root, host, &observed, false)).map(|host| host.name.clone()).collect()
 }
 
@@ -179,7 +182,7 @@ async fn wait_until_healthy(
 ) -> Result<(), PlaygroundError> {
     let end = Instant::now() + patience;
     loop {
-        let observed = look(root, state, transport).await;
+        let observed = query_members(root, state, transport).await;
         let mut ill = Vec::new();
         for (host, answer) in answers(root, state, &observed) {
             match answer {

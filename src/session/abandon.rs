@@ -47,8 +47,8 @@ pub(crate) async fn clear_markers(
     hosts.sort_unstable();
     let left: Vec<lock::LeftMarker> = hosts.iter().map(|host| (host.clone(), None)).collect();
     lock::clear(run, transport, &left).await;
-    let looks = hosts.iter().map(|host| lock::read(transport, host));
-    let found = join_all(looks).await;
+    let queries = hosts.iter().map(|host| lock::read(transport, host));
+    let found = join_all(queries).await;
     let uncleared = hosts.iter().zip(found).filter_map(|(host, marker)| match marker {
         Ok(marker) => marker.is_some_and(|marker| marker.run == *run).then(|| format!("{host} is still locked")),
         Err(error) => Some(format!("{host}: {}", error.message)),

@@ -7,7 +7,7 @@ use super::Context;
 use super::settings::Settings;
 use crate::cluster::host::ClusterConfig;
 use crate::observe::explained::is_accepted;
-use crate::observe::losses::{LookResult, Lost};
+use crate::observe::losses::{CurrentState, Lost};
 use crate::observe::record::LastKnown;
 use crate::procedures::backup::store::{Library, STORE_TIMEOUT};
 
@@ -25,7 +25,7 @@ impl<'a> Intended<'a> {
         Self { settings, accepted: OnceCell::new() }
     }
 
-    pub(crate) fn covers(&self, seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
+    pub(crate) fn covers(&self, seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
         // Without an inventory a cluster is named after its address, which may belong to another cluster the next time.
         if !self.settings.knows_hosts {
             return true;

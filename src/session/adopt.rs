@@ -8,7 +8,7 @@ use crate::engine::run::copies::{self, Relation};
 use crate::engine::run::journal::FileJournal;
 use crate::engine::run::operator;
 use crate::engine::run::store::{Store, Stored};
-use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{self};
 use crate::transport::{Transport, ask_host};
 
@@ -203,7 +203,7 @@ pub(super) async fn read_copies(
 }
 
 async fn read_copy(host: &str, run: &RunId, transport: &dyn Transport) -> Result<Option<String>, Failure> {
-    Ok(ask_host(host, op::ReadJournal { run: run.clone() }, transport, HOST_LOOK_BOUND).await?)
+    Ok(ask_host(host, op::ReadJournal { run: run.clone() }, transport, HOST_QUERY_TIMEOUT).await?)
 }
 
 /// The record that hosts have of the run, if another bastion has continued it. It replaces the one on this machine if the run has ended.

@@ -31,7 +31,7 @@ pub(super) async fn record(
 ) -> CaughtUp {
     let cluster = &settings.cluster;
     let mut evidence = observe_with_evidence(cluster, transport, cluster.call_timeout, Depth::Brief).await;
-    let (observed, seen) = (&evidence.observed, evidence.look_result(cluster, context.now()));
+    let (observed, seen) = (&evidence.observed, evidence.current_state(cluster, context.now()));
     let is_outdated = last_record(&cluster.name)
         .is_some_and(|before| !observed.is_identified() || !seen.findings(&before).is_empty());
     let (mut is_changed, mut placement) = (false, Placement::default());

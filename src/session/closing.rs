@@ -9,7 +9,7 @@ use crate::cluster::observed::{Observed, Standing};
 use crate::engine::event::RunOutcome;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::driver::Ending;
-use crate::observe::losses::LookResult;
+use crate::observe::losses::CurrentState;
 use crate::observe::{Depth, observe};
 use crate::procedures::health::examine::{Request, examine};
 use crate::procedures::health::{risk, summary};
@@ -135,7 +135,7 @@ async fn hidden_risk(
     observed: &Observed,
     transport: &dyn Transport,
 ) -> Option<String> {
-    let seen = LookResult { cluster: &plan.cluster, observed, keys: None, now: context.now() };
+    let seen = CurrentState { cluster: &plan.cluster, observed, keys: None, now: context.now() };
     let before = super::remembered::last_record(&plan.cluster.name).filter(|before| !seen.findings(before).is_empty());
     let runs = before.as_ref().map(|_| OwnRuns::read(context).of(&plan.cluster));
     let intended = Intended::new(settings);

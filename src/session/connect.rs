@@ -35,11 +35,11 @@ impl Context {
 
     /// Like `load_and_connect`, but also returns what remains of a read-only command's timeout after endpoint
     /// discovery.
-    pub(crate) async fn connected_to_look(&self) -> Result<(Settings, RealTransport, Span), Failure> {
+    pub(crate) async fn load_and_connect_timed(&self) -> Result<(Settings, RealTransport, Span), Failure> {
         let started = Instant::now();
         let settings = self.settings().await?;
         // Measure before prompting, so that typing a password does not count toward the timeout.
-        let left = Span(settings.look_timeout().0.saturating_sub(started.elapsed()));
+        let left = Span(settings.query_timeout().0.saturating_sub(started.elapsed()));
         let transport = self.connect(&settings).await?;
         Ok((settings, transport, left))
     }

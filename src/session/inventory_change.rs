@@ -18,7 +18,7 @@ use crate::engine::plan::summary::NextStep;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::left;
 use crate::observe::{Depth, observe, see};
-use crate::op::{Look, Observation};
+use crate::op::{Observation, Query};
 use crate::procedures::health::unfenced;
 use crate::transport::Transport;
 use crate::ui::can_ask;
@@ -242,8 +242,8 @@ fn edited(text: &str, cluster: &str, change: &InventoryChange) -> Result<String,
 async fn lost_hosts(plan: &Plan, after: &Model, unfenced: &[String], transport: &dyn Transport) -> Vec<String> {
     let idle = plan.dead.iter().filter(|host| after.on_host(host).is_none() && !unfenced.contains(host));
     let asked = idle.map(async |host| {
-        let seen = see(&Look::service(host), &plan.cluster, transport, BRIEF).await;
-        matches!(seen, Observation::Blind(_)).then(|| host.clone())
+        let seen = see(&Query::service(host), &plan.cluster, transport, BRIEF).await;
+        matches!(seen, Observation::Failed(_)).then(|| host.clone())
     });
     join_all(asked).await.into_iter().flatten().collect()
 }

@@ -36,7 +36,7 @@ pub(crate) fn manual(plan: &Plan, step: &PlannedStep, call: &PlannedCall, units:
     if let Some(line) = leader_move(plan, call) {
         return vec![line];
     }
-    if typed.is_empty() && action.risk() > Risk::Look {
+    if typed.is_empty() && action.risk() > Risk::ReadOnly {
         // The command depends on the result of an earlier step or query.
         return vec![format!("# {}", plan.in_names(&action.describe(&context)))];
     }

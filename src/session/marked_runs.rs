@@ -42,7 +42,7 @@ const CHANGES: &[&str] = &[
 
 /// The commands that are refused while another run locks the hosts. A test checks this list against the CLI.
 pub(crate) fn changes() -> impl Iterator<Item = &'static str> {
-    let plain = COMMANDS.iter().map(|command| &command.header).filter(|header| !header.only_looks);
+    let plain = COMMANDS.iter().map(|command| &command.header).filter(|header| !header.read_only);
     CHANGES.iter().copied().chain(plain.map(|header| header.name.as_str()))
 }
 

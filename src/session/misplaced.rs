@@ -30,7 +30,7 @@ pub(crate) async fn find(
 /// Returns the service state of each reachable host.
 pub(crate) async fn units(settings: &Settings, hosts: &[Host], transport: &dyn Transport) -> Units {
     let asked: Vec<&Host> = hosts.iter().collect();
-    ask_for_units(&asked, transport, settings.look_timeout().0).await.into_iter().collect()
+    ask_for_units(&asked, transport, settings.query_timeout().0).await.into_iter().collect()
 }
 
 /// Like [`find_misplaced`], with services that were already inspected.

@@ -12,7 +12,7 @@ use crate::engine::run::summary;
 use crate::etcd_files::{Lineage, Manifest, Shelf};
 use crate::observe::compare::compare_voters;
 use crate::observe::known_runs::KnownRuns;
-use crate::observe::losses::LookResult;
+use crate::observe::losses::CurrentState;
 use crate::observe::record::LastKnown;
 use crate::procedures::backup::store;
 use crate::transport::Transport;
@@ -23,7 +23,7 @@ pub(crate) fn remember(context: &Context, settings: &Settings, observed: &Observ
     if observed.sides.iter().any(|side| Some(side.cluster_id) != observed.cluster_id && side.revision > 1) {
         return;
     }
-    let seen = LookResult { cluster: &settings.cluster, observed, keys: None, now: context.now() };
+    let seen = CurrentState { cluster: &settings.cluster, observed, keys: None, now: context.now() };
     let has_losses = last_record(&settings.cluster.name).is_some_and(|before| !seen.findings(&before).is_empty());
     let runs = if has_losses { OwnRuns::read(context).of(&settings.cluster) } else { KnownRuns::default() };
     let _ = compare(context, settings, &seen, &runs);
@@ -33,7 +33,7 @@ pub(crate) fn remember(context: &Context, settings: &Settings, observed: &Observ
 pub(crate) fn compare(
     context: &Context,
     settings: &Settings,
-    seen: &LookResult<'_>,
+    seen: &CurrentState<'_>,
     runs: &KnownRuns,
 ) -> Option<LastKnown> {
     let before = last_record(&settings.cluster.name);
@@ -47,7 +47,7 @@ pub(crate) fn compare(
 fn after(
     settings: &Settings,
     before: Option<&LastKnown>,
-    seen: &LookResult<'_>,
+    seen: &CurrentState<'_>,
     runs: &KnownRuns,
 ) -> Option<LastKnown> {
     let intended = Intended::new(settings);
@@ -55,7 +55,7 @@ fn after(
 }
 
 /// Replaces a last known state that runs have made obsolete, and returns whether it did. It records no new loss.
-pub(crate) fn catch_up(context: &Context, settings: &Settings, seen: &LookResult<'_>, runs: &KnownRuns) -> bool {
+pub(crate) fn catch_up(context: &Context, settings: &Settings, seen: &CurrentState<'_>, runs: &KnownRuns) -> bool {
     let Some(before) = last_record(&settings.cluster.name) else { return false };
     let record = if seen.observed.is_identified() {
         let is_explained = |record: &LastKnown| record.findings.is_empty() && !seen.findings(&before).is_empty();
@@ -92,7 +92,8 @@ pub(super) async fn after_run(context: &Context, plan: &Plan, observed: &Observe
         return;
     }
     let restored = if rewrites { note_restore(context, plan, observed) } else { None };
-    let (seen, before) = (LookResult { cluster, observed, keys: None, now: context.now() }, last_record(&cluster.name));
+    let (seen, before) =
+        (CurrentState { cluster, observed, keys: None, now: context.now() }, last_record(&cluster.name));
     let record = OwnRuns::read(context).of(cluster).record_after(before.as_ref(), &seen, &|_, _, _| false);
     let Some(mut record) = record else { return };
     if rewrites && record.findings.is_empty() && observed.read_revision.is_some() {

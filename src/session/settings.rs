@@ -139,7 +139,7 @@ impl GlobalOptions {
 }
 
 /// The default time limit of read-only commands.
-pub const DEFAULT_LOOK: Span = Span::seconds(10);
+pub const DEFAULT_QUERY_TIMEOUT: Span = Span::seconds(10);
 /// The time limit for the DNS search for endpoints.
 const LONGEST_DISCOVERY: Duration = Duration::from_secs(5);
 
@@ -183,8 +183,8 @@ pub struct Settings {
 
 impl Settings {
     /// The time limit of a whole command that only reads.
-    pub fn look_timeout(&self) -> Span {
-        self.timeout.unwrap_or(DEFAULT_LOOK)
+    pub fn query_timeout(&self) -> Span {
+        self.timeout.unwrap_or(DEFAULT_QUERY_TIMEOUT)
     }
 }
 

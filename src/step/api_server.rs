@@ -5,7 +5,7 @@ use crate::base::quote::join;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::service::ServiceSeen;
-use crate::op::{Look, Observations};
+use crate::op::{Observations, Query};
 
 /// The port of etcd's client URLs if nothing names another.
 const CLIENT_PORT: u16 = 2379;
@@ -22,7 +22,7 @@ pub struct ApiServer {
 impl ApiServer {
     /// The API server on this host. `None`: there is none, it uses another etcd cluster, or the host was not inspected.
     pub fn on(cluster: &ClusterConfig, name: &str, seen: &Observations) -> Option<Self> {
-        let service = |host: &Host| seen.peek::<ServiceSeen>(&Look::service(&host.name));
+        let service = |host: &Host| seen.peek::<ServiceSeen>(&Query::service(&host.name));
         let own = cluster.host(name)?;
         let addresses: Vec<Address> =
             service(own)?.api_server_endpoints.iter().filter_map(|url| parse_url(url)).collect();
@@ -89,7 +89,7 @@ mod tests {
         };
         let api_server_endpoints = endpoints.split(',').map(str::to_owned).collect();
         let service = ServiceSeen { api_server_endpoints, ..ServiceSeen::default() };
-        let seen: Observations = [(Look::service("a"), Observation::Host(service.into()))].into_iter().collect();
+        let seen: Observations = [(Query::service("a"), Observation::Host(service.into()))].into_iter().collect();
         let found = ApiServer::on(&cluster, "a", &seen)?;
         Some((found.uses_only_local_member(), found.is_served_by(&["b".to_owned()])))
     }

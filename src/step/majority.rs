@@ -12,7 +12,7 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberSeen, Observed};
 use crate::etcd_files::{Agreement, Shelf};
 use crate::op::comparison::{CORRUPT, Comparison, place_of, votes};
-use crate::op::{Look, Observations};
+use crate::op::{Observations, Query};
 
 /// Why a change must not be made.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,7 +69,7 @@ impl Majority {
         let rows = rows.filter_map(|row| Some((row.member.as_ref()?.id, row)));
         let rows: Vec<(Id, &MemberSeen)> = rows.filter(|(id, _)| counts(*id)).collect();
         let places: Vec<String> = rows.iter().map(|(_, row)| place_of(row)).collect();
-        let comparison = seen.read::<Comparison>(&Look::Comparison).cloned().unwrap_or_default();
+        let comparison = seen.read::<Comparison>(&Query::Comparison).cloned().unwrap_or_default();
         let comparison = comparison.verified_among(&places);
         let voters = rows.iter().zip(&places).map(|((id, row), place)| Voter {
             id: *id,

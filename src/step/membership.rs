@@ -182,7 +182,7 @@ pub(crate) mod tests {
     use crate::cluster::member::{Id, Member};
     use crate::cluster::observed::{MemberSeen, Observed, OwnList, Role, Standing};
     use crate::cluster::version::Version;
-    use crate::op::{Call, Look, Observation, Observations};
+    use crate::op::{Call, Observation, Observations, Query};
     use crate::step::{Action, Probe, StepContext};
 
     fn host(number: u64) -> Host {
@@ -208,13 +208,13 @@ pub(crate) mod tests {
     }
 
     /// Pairs each query with the response at the same index.
-    pub(crate) fn answering(looks: Vec<Look>, answers: &[Observation]) -> Observations {
-        looks.into_iter().zip(answers.iter().cloned()).collect()
+    pub(crate) fn answering(queries: Vec<Query>, answers: &[Observation]) -> Observations {
+        queries.into_iter().zip(answers.iter().cloned()).collect()
     }
 
     /// Runs an action against canned responses, given in the order of its probe's queries.
     pub(crate) trait WithAnswers: Action {
-        fn asks(&self, context: &StepContext<'_>) -> Vec<Look> {
+        fn asks(&self, context: &StepContext<'_>) -> Vec<Query> {
             Observations::wanted(|seen| self.probe(context, None, seen))
         }
 

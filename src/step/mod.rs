@@ -42,7 +42,8 @@ pub use output::{Output, OutputType, SAYS};
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Risk {
-    Look,
+    #[serde(rename = "look")]
+    ReadOnly,
     Change,
     /// May lose data, quorum or a member. Requires a separate confirmation.
     Destroy,

@@ -129,12 +129,12 @@ impl SentRequest<'_> {
 
     /// The error when the time is up. From half of the time on, the dialer looks for the cause.
     async fn too_late(&self, bound: Duration) -> DialError {
-        let look = async {
+        let query = async {
             sleep(bound / 2).await;
             let _open = self.dialer.dial(&self.target, Protocol::Http1, &self.notes).await;
             pending::<()>().await;
         };
-        let _ = timeout(bound, look).await;
+        let _ = timeout(bound, query).await;
         timeout_error(&self.notes, bound)
     }
 }

@@ -21,7 +21,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::base::duration::Span;
-use crate::op::{Call, CallError, Query, Reply, To, Unwatched, Watch, answer_in};
+use crate::op::{Call, CallError, HostQuery, Reply, To, Unwatched, Watch, answer_in};
 
 /// A boxed future, so that `Transport` can be used as a trait object.
 pub type FutureReply<'a> = Pin<Box<dyn Future<Output = Result<Reply, CallError>> + Send + 'a>>;
@@ -79,7 +79,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Sends one query to a host and returns its typed response.
-pub async fn ask_host<Q: Query>(
+pub async fn ask_host<Q: HostQuery>(
     host: &str,
     query: Q,
     transport: &dyn Transport,

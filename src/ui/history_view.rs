@@ -10,14 +10,14 @@ use crate::base::counted::{and_list, counted, grouped};
 use crate::base::hint::Command;
 use crate::base::printable::{key_text, visible_bytes};
 use crate::procedures::keys::command::{revert, selecting};
-use crate::procedures::keys::history::{History, Query, Row, Scope, State};
+use crate::procedures::keys::history::{History, HistoryQuery, Row, Scope, State};
 
 const SCHEMA: &str = "etcdops/history/v1";
 
 /// The result of a search in one backup.
 pub struct HistoryView<'a> {
     pub backup: &'a str,
-    pub query: &'a Query<'a>,
+    pub query: &'a HistoryQuery<'a>,
     pub history: &'a History,
     /// If the selected key is nowhere in the backup, the most similar keys.
     pub similar: Option<&'a [Vec<u8>]>,

@@ -120,7 +120,7 @@ fn health() -> Health {
 }
 
 #[test]
-fn looks() {
+fn read_only_views() {
     let (cluster, observed, health) = (hostile(&sample::cluster()), observed(), health());
     for columns in [50, 100, 300] {
         let show = |view: &str, print: &dyn Fn(&Ui)| {

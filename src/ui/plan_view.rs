@@ -202,7 +202,7 @@ fn summary(plan: &Plan, view: &View<'_>) -> String {
         return format!("{}: nothing is changed.", text::count(open().count(), "step"));
     }
     let mut hosts: Vec<&str> = Vec::new();
-    for call in open().filter(|step| step.risk != Risk::Look).flat_map(|step| &step.calls) {
+    for call in open().filter(|step| step.risk != Risk::ReadOnly).flat_map(|step| &step.calls) {
         if let Some(host) = call.host.as_deref().filter(|host| !hosts.contains(host)) {
             hosts.push(host);
         }

@@ -212,7 +212,7 @@ fn remains(stored: &Stored) -> Vec<String> {
     }
     // Runbooks without declared next steps describe the remaining work in notes.
     remains.extend(plan.notes.iter().filter(|note| plan_view::short::is_worth_showing(note)).cloned());
-    let changes = plan.steps.iter().skip_while(|step| step.risk == Risk::Look);
+    let changes = plan.steps.iter().skip_while(|step| step.risk == Risk::ReadOnly);
     for step in changes.filter(|step| state.is_done(&step.path)) {
         for call in &step.calls {
             remains.extend(note(call));

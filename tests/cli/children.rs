@@ -33,15 +33,15 @@ fn ssh_does_not_inherit_passwords_and_is_started_only_if_allowed() {
     let (cli, seen) = with_ssh();
     let port = Port::take();
     let endpoint = format!("http://127.0.0.1:{}", port.number);
-    let look = |more: &[&str]| {
+    let query = |more: &[&str]| {
         let words = ["health", "--endpoints", &endpoint, "--timeout", "3s"];
         cli.run(words.iter().chain(more)).code(12)
     };
-    let alone = look(&["--no-ssh"]);
+    let alone = query(&["--no-ssh"]);
     assert!(!seen.exists(), "ssh was started");
     assert!(!alone.stdout.contains("ssh"), "{}", alone.stdout);
 
-    let _ = look(&[]);
+    let _ = query(&[]);
     let seen = std::fs::read_to_string(seen).unwrap();
     assert!(seen.contains("StrictHostKeyChecking=yes") && seen.contains("\nPATH="), "{seen}");
     assert!(!seen.contains("hunter2"), "{seen}");

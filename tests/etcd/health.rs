@@ -51,7 +51,7 @@ pub fn transport(cluster: &ClusterConfig, credentials: Option<Credentials>) -> R
 }
 
 /// Looks once, with a fresh transport.
-pub async fn look(cluster: &ClusterConfig, bound: Span) -> Evidence {
+pub async fn query(cluster: &ClusterConfig, bound: Span) -> Evidence {
     observe_with_evidence(cluster, &transport(cluster, None), bound, Depth::Thorough).await
 }
 
@@ -99,7 +99,7 @@ async fn three_healthy_members_with_tls_are_seen_whole() {
     let mut one = cluster.clone();
     one.endpoints.truncate(1);
     // Waiting for this timeout would exceed the time limit of the test.
-    let evidence = look(&one, Span::seconds(3600)).await;
+    let evidence = query(&one, Span::seconds(3600)).await;
     let health = judged(&evidence, &one);
     assert_eq!(health.verdict, ClusterVerdict::Healthy, "{health:#?}");
     assert_eq!(health.problems(), [], "nothing to say");
@@ -117,17 +117,17 @@ async fn the_oldest_version_tells_less_and_that_is_null() {
     let etcds = Etcds::start("3.3.25", 1, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
-    let evidence = look(&cluster, Span::seconds(10)).await;
+    let evidence = query(&cluster, Span::seconds(10)).await;
     let seen = row(&evidence, "e1");
     assert_eq!((seen.alarms.clone(), seen.db_size_in_use, seen.raft_applied_index), (None, None, None));
     assert_eq!(evidence.v2_data, Some(false));
     etcds_put_old(&etcds);
-    assert_eq!(look(&cluster, Span::seconds(10)).await.v2_data, Some(true));
+    assert_eq!(query(&cluster, Span::seconds(10)).await.v2_data, Some(true));
     let nobody = Port::take();
     let mut dead_first = cluster.clone();
     let url = format!("http://127.0.0.1:{}", nobody.number);
     dead_first.endpoints.insert(0, url);
-    let evidence = look(&dead_first, Span::seconds(10)).await;
+    let evidence = query(&dead_first, Span::seconds(10)).await;
     assert_eq!(evidence.v2_data, Some(true), "the next one is asked");
 }
 
@@ -151,7 +151,7 @@ async fn a_frozen_member_costs_the_bound_and_is_a_row() {
     until(&cluster, "healthy", all_healthy).await;
     etcds.freeze(1);
     until(&cluster, "the others go on", |seen| seen.quorum_proved).await;
-    let evidence = look(&cluster, Span::seconds(3)).await;
+    let evidence = query(&cluster, Span::seconds(3)).await;
     let health = judged(&evidence, &cluster);
     assert_eq!(health.verdict, ClusterVerdict::Degraded, "{health:#?}");
     let seen = row(&evidence, "e2");
@@ -169,7 +169,7 @@ async fn an_unstarted_member_and_a_learner_are_rows() {
     let index = etcds.prepare("e2");
     let peer = etcds.peer_url(index);
     etcds.control(0, &["member", "add", "e2", "--learner", "--peer-urls", &peer]);
-    let evidence = look(&cluster, Span::seconds(5)).await;
+    let evidence = query(&cluster, Span::seconds(5)).await;
     let unstarted = evidence.observed.members.iter().find(|seen| seen.role == Some(Role::Unstarted));
     assert!(cause(unstarted.unwrap()).1.contains("never started"));
     assert_eq!(judged(&evidence, &cluster).quorum.voters, 1, "a learner is no voter");
@@ -192,7 +192,7 @@ async fn a_full_database_is_an_alarm_of_its_member() {
         puts += 1;
         assert!(puts < 50, "the quota is never reached");
     }
-    let evidence = look(&cluster, Span::seconds(5)).await;
+    let evidence = query(&cluster, Span::seconds(5)).await;
     assert_eq!(row(&evidence, "e1").alarms, Some(vec!["NOSPACE".to_owned()]));
     let health = judged(&evidence, &cluster);
     assert_eq!(health.verdict, ClusterVerdict::Degraded);

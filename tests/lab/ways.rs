@@ -189,8 +189,8 @@ fn a_way_that_has_ended_is_opened_again(lab: &Lab, config: &str) {
     let mut child = lab.bastion().etcdops_command(&words).stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let mut healthy = lines.map(|line| {
-        let look: serde_json::Value = serde_json::from_str(&line.unwrap()).unwrap();
-        look["quorum"]["healthy"] == 3
+        let query: serde_json::Value = serde_json::from_str(&line.unwrap()).unwrap();
+        query["quorum"]["healthy"] == 3
     });
     assert_eq!(healthy.next(), Some(true));
     // Written so that it does not name itself.

@@ -102,7 +102,7 @@ impl State {
 
     fn carry_out(&mut self, host: usize, op: &HostOp) -> Result<HostAnswer, (Fault, String)> {
         if !op.is_change() {
-            return self.look(host, op);
+            return self.query_host(host, op);
         }
         self.change_control_plane(host, op);
         let answer = self.change(host, op);
@@ -114,7 +114,7 @@ impl State {
         answer
     }
 
-    fn look(&self, host: usize, op: &HostOp) -> Result<HostAnswer, (Fault, String)> {
+    fn query_host(&self, host: usize, op: &HostOp) -> Result<HostAnswer, (Fault, String)> {
         let target = &self.hosts[host];
         Ok(match op {
             HostOp::InspectService(_) => {
@@ -175,7 +175,7 @@ impl State {
                 None => HostAnswer::Copy(Box::new(self.read_copy(host))),
             },
             HostOp::UpgradeBackups(_) => HostAnswer::UpgradeBackups(Vec::new()),
-            HostOp::RunLook(op::RunLook { command, .. }) => HostAnswer::Ran(self.run_command(host, command)),
+            HostOp::RunQuery(op::RunQuery { command, .. }) => HostAnswer::Ran(self.run_command(host, command)),
             other => return Err((Fault::Unsupported, format!("{} is no look", other.what()))),
         })
     }

@@ -26,7 +26,7 @@ fn a_hint_renders_as_text_and_keeps_its_commands_as_data() {
 }
 
 #[test]
-fn prose_that_looks_like_a_command_is_not_one() {
+fn commands_are_not_parsed_from_prose() {
     let hint = Hint::text("the log says: etcdops stop etcd-1");
     assert_eq!((hint.suggestions(), hint.first_step()), (Vec::new(), None));
 }

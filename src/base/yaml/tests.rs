@@ -110,7 +110,7 @@ fn a_tab_is_named() {
 
 /// Pasted lookalike characters would silently become part of a name, path or command.
 #[test]
-fn what_looks_like_a_space_or_a_quote_is_named() {
+fn lookalike_characters_are_reported() {
     for (text, message, part) in [
         ("title: a\u{a0}b\n", "invisible character: no-break space", "\u{a0}"),
         ("title: a\u{a0}\n", "invisible character: no-break space", "\u{a0}"),

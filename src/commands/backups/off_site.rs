@@ -25,7 +25,7 @@ impl BackupCommands<'_> {
             return Ok(Vec::new());
         }
         self.context.ui.status(Some("Listing off-site copies"));
-        let answer = self.watched(LibraryOp::Copies, self.settings.look_timeout()).await;
+        let answer = self.watched(LibraryOp::Copies, self.settings.query_timeout()).await;
         match answer.map_err(|error| Failure::of(Exit::Refused, &error))? {
             LibraryAnswer::Copies(copies) => Ok(copies),
             _ => Ok(Vec::new()),

@@ -19,7 +19,7 @@ use crate::cluster::tls;
 use crate::host::misplaced::{Homes, Wrong};
 use crate::host::service::{Absence, ServiceSeen};
 use crate::observe::{self, Depth};
-use crate::op::{CallError, Look};
+use crate::op::{CallError, Query};
 use crate::procedures::health::examine::{Request, examine};
 use crate::session::settings::{PasswordSource, Settings};
 use crate::session::{Context, Exit, Failure};
@@ -32,7 +32,7 @@ pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
     let mut found = check_local_files(&settings, context.now());
     found.extend(overrides::findings());
     match context.connect(&settings).await {
-        Ok(transport) => found.extend(check_hosts(&settings.cluster, &transport, settings.look_timeout()).await),
+        Ok(transport) => found.extend(check_hosts(&settings.cluster, &transport, settings.query_timeout()).await),
         // A file that is wrong has been reported already.
         Err(_) if found.iter().any(|one| one.verdict == CheckVerdict::Wrong) => {}
         Err(failure) => found.push(finding("here", "connect", CheckVerdict::Wrong, failure.one_line())),
@@ -117,7 +117,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
         if !transport.reaches_hosts() {
             return Err(finding(&host.name, "shell", CheckVerdict::Warning, "not checked because of --no-ssh"));
         }
-        let seen = observe::see(&Look::service(&host.name), cluster, transport, bound).await;
+        let seen = observe::see(&Query::service(&host.name), cluster, transport, bound).await;
         seen.read::<ServiceSeen>().cloned().map(Box::new).map_err(|error| no_shell(host, error))
     }));
     let (hosts, examined) = tokio::join!(hosts, examine(cluster, transport, Request::new(bound, Depth::Brief)));

@@ -29,7 +29,7 @@ pub(super) struct LibraryReading {
 }
 
 impl LibraryReading {
-    pub(super) fn look(&mut self, settings: &Settings) {
+    pub(super) fn query(&mut self, settings: &Settings) {
         let by_default = settings.origins.of("backups.store") == Origin::Default;
         if let (None, Some(folder)) = (&self.reading, settings.cluster.library()) {
             // The records next to this directory are read in any case. Starting a thread takes longer than finding out

@@ -47,12 +47,12 @@ pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Fa
     let turns = Semaphore::new(AT_ONCE);
     let asked = names.iter().map(async |name| {
         let turn = turns.acquire().await;
-        let mut look = pin!(one(context, &surroundings, &loaded, name, rounds()));
-        if let Ok(row) = tokio::time::timeout(PATIENCE, &mut look).await {
+        let mut query = pin!(one(context, &surroundings, &loaded, name, rounds()));
+        if let Ok(row) = tokio::time::timeout(PATIENCE, &mut query).await {
             return row;
         }
         drop(turn);
-        look.await
+        query.await
     });
     let mut rows = join_all(asked).await;
     fleet_view::sort(&mut rows);
@@ -94,14 +94,14 @@ async fn one(
     rounds: Rounds,
 ) -> ClusterRow {
     let global = GlobalOptions { cluster: Some(name.to_owned()), ..context.global.clone() };
-    let (observed, health) = match look(context, &global, surroundings, loaded, rounds).await {
+    let (observed, health) = match check_cluster(context, &global, surroundings, loaded, rounds).await {
         Ok(found) => found,
         Err(failure) => (Observed::default(), unknown(context, &failure, name)),
     };
     ClusterRow { cluster: name.to_owned(), observed, health }
 }
 
-async fn look(
+async fn check_cluster(
     context: &Context,
     global: &GlobalOptions,
     surroundings: &Surroundings,
@@ -110,7 +110,7 @@ async fn look(
 ) -> Result<(Observed, Health), Failure> {
     let settings = resolve_in(global, surroundings, loaded).await?;
     let transport = context.connect_unasked(&settings).await?;
-    let bound = time_limit(context.ui.manner.format, settings.timeout, settings.look_timeout());
+    let bound = time_limit(context.ui.manner.format, settings.timeout, settings.query_timeout());
     let (evidence, health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::InFleet).await;
     let health = super::with_flags(&health, &context.ui.cluster_flags().of_cluster(&settings.cluster.name));
     Ok((evidence.named(&settings.cluster), health))

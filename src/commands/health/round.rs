@@ -71,7 +71,7 @@ pub(super) async fn examine(
 ) -> (Evidence, Health) {
     let started = Instant::now();
     let cluster = &settings.cluster;
-    rounds.library.look(settings);
+    rounds.library.query(settings);
     let (before, no_record) = (last_record(&cluster.name), why_no_record(&cluster.name));
     let own = rounds.own_runs.clone().unwrap_or_else(|| Arc::new(OwnRuns::read(context)));
     let (own_runs, intended) = (own.of(cluster), Intended::new(settings));
@@ -108,7 +108,7 @@ pub(super) async fn examine(
     if mode == Mode::Accepting {
         super::accept::finish(context, settings, &evidence, record.as_ref());
         rounds.library = LibraryReading::default();
-        rounds.library.look(settings);
+        rounds.library.query(settings);
     }
     rounds.is_first_check = before.is_none() && mode != Mode::Accepting;
     rounds.notes =

@@ -38,7 +38,7 @@ pub(super) async fn run(
             seen = if is_live {
                 screen.update(&mut rounds).await
             } else {
-                once(context, settings, transport, settings.look_timeout(), &mut rounds, Mode::Again).await
+                once(context, settings, transport, settings.query_timeout(), &mut rounds, Mode::Again).await
             };
             if !context.ui.data_closed() {
                 tokio::time::sleep(interval.0.saturating_sub(begun.elapsed())).await;
@@ -80,7 +80,7 @@ impl Screen<'_> {
     async fn update(&mut self, rounds: &mut Rounds) -> Exit {
         let (context, settings) = (self.context, self.settings);
         let (evidence, health) = tokio::select! {
-            found = examine(context, settings, self.transport, settings.look_timeout(), rounds, Mode::Again) => found,
+            found = examine(context, settings, self.transport, settings.query_timeout(), rounds, Mode::Again) => found,
             never = self.show_overdue() => match never {},
         };
         let (at, observed) = (context.now(), evidence.named(&settings.cluster));

@@ -46,7 +46,7 @@ impl Reach<'_> {
     pub(super) async fn members(&mut self, draft: &mut ClusterDraft) -> Result<Observed, Failure> {
         let is_host_given = self.seed.is_some();
         let mut tried = Tried::default();
-        let mut observed = look(self.context, draft, self.secrets).await?;
+        let mut observed = query_cluster(self.context, draft, self.secrets).await?;
         if observed.hidden_by_proxy().is_some() {
             return Err(self.failure(draft, &observed, &tried));
         }
@@ -75,7 +75,7 @@ impl Reach<'_> {
         self.borrow_certificate(draft, &mut observed, &mut tried).await?;
         let questions = Questions::new(self.context, self.args);
         while ask_for_files(&questions, draft, &observed).await? {
-            observed = look(self.context, draft, self.secrets).await?;
+            observed = query_cluster(self.context, draft, self.secrets).await?;
         }
         if !observed.member_list_known {
             return Err(self.failure(draft, &observed, &tried));
@@ -112,7 +112,7 @@ impl Reach<'_> {
                 *url = url.replacen("http://", "https://", 1);
             }
             self.context.ui.say(&format!("The port requires TLS. Using {}.", draft.endpoints.join(", ")));
-            *observed = look(self.context, draft, self.secrets).await?;
+            *observed = query_cluster(self.context, draft, self.secrets).await?;
         }
         if !shows(observed, Symptom::UnknownCa) || draft.tls.ca.is_some() {
             return Ok(());
@@ -126,7 +126,7 @@ impl Reach<'_> {
         match trust {
             Some(trust) => {
                 self.borrowed.add_ca(draft, &seed.host, trust);
-                *observed = look(self.context, draft, self.secrets).await?;
+                *observed = query_cluster(self.context, draft, self.secrets).await?;
             }
             None => tried.files = Some(format!("No CA was found in etcd's configuration on {}.", seed.host)),
         }
@@ -136,7 +136,7 @@ impl Reach<'_> {
     /// The same endpoints through SSH.
     async fn through_ssh(&self, draft: &ClusterDraft) -> Result<OtherRoute, Failure> {
         let through = ClusterDraft { through_ssh: true, ..draft.clone() };
-        let again = look(self.context, &through, self.secrets).await?;
+        let again = query_cluster(self.context, &through, self.secrets).await?;
         let is_etcd = |cause: &Cause| needs_files(cause) || cause.symptom == Some(Symptom::TlsRequired);
         if again.member_list_known || causes(&again).any(is_etcd) {
             return Ok(Ok((through, again)));
@@ -168,7 +168,7 @@ impl Reach<'_> {
             },
         };
         let other = with_only(draft, ssh, &access);
-        let again = look(self.context, &other, self.secrets).await?;
+        let again = query_cluster(self.context, &other, self.secrets).await?;
         Ok(Ok((other, again)))
     }
 
@@ -201,7 +201,7 @@ impl Reach<'_> {
             self.ask_for_key(&seed.host, pair.owner, &certificate, &path).await?;
             let key = files.read(&path, LARGEST).await.unwrap_or_default();
             if self.borrowed.set_client(draft, &seed.host, &certificate, (&path, key)) {
-                *observed = look(self.context, draft, self.secrets).await?;
+                *observed = query_cluster(self.context, draft, self.secrets).await?;
                 if !may_lack_certificate(observed) {
                     return Ok(());
                 }
@@ -308,7 +308,7 @@ fn may_lack_certificate(observed: &Observed) -> bool {
         || !observed.member_list_known && causes(observed).any(is_denied)
 }
 
-async fn look(context: &Context, draft: &ClusterDraft, secrets: &Secrets) -> Result<Observed, Failure> {
+async fn query_cluster(context: &Context, draft: &ClusterDraft, secrets: &Secrets) -> Result<Observed, Failure> {
     let cluster = draft.cluster().map_err(refused)?;
     let transport = secrets.connect(&cluster)?;
     context.ui.status(Some("Listing members"));

@@ -3,7 +3,7 @@
 use crate::base::hint::{Hint, etcdops};
 use crate::commands::logs::select_hosts;
 use crate::observe::{Depth, observe};
-use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::procedures::health::log_levels::{self, Until};
 use crate::session::{Context, Exit, Failure, misplaced};
 use crate::ui::health_view;
@@ -25,14 +25,14 @@ pub(super) async fn require_services(context: &Context, named: &[String]) -> Res
 pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Failure> {
     let (settings, transport) = context.connected().await?;
     let mut hosts = select_hosts(&settings, named)?;
-    let observed = observe(&settings.cluster, &transport, settings.look_timeout(), Depth::Brief).await;
+    let observed = observe(&settings.cluster, &transport, settings.query_timeout(), Depth::Brief).await;
     let has_member = |host: &str| observed.on_host(host).is_some_and(|seen| seen.member.is_some());
     if named.is_empty() && hosts.iter().any(|host| has_member(&host.name)) {
         hosts.retain(|host| has_member(&host.name));
     }
     let asked: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
     let (mut found, unknown) = tokio::join!(
-        log_levels::ask(&asked, &transport, settings.timeout.unwrap_or(HOST_LOOK_BOUND)),
+        log_levels::ask(&asked, &transport, settings.timeout.unwrap_or(HOST_QUERY_TIMEOUT)),
         misplaced::unknown_services(context, &settings, &transport, (&hosts, !named.is_empty()))
     );
     found.retain(|(host, _)| unknown.iter().all(|one| one.host != *host));

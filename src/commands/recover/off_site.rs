@@ -58,7 +58,7 @@ pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: Shelf) -> Shel
     if settings.cluster.backups.copies.is_empty() {
         return all;
     }
-    let copies = match library(transport, LibraryOp::Copies, settings.look_timeout()).await {
+    let copies = match library(transport, LibraryOp::Copies, settings.query_timeout()).await {
         Ok(LibraryAnswer::Copies(copies)) => copies,
         _ => Vec::new(),
     };

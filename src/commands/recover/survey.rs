@@ -61,7 +61,7 @@ impl Survey {
 
     pub(super) async fn take_quietly(restorer: &Restorer<'_>, dead: &[String]) -> Result<Self, Failure> {
         let Restorer { context, settings, transport, .. } = *restorer;
-        let (ui, cluster, bound) = (&context.ui, &settings.cluster, settings.look_timeout());
+        let (ui, cluster, bound) = (&context.ui, &settings.cluster, settings.query_timeout());
         if ui.screen.live {
             ui.status(Some(&recover_view::checking(&cluster.name)));
         }
@@ -74,13 +74,13 @@ impl Survey {
         }
         found.ignore_empty_cluster(cluster, last_record(&cluster.name).as_ref());
         let runs = OwnRuns::read(context).of(cluster).with_answers(cluster, &found.evidence.observed, &left);
-        remembered::catch_up(context, settings, &found.evidence.look_result(cluster, context.now()), &runs);
+        remembered::catch_up(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
         identify_hosts(restorer, &mut found, &runs)?;
         let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
         let voters = found.evidence.recall(cluster, &members);
         let around = Circumstances { now: context.now(), inventory: settings.knows_hosts, voters };
         found.evidence.lost =
-            remembered::compare(context, settings, &found.evidence.look_result(cluster, context.now()), &runs);
+            remembered::compare(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
         let health = verdict(&found.evidence, cluster, around);
         // An unreadable backup store does not rule out the other methods.
         let stored = shelf(transport, ADDING).await.unwrap_or_else(|error| {
@@ -131,7 +131,7 @@ pub(super) async fn copies(restorer: &Restorer<'_>) -> Result<Findings, Failure>
     let Restorer { context, options, settings, transport, .. } = *restorer;
     let cluster = &settings.cluster;
     let (mut found, left) = join(
-        planner::find(cluster, transport, settings.look_timeout()),
+        planner::find(cluster, transport, settings.query_timeout()),
         shared_runs::ask(cluster, &options.dead, transport),
     )
     .await;

@@ -15,7 +15,7 @@ use crate::transport::Transport;
 
 /// Checks the cluster before prompting, because the stored plan may be out of date. Refuses a recovery whose old
 /// cluster is serving again. `planned` is the inventory at planning time.
-pub(super) async fn look_again(
+pub(super) async fn query_again(
     context: &Context,
     (settings, planned): (&Settings, &ClusterConfig),
     stored: &Stored,

@@ -89,8 +89,8 @@ pub(in crate::commands) async fn clear_old_markers(context: &Context, stored: &S
     let settings = context.settings_of(&plan.cluster).await?;
     let transport = context.connect(&settings).await?;
     let hosts = plan.cluster.hosts.iter().map(|host| host.name.as_str());
-    let looks = hosts.map(async |host| (host, lock::read(&transport, host).await));
-    let found = join_all(looks).await;
+    let queries = hosts.map(async |host| (host, lock::read(&transport, host).await));
+    let found = join_all(queries).await;
     let ours = found.into_iter().filter_map(|(host, marker)| {
         let marker = marker.ok()??;
         (marker.run == plan.run).then(|| (host.to_owned(), None))

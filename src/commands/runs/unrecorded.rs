@@ -21,9 +21,9 @@ pub(super) async fn give_up(
     yes: bool,
 ) -> Result<Exit, Failure> {
     let hosts = cluster.hosts.iter().map(|host| host.name.as_str());
-    let looks = hosts.map(async |host| (host, lock::read(transport, host).await));
+    let queries = hosts.map(async |host| (host, lock::read(transport, host).await));
     let (mut standing, mut silent): (Vec<(&str, Marker)>, Vec<String>) = (Vec::new(), Vec::new());
-    for (host, marker) in join_all(looks).await {
+    for (host, marker) in join_all(queries).await {
         match marker {
             Ok(Some(marker)) if marker.run == *run => standing.push((host, marker)),
             Ok(_) => {}

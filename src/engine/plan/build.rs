@@ -33,7 +33,7 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::engine::runbook::types::Runbook;
 use crate::etcd_files::Shelf;
-use crate::op::{CallError, Look};
+use crate::op::{CallError, Query};
 use crate::procedures::recovery::assess::LossLimit;
 use crate::step::actions::service_inspect::gave_up;
 use crate::step::{Named, Risk, StepContext};
@@ -50,12 +50,12 @@ use crate::op::{Answered, LibraryOp, Observations};
 pub enum Built {
     Plan(Box<Plan>),
     /// These queries must run before the plan can be built.
-    Missing(Vec<Look>),
+    Missing(Vec<Query>),
     Refused(Vec<Refusal>),
 }
 
 pub fn build(request: &Request<'_>, known: &Observations) -> Built {
-    let (Ok(observed), Some(library)) = (known.cluster(), known.outcome(&Look::Library(LibraryOp::List))) else {
+    let (Ok(observed), Some(library)) = (known.cluster(), known.outcome(&Query::Library(LibraryOp::List))) else {
         return Built::Missing(known.take_missing());
     };
     let (mut cluster, gone) = hosts::known(request, observed, known);
@@ -73,7 +73,7 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
         builder.note_once(&format!("{host} has the data of another cluster, so it is skipped."));
     }
     builder.build();
-    builder.look_at_hosts();
+    builder.request_service_states();
     let mut unusable_hosts = builder.check_requirements();
     if unusable_hosts.is_empty() {
         unusable_hosts = builder.misplaced(written);
@@ -107,7 +107,7 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
 }
 
 /// The queries for the runbook's facts that can start before the cluster responds.
-pub fn looks_ahead(request: &Request<'_>) -> Vec<Look> {
+pub fn list_prefetch_queries(request: &Request<'_>) -> Vec<Query> {
     let (known, observed) = (Observations::default(), Observed::default());
     let _scope = Builder::new(request, &known, &observed).enter(request.runbook, request.parameters);
     known.take_missing()
@@ -160,7 +160,7 @@ struct Builder<'a> {
 impl<'a> Builder<'a> {
     /// The state of etcd's service on a host, or `None` if it has not been queried yet.
     fn service(&self, host: &str) -> Option<Answered<'a, ServiceSeen>> {
-        self.known.outcome(&Look::service(host))
+        self.known.outcome(&Query::service(host))
     }
 
     /// A host that is declared dead is not contacted, because that would only wait for a timeout.
@@ -289,8 +289,8 @@ impl<'a> Builder<'a> {
 
     /// If the plan changes anything, requests the service state of its hosts. It is needed to detect drift and to
     /// report revert timers.
-    fn look_at_hosts(&self) {
-        if self.steps.iter().any(|step| step.risk > Risk::Look) {
+    fn request_service_states(&self) {
+        if self.steps.iter().any(|step| step.risk > Risk::ReadOnly) {
             for host in self.hosts() {
                 let _noted_if_missing = self.service(&host);
             }

@@ -10,7 +10,7 @@ use crate::cluster::member_lookup::host_of;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceSeen;
-use crate::op::{self, CopySeen, Fault, Look, Observation, Observations};
+use crate::op::{self, CopySeen, Fault, Observation, Observations, Query};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History};
 
 /// Returns the cluster configuration to plan with, and the names of the dropped hosts.
@@ -49,7 +49,7 @@ fn gone(request: &Request<'_>, observed: &Observed, members: &[&Member], known: 
 pub(super) fn taken(request: &Request<'_>, observed: &Observed, known: &Observations) -> Vec<String> {
     let footprint = Footprint { cluster: request.cluster, known: &observed.or_remembered(request.remembered) };
     let is_taken = |host: &&Host| {
-        let copy = known.peek::<CopySeen>(&Look::on_host(&host.name, op::ReadCopy));
+        let copy = known.peek::<CopySeen>(&Query::on_host(&host.name, op::ReadCopy));
         copy.is_some_and(|copy| footprint.is_taken(host, copy)) && request.words().all(|word| word != host.name)
     };
     request.cluster.hosts.iter().filter(is_taken).map(|host| host.name.clone()).collect()
@@ -58,7 +58,7 @@ pub(super) fn taken(request: &Request<'_>, observed: &Observed, known: &Observat
 /// Whether a query failed because the host could not be reached.
 fn is_away(known: &Observations, host: &str) -> bool {
     known.all().any(|made| match made {
-        (Look::Host { host: asked, .. }, Observation::Blind(error)) => {
+        (Query::Host { host: asked, .. }, Observation::Failed(error)) => {
             asked == host && matches!(error.fault, Fault::Name | Fault::Connect | Fault::Timeout)
         }
         _ => false,
@@ -68,7 +68,7 @@ fn is_away(known: &Observations, host: &str) -> bool {
 /// Assesses the data directories that were already read, without requesting more.
 fn assess_copies_read<'a>(request: &Request<'a>, observed: &Observed, known: &'a Observations) -> Assessment<'a> {
     let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
-    let read = hosts.filter_map(|host| Some((host, Ok(known.peek::<CopySeen>(&Look::on_host(host, op::ReadCopy))?))));
+    let read = hosts.filter_map(|host| Some((host, Ok(known.peek::<CopySeen>(&Query::on_host(host, op::ReadCopy))?))));
     Assessment::of(request.cluster, read, History::of(&observed.or_remembered(request.remembered)))
 }
 
@@ -94,7 +94,7 @@ fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member
     for host in &mut cluster.hosts {
         let here = |member: &&&Member| host_of(&before, member, observed) == Some(host.name.as_str());
         let member = members.iter().find(here).copied();
-        let service = known.peek::<ServiceSeen>(&Look::service(&host.name));
+        let service = known.peek::<ServiceSeen>(&Query::service(&host.name));
         let mut fill = |url: &mut Option<String>, listed: Option<&str>, configured: Option<&str>| {
             if url.is_none() {
                 let found = listed.or_else(|| configured.and_then(usable_from_settings)).map(str::to_owned);
@@ -138,7 +138,7 @@ mod tests {
     use crate::host::service::ServiceSeen;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::host::HostAnswer;
-    use crate::op::{CallError, Fault, Look, Observation, Observations};
+    use crate::op::{CallError, Fault, Observation, Observations, Query};
 
     fn member(number: u64, peer: &str) -> Member {
         Member {
@@ -183,7 +183,7 @@ mod tests {
             settings: [("initial-advertise-peer-urls".to_owned(), setting)].into(),
             ..ServiceSeen::default()
         };
-        known.add(Look::service(host), Observation::Host(HostAnswer::Service(Box::new(service))));
+        known.add(Query::service(host), Observation::Host(HostAnswer::Service(Box::new(service))));
     }
 
     #[test]
@@ -222,7 +222,7 @@ mod tests {
         assert_eq!(gone(&known, members(), ""), [""; 0], "it has not been asked");
         for host in ["etcd-3", "etcd-4"] {
             let error = CallError::new(Fault::Connect, "look at the unit", host, "No route to host");
-            known.add(Look::service(host), Observation::Blind(error));
+            known.add(Query::service(host), Observation::Failed(error));
         }
         assert_eq!(gone(&known, members(), ""), ["etcd-4"]);
         assert_eq!(gone(&known, members(), "etcd-4"), [""; 0]);

@@ -59,7 +59,7 @@ impl Plan {
 
     /// Whether the step makes a change with a custom command or request, whose effect is not known.
     pub fn is_opaque(&self, step: &PlannedStep) -> bool {
-        !self.has_complete_summary() && step.risk > Risk::Look && uses(step, &["host.run", "http.request"])
+        !self.has_complete_summary() && step.risk > Risk::ReadOnly && uses(step, &["host.run", "http.request"])
     }
 }
 

@@ -242,7 +242,7 @@ impl Plan {
             matches!(change, Some(Change::Remove | Change::Promote | Change::Defragment))
                 || matches!(call.action.name.as_str(), "member.update" | "certificates.renew")
         };
-        step.risk > Risk::Look
+        step.risk > Risk::ReadOnly
             && (step.service_hosts().any(has_member) || step.calls.iter().any(alters) || self.is_opaque(step))
     }
 

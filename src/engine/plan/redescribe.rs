@@ -26,14 +26,14 @@ impl Plan {
                 let action = registry::action(&call.action).map_err(|why| format!("{}: {why}", step.path))?;
                 let context = self.context(step, call);
                 let is_idle = action.nothing_to_do(&context).is_some();
-                new.risk = new.risk.max(if is_idle { Risk::Look } else { action.risk() });
+                new.risk = new.risk.max(if is_idle { Risk::ReadOnly } else { action.risk() });
                 new_call.describe = self.in_names(&action.describe(&context));
                 new_call.loses = action.loses(&context).map(|loses| self.in_names(&loses));
                 new_call.takes_member_down = action.takes_member_down();
                 actions.push((action, context));
             }
             new.title = None;
-            if new.risk == Risk::Look {
+            if new.risk == Risk::ReadOnly {
                 continue;
             }
             let calls: Vec<_> = actions.iter().map(|(action, context)| (action.as_ref(), *context)).collect();

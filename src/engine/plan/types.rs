@@ -187,7 +187,7 @@ impl Plan {
     }
 
     pub fn changes_anything(&self) -> bool {
-        self.steps.iter().any(|step| step.risk > Risk::Look)
+        self.steps.iter().any(|step| step.risk > Risk::ReadOnly)
     }
 
     /// Whether the plan changes the cluster or a host, and therefore excludes other runs. A plan that only writes to
@@ -195,7 +195,7 @@ impl Plan {
     pub fn locks_hosts(&self) -> bool {
         let in_library =
             |call: &PlannedCall| registry::action_kind(&call.action.name).is_some_and(|kind| kind.in_library);
-        let mut changes = self.steps.iter().filter(|step| step.risk > Risk::Look);
+        let mut changes = self.steps.iter().filter(|step| step.risk > Risk::ReadOnly);
         changes.any(|step| !step.calls.iter().all(in_library))
     }
 

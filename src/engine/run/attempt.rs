@@ -21,7 +21,7 @@ use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::op::host::Tag;
-use crate::op::{Call, CallError, FIND_OUT, Look, Observations, To};
+use crate::op::{Call, CallError, FIND_OUT, Observations, Query, To};
 use crate::step::{Action, Named, Probe, StepContext, Undone, deferred};
 
 use self::doubt::is_change_on_host;
@@ -56,7 +56,7 @@ pub(super) struct Attempt<'d, 'a, 'r> {
     made: Vec<Call>,
     progress_shown: Mutex<Option<jiff::Timestamp>>,
     /// Since when the probe has been unable to determine the state.
-    blind_since: Option<jiff::Timestamp>,
+    unknown_since: Option<jiff::Timestamp>,
     /// The call's output. Its `expect` conditions read it from here, because it is recorded only after they hold.
     output: Value,
     watchdog: Watchdog<'d, 'a, 'r>,
@@ -94,7 +94,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
             deadline,
             made: Vec::new(),
             progress_shown: Mutex::default(),
-            blind_since: None,
+            unknown_since: None,
             output: Value::Null,
             watchdog: Watchdog::new(driver, step),
         })
@@ -168,13 +168,13 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         if so_far.attempts == 0 && self.last_call.is_none() && self.holds_already().await? {
             return Ok(Turn::End(CallEnd::Done { output: Value::Null, already: true }));
         }
-        let (probe, seen, early_guards) = self.look(&so_far).await?;
+        let (probe, seen, early_guards) = self.probe_with_guards(&so_far).await?;
         if !matches!(probe, Err(Undone::Unknown(_))) {
-            self.blind_since = None;
+            self.unknown_since = None;
         }
         let turn = match probe {
             Ok(output) => {
-                let already = so_far.attempts == 0 && self.action.risk() > crate::step::Risk::Look;
+                let already = so_far.attempts == 0 && self.action.risk() > crate::step::Risk::ReadOnly;
                 Ok(Turn::End(CallEnd::Done { output, already }))
             }
             Err(Undone::Conflict(why)) => Ok(Turn::End(CallEnd::Failed { why, hint: None })),
@@ -190,8 +190,8 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
 
     /// Ends the call if its host has died, or if its probe depends on a cluster that has lost quorum.
     async fn check_dead_end(&mut self, seen: &Observations) -> Option<CallEnd> {
-        let quorum = seen.has(&Look::Cluster) && self.step.keeps_quorum() && !self.step.gives_back();
-        let host = self.call.host.clone().filter(|_| seen.all().any(|(look, _)| seen.has_failed(look)));
+        let quorum = seen.has(&Query::Cluster) && self.step.keeps_quorum() && !self.step.gives_back();
+        let host = self.call.host.clone().filter(|_| seen.all().any(|(query, _)| seen.has_failed(query)));
         let needs = Needs { host, quorum, ..Needs::default() };
         let DeadEnd { why, hint } = self.watchdog.check(|_| needs).await?;
         let is_in_doubt = self.with_so_far(CallState::in_doubt) && !self.refused;
@@ -202,7 +202,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
     /// and fails otherwise.
     fn unknown(&mut self, mut why: String, so_far: &CallState, seen: &Observations) -> Turn {
         let now = self.driver.transport.now();
-        let since = *self.blind_since.get_or_insert(now);
+        let since = *self.unknown_since.get_or_insert(now);
         if self.has_time() {
             if now < later(since, SILENCE.0) {
                 self.waiting(&why);

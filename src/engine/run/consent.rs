@@ -83,7 +83,7 @@ pub enum NoConsent {
 /// The questions for the rest of a plan: one for the plan itself, and then those of its `confirm` steps.
 pub fn questions(plan: &Plan, state: &State) -> Vec<Question> {
     let open = plan.open_steps(|path| state.is_done(path));
-    if open.iter().all(|(_, step)| step.risk == Risk::Look) {
+    if open.iter().all(|(_, step)| step.risk == Risk::ReadOnly) {
         return Vec::new();
     }
     let (text, kind) = if needs_cluster_name(plan, &open) {

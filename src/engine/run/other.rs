@@ -188,11 +188,11 @@ impl EarlierRun {
 
 /// Unreachable hosts are skipped.
 async fn copies_of<'h>(run: &RunId, hosts: &[&'h str], transport: &dyn Transport) -> Vec<(&'h str, Stored)> {
-    let looks = hosts.iter().map(async |host| {
+    let queries = hosts.iter().map(async |host| {
         let text = ask_host(host, op::ReadJournal { run: run.clone() }, transport, lock::TIME_LIMIT).await.ok()??;
         Some((*host, Store::parsed(&text).ok()?))
     });
-    join_all(looks).await.into_iter().flatten().collect()
+    join_all(queries).await.into_iter().flatten().collect()
 }
 
 pub(super) async fn holder((host, marker): (&str, &Marker), recorder: &Recorder<'_>) -> OtherRun {

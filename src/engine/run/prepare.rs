@@ -10,7 +10,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberSeen, Observed, Symptom};
 use crate::cluster::proxy::USE_MEMBERS;
-use crate::engine::plan::build::{Built, build, looks_ahead};
+use crate::engine::plan::build::{Built, build, list_prefetch_queries};
 use crate::engine::plan::drift;
 use crate::engine::plan::request::{Refusal, Request};
 use crate::engine::plan::types::{Baseline, Plan};
@@ -18,8 +18,8 @@ use crate::observe::peer_ports::listeners_again;
 use crate::observe::together::together;
 use crate::observe::{self, Depth};
 use crate::op::host::HostOp;
-use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{ALLOW_FORWARDING, CallError, Fault, Look, Observation, Observations};
+use crate::op::query::HOST_QUERY_TIMEOUT;
+use crate::op::{ALLOW_FORWARDING, CallError, Fault, Observation, Observations, Query};
 use crate::transport::Transport;
 
 /// The maximum number of rounds: facts may depend on other facts, and each slow host may need a round of its own.
@@ -32,7 +32,7 @@ const GUESS: Span = Span(Duration::from_millis(300));
 
 /// An election takes one or two election timeouts (1 s by default). If there is no leader for longer, it is not an election.
 const LONGEST_ELECTION: jiff::SignedDuration = jiff::SignedDuration::from_secs(6);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub type Prepared = Result<Box<Plan>, Vec<Refusal>>;
 
@@ -47,10 +47,10 @@ pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> Lo
             let hosts: Vec<&str> = hosts.filter(|host| !request.is_dead(host)).collect();
             transport.expect(&hosts);
             gathering.ask(named_hosts(request));
-            gathering.ask(looks_ahead(request));
+            gathering.ask(list_prefetch_queries(request));
         }
         for _ in 0..MOST_ROUNDS {
-            if let Some(refusal) = known.peek(&Look::Cluster).and_then(|observed| hidden_cluster(request, observed)) {
+            if let Some(refusal) = known.peek(&Query::Cluster).and_then(|observed| hidden_cluster(request, observed)) {
                 return Err(vec![refusal]);
             }
             let missing = match build(request, &known) {
@@ -85,13 +85,13 @@ fn hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal>
 
 /// The service queries for hosts that the parameters name. They are always needed, so they can start before the cluster
 /// responds.
-fn named_hosts(request: &Request<'_>) -> Vec<Look> {
+fn named_hosts(request: &Request<'_>) -> Vec<Query> {
     let hosts = request.words().filter(|word| request.cluster.host(word).is_some() && !request.is_dead(word));
-    hosts.map(Look::service).collect()
+    hosts.map(Query::service).collect()
 }
 
 enum Gathered {
-    For(Vec<(Look, Observation)>),
+    For(Vec<(Query, Observation)>),
     /// A quick view of the cluster, in which slow members count as down.
     Guess(Box<Observed>),
 }
@@ -101,7 +101,7 @@ struct Gathering<'a> {
     request: &'a Request<'a>,
     transport: &'a dyn Transport,
     time_limit: Span,
-    asked: Vec<Look>,
+    asked: Vec<Query>,
     is_proving: bool,
     has_begun_guess: bool,
     guess: Option<Observation>,
@@ -126,15 +126,15 @@ impl<'a> Gathering<'a> {
     ///
     /// Peer port tests start as one batch, because the listener and its clients must run at the same time. Batches
     /// never overlap, because a port has only one listener. A later batch restarts the listeners that it needs.
-    fn ask(&mut self, looks: Vec<Look>) {
+    fn ask(&mut self, queries: Vec<Query>) {
         let (cluster, transport, time_limit) = (self.request.cluster, self.transport, self.time_limit);
-        let new = looks.into_iter().filter(|look| !self.asked.contains(look));
-        let (proofs, single): (Vec<Look>, Vec<Look>) = new.partition(is_proof);
+        let new = queries.into_iter().filter(|query| !self.asked.contains(query));
+        let (proofs, single): (Vec<Query>, Vec<Query>) = new.partition(is_proof);
         self.asked.extend(single.iter().cloned());
-        for look in single {
+        for query in single {
             self.pending.push(Box::pin(async move {
-                let observation = see(&look, cluster, transport, time_limit).await;
-                Gathered::For(vec![(look, observation)])
+                let observation = see(&query, cluster, transport, time_limit).await;
+                Gathered::For(vec![(query, observation)])
             }));
         }
         if proofs.is_empty() || self.is_proving {
@@ -152,19 +152,20 @@ impl<'a> Gathering<'a> {
     /// Assumes that slow hosts are down, and starts the queries that the plan would need in that case. The final plan
     /// uses only real responses.
     fn ask_ahead(&mut self, known: &Observations) {
-        let late = |look: &&Look| matches!(look, Look::Host { op: HostOp::InspectService(_), .. }) && !known.has(look);
-        let late: Vec<&Look> = self.asked.iter().filter(late).collect();
+        let late =
+            |query: &&Query| matches!(query, Query::Host { op: HostOp::InspectService(_), .. }) && !known.has(query);
+        let late: Vec<&Query> = self.asked.iter().filter(late).collect();
         if late.is_empty() {
             return;
         }
         let guess = match &self.guess {
-            _ if known.has(&Look::Cluster) => None,
-            Some(guess) => Some((Look::Cluster, guess.clone())),
+            _ if known.has(&Query::Cluster) => None,
+            Some(guess) => Some((Query::Cluster, guess.clone())),
             None => return self.begin_guess(known),
         };
-        let down = late.into_iter().map(|look| {
+        let down = late.into_iter().map(|query| {
             let error = CallError::new(Fault::Timeout, "inspect the unit", "the host", "no response yet");
-            (look.clone(), Observation::Blind(error))
+            (query.clone(), Observation::Failed(error))
         });
         if let Built::Missing(missing) = build(self.request, &known.all().cloned().chain(down).chain(guess).collect()) {
             self.ask(missing);
@@ -203,9 +204,9 @@ impl<'a> Gathering<'a> {
     fn keep(&mut self, seen: Gathered, known: &mut Observations) {
         match seen {
             Gathered::For(seen) => {
-                for (look, observation) in seen {
-                    self.is_proving &= !is_proof(&look);
-                    known.add(look, observation);
+                for (query, observation) in seen {
+                    self.is_proving &= !is_proof(&query);
+                    known.add(query, observation);
                 }
             }
             Gathered::Guess(observed) => self.guess = Some(Observation::Cluster(observed)),
@@ -218,30 +219,30 @@ fn time_limit(cluster: &ClusterConfig) -> Span {
 }
 
 /// Host queries get extra time in case the host is under load. A dead host fails earlier, on connect.
-fn time_limit_of(look: &Look, time_limit: Span) -> Span {
-    match look {
-        Look::Host { .. } => time_limit.max(HOST_LOOK_BOUND),
+fn time_limit_of(query: &Query, time_limit: Span) -> Span {
+    match query {
+        Query::Host { .. } => time_limit.max(HOST_QUERY_TIMEOUT),
         _ => time_limit,
     }
 }
 
-fn is_proof(look: &Look) -> bool {
-    let Look::Host { op, .. } = look else { return false };
+fn is_proof(query: &Query) -> bool {
+    let Query::Host { op, .. } = query else { return false };
     matches!(op, HostOp::PeerListen(_) | HostOp::PeerReach(_))
 }
 
 /// Repeats the query during an election or while voters are slow, so that a transient state does not lead to a
 /// recovery.
-async fn see(look: &Look, cluster: &ClusterConfig, transport: &dyn Transport, time_limit: Span) -> Observation {
+async fn see(query: &Query, cluster: &ClusterConfig, transport: &dyn Transport, time_limit: Span) -> Observation {
     let until = transport.now().checked_add(LONGEST_ELECTION);
     loop {
-        let observation = super::looks::see(look, cluster, transport, time_limit_of(look, time_limit)).await;
+        let observation = super::queries::see(query, cluster, transport, time_limit_of(query, time_limit)).await;
         let unsettled =
             matches!(&observation, Observation::Cluster(observed) if is_electing(observed) || is_behind(observed));
         if !unsettled || until.as_ref().is_ok_and(|until| transport.now() >= *until) {
             return observation;
         }
-        transport.pause(BETWEEN_LOOKS).await;
+        transport.pause(POLL_INTERVAL).await;
     }
 }
 
@@ -261,11 +262,11 @@ fn is_behind(observed: &Observed) -> bool {
 /// The differences between the plan's baseline and the cluster now.
 pub async fn drifted(plan: &Plan, transport: &dyn Transport) -> Vec<String> {
     let hosts: Vec<String> = plan.baseline.services.keys().cloned().collect();
-    let mut looks = vec![Look::Cluster];
-    looks.extend(hosts.iter().map(|host| Look::service(host)));
+    let mut queries = vec![Query::Cluster];
+    queries.extend(hosts.iter().map(|host| Query::service(host)));
     let limit = time_limit(&plan.cluster);
-    let seen = join_all(looks.iter().map(|one| see(one, &plan.cluster, transport, limit))).await;
-    let known: Observations = looks.into_iter().zip(seen).collect();
+    let seen = join_all(queries.iter().map(|one| see(one, &plan.cluster, transport, limit))).await;
+    let known: Observations = queries.into_iter().zip(seen).collect();
     let now = match known.cluster() {
         Ok(observed) => drift::baseline(observed, &known, &hosts),
         Err(_) => Baseline::default(),

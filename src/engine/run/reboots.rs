@@ -9,8 +9,8 @@ use super::recorder::Recorder;
 use crate::engine::event::EventKind;
 use crate::observe;
 use crate::op::host::BOOT_ID;
-use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{Look, Observation};
+use crate::op::query::HOST_QUERY_TIMEOUT;
+use crate::op::{Observation, Query};
 use crate::procedures::maintenance::steps::host_reboot::HostReboot;
 use crate::step::Action as _;
 
@@ -31,8 +31,8 @@ pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrup
             continue;
         };
         while transport.now() < until && !interrupt.stop_after_this() {
-            let seen = observe::see(&Look::stat(host, BOOT_ID), &plan.cluster, transport, HOST_LOOK_BOUND).await;
-            let Observation::Blind(error) = seen else { break };
+            let seen = observe::see(&Query::stat(host, BOOT_ID), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
+            let Observation::Failed(error) = seen else { break };
             recorder.show(EventKind::Waiting {
                 step: step.path.clone(),
                 host: Some(host.to_owned()),

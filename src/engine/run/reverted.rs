@@ -41,7 +41,7 @@ fn is_freeze(call: &PlannedCall) -> bool {
 /// Returns the last change on the host before the stop, if it is a freeze that no hold releases.
 pub(super) fn lasting_freeze<'p>(plan: &'p Plan, stop: &str, host: Option<&str>) -> Option<StepCall<'p>> {
     let earlier = plan.calls().take_while(|(step, _)| step.path != stop);
-    let last = earlier.filter(|(step, call)| step.risk > Risk::Look && call.host.as_deref() == host).last();
+    let last = earlier.filter(|(step, call)| step.risk > Risk::ReadOnly && call.host.as_deref() == host).last();
     last.filter(|(step, call)| step.hold.is_none() && is_freeze(call))
 }
 
@@ -56,8 +56,9 @@ pub(super) fn preparations<'p>(plan: &'p Plan, stop: &str, host: Option<&str>) -
 
 /// Whether the hold is a freeze that protects nothing any more, because the first change inside it was reverted.
 pub(super) fn releases(plan: &Plan, state: &State, hold: &Hold) -> bool {
-    let lasts =
-        |step: &&PlannedStep| step.risk > Risk::Look && step.calls.iter().any(|call| call.action.name != "leader.move");
+    let lasts = |step: &&PlannedStep| {
+        step.risk > Risk::ReadOnly && step.calls.iter().any(|call| call.action.name != "leader.move")
+    };
     let is_reverted = |step: &PlannedStep| {
         step.calls.iter().all(|call| state.call(&step.path, call.host.as_deref()).is_some_and(CallState::is_reverted))
     };

@@ -164,7 +164,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         let since = |host: &String| self.failed_since.get(host).copied().unwrap_or(began);
         self.failed_since = failures.iter().map(|failure| (failure.host.clone(), since(&failure.host))).collect();
         for host in &self.driver.plan.cluster.hosts {
-            if let Some(unit) = seen.peek::<ServiceSeen>(&op::Look::service(&host.name)) {
+            if let Some(unit) = seen.peek::<ServiceSeen>(&op::Query::service(&host.name)) {
                 self.restarts.entry(host.name.clone()).or_insert((unit.restarts, began));
             }
         }

@@ -27,8 +27,8 @@ pub struct CommandHeader {
     #[serde(default)]
     pub arguments: Vec<CommandArgument>,
     /// It changes nothing, and has none of the flags of a plan, such as `--yes`.
-    #[serde(default)]
-    pub only_looks: bool,
+    #[serde(rename = "only_looks", default)]
+    pub read_only: bool,
 }
 
 /// A parameter on the command line.

@@ -47,13 +47,13 @@ impl ServiceManager for K3s {
         intent: Intent<'_>,
         _seen: Option<&ServiceSeen>,
     ) -> Option<Vec<String>> {
-        let look = match intent {
+        let query = match intent {
             Intent::Inspect => "systemctl status k3s rke2-server",
             Intent::ReadConfig => "cat /var/lib/rancher/*/server/db/etcd/config",
             Intent::Log { .. } => "journalctl -u k3s -u rke2-server",
             _ => return None,
         };
-        Some(vec![look.to_owned()])
+        Some(vec![query.to_owned()])
     }
 
     fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {

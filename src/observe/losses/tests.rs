@@ -33,7 +33,7 @@ fn after(before: Option<&LastKnown>, observed: &Observed, keys: u64, is_explaine
     let start = "2026-11-20T12:00:00Z".parse().unwrap();
     let last = before.map_or(start, |before| before.at.parse::<jiff::Timestamp>().unwrap());
     let seen =
-        LookResult { cluster: &cluster, observed, keys: Some(keys), now: last + jiff::SignedDuration::from_hours(1) };
+        CurrentState { cluster: &cluster, observed, keys: Some(keys), now: last + jiff::SignedDuration::from_hours(1) };
     LastKnown::after(before, &seen, &|_, _, _| is_explained).unwrap()
 }
 
@@ -159,7 +159,7 @@ fn a_prefix_that_was_deleted_with_nearly_all_keys_is_missed() {
 }
 
 #[test]
-fn a_revision_that_another_process_recorded_during_the_look_is_not_lost() {
+fn concurrently_recorded_revision_is_not_a_loss() {
     let newer = after(None, &observed(7, &[1, 2, 3], 105), 100, false);
     let slow = Observed { recorded_revision: Some(100), ..observed(7, &[1, 2, 3], 101) };
     let next = after(Some(&newer), &slow, 100, false);
@@ -169,14 +169,15 @@ fn a_revision_that_another_process_recorded_during_the_look_is_not_lost() {
 #[test]
 fn a_member_that_returns_after_an_accepted_loss_is_doubted() {
     let cluster = cluster();
-    let look = |observed| LookResult { cluster: &cluster, observed, keys: Some(0), now: jiff::Timestamp::UNIX_EPOCH };
+    let current =
+        |observed| CurrentState { cluster: &cluster, observed, keys: Some(0), now: jiff::Timestamp::UNIX_EPOCH };
     let whole = after(None, &observed(7, &[1, 2, 3], 101), 100, false);
     let (mut wiped, back) = (observed(7, &[1, 2, 3], 1), observed(7, &[1, 2, 3], 101));
     (wiped.members[0].standing, wiped.members[0].revision) = (Standing::Unreachable, None);
-    assert!(whole.doubt(&look(&wiped)).loss.is_some(), "before any command has recorded the loss");
-    let accepted = LastKnown::accepted(Some(&after(Some(&whole), &wiped, 0, false)), &look(&wiped));
-    assert!(accepted.findings.is_empty() && !accepted.doubt(&look(&wiped)).exists());
-    assert_eq!(accepted.doubt(&look(&back)).loss.unwrap().away, ["etcd-1"]);
+    assert!(whole.doubt(&current(&wiped)).loss.is_some(), "before any command has recorded the loss");
+    let accepted = LastKnown::accepted(Some(&after(Some(&whole), &wiped, 0, false)), &current(&wiped));
+    assert!(accepted.findings.is_empty() && !accepted.doubt(&current(&wiped)).exists());
+    assert_eq!(accepted.doubt(&current(&back)).loss.unwrap().away, ["etcd-1"]);
 }
 
 #[test]

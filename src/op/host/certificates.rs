@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use super::script::{Script, Values};
-use super::{HostPrompt, Op, Query};
+use super::{HostPrompt, HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::cluster::certificate::{Certificate, all, find_limiting_ca};
 use crate::cluster::host::Host;
@@ -31,7 +31,7 @@ impl Op for Certificates {
     }
 }
 
-impl Query for Certificates {
+impl HostQuery for Certificates {
     type Answer = CertificatesSeen;
 }
 

@@ -1,7 +1,7 @@
 //! Passes flags to the parser of an etcd binary, without starting etcd. `config::flag_check` chooses the flags and reads the output.
 
 use super::script::{FILE, Script};
-use super::{HostPrompt, Op, Query, RunOutput, inspect_service, upgrade};
+use super::{HostPrompt, HostQuery, Op, RunOutput, inspect_service, upgrade};
 use crate::base::frame::Frame;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
@@ -76,7 +76,7 @@ impl Op for CheckFlags {
     }
 }
 
-impl Query for CheckFlags {
+impl HostQuery for CheckFlags {
     type Answer = RunOutput;
 
     fn read(records: &Frame) -> Result<RunOutput, String> {

@@ -1,7 +1,7 @@
 //! Reads the host's clock. The transport times the exchange.
 
 use super::script::Script;
-use super::{HostPrompt, Op, Query};
+use super::{HostPrompt, HostQuery, Op};
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -21,7 +21,7 @@ impl Op for Clock {
     }
 }
 
-impl Query for Clock {
+impl HostQuery for Clock {
     type Answer = ClockSeen;
 }
 

@@ -1,7 +1,7 @@
 //! Finds out whether a detached change is still running, or how it ended.
 
 use super::script::Script;
-use super::{Op, Query, RunOutput, Tag};
+use super::{HostQuery, Op, RunOutput, Tag};
 use crate::base::frame::Frame;
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
@@ -27,7 +27,7 @@ impl Op for Detached {
     }
 }
 
-impl Query for Detached {
+impl HostQuery for Detached {
     type Answer = DetachedState;
 
     fn read(records: &Frame) -> Result<DetachedState, String> {

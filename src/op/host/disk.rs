@@ -1,7 +1,7 @@
 //! Reads the free and total bytes of the file system that holds a path, or its nearest existing parent.
 
 use super::script::{FILE, Script};
-use super::{HostPrompt, Op, Query};
+use super::{HostPrompt, HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -26,7 +26,7 @@ impl Op for Disk {
     }
 }
 
-impl Query for Disk {
+impl HostQuery for Disk {
     type Answer = DiskSeen;
 
     fn read(records: &Frame) -> Result<DiskSeen, String> {

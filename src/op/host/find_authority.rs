@@ -1,6 +1,6 @@
 //! Finds the certificate authority to which a key belongs.
 
-use super::{Op, Query};
+use super::{HostQuery, Op};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct FindAuthority(pub AuthorityKey);
@@ -11,7 +11,7 @@ impl Op for FindAuthority {
     }
 }
 
-impl Query for FindAuthority {
+impl HostQuery for FindAuthority {
     type Answer = AuthoritySeen;
 }
 

@@ -2,7 +2,7 @@
 
 use super::freeze;
 use super::script::{COMMAND, Script};
-use super::{Op, Query};
+use super::{HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 
@@ -23,7 +23,7 @@ impl Op for FreezeCheck {
     }
 }
 
-impl Query for FreezeCheck {
+impl HostQuery for FreezeCheck {
     type Answer = bool;
 
     fn read(records: &Frame) -> Result<bool, String> {

@@ -1,7 +1,7 @@
 //! Inspects the static pods of the Kubernetes control plane, and queries the API server's `/readyz` on its host.
 
 use super::script::{CONTROL_PLANE, Script};
-use super::{Op, Query};
+use super::{HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::host::service::kubelet;
@@ -54,7 +54,7 @@ impl Op for InspectControlPlane {
     }
 }
 
-impl Query for InspectControlPlane {
+impl HostQuery for InspectControlPlane {
     type Answer = ControlPlaneSeen;
 
     fn read(records: &Frame) -> Result<ControlPlaneSeen, String> {

@@ -3,7 +3,7 @@
 //! The search reads up to 128 MB. A run inspects a service many times while clients wait, so `InspectService` searches
 //! only if the next start depends on it.
 
-use super::{HostPrompt, InspectService, Op, Query};
+use super::{HostPrompt, HostQuery, InspectService, Op};
 use crate::host::service::ServiceSeen;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -19,6 +19,6 @@ impl Op for InspectForUpgrade {
     }
 }
 
-impl Query for InspectForUpgrade {
+impl HostQuery for InspectForUpgrade {
     type Answer = ServiceSeen;
 }

@@ -1,7 +1,7 @@
 //! Inspects the etcd service: its unit, settings, process, data directory, fence and overrides, and whether it is
 //! verifiably stopped.
 
-use super::{HostPrompt, Op, Query};
+use super::{HostPrompt, HostQuery, Op};
 use crate::host::service::{Intent, ServiceSeen};
 use crate::op::Fault;
 
@@ -29,7 +29,7 @@ impl Op for InspectService {
     }
 }
 
-impl Query for InspectService {
+impl HostQuery for InspectService {
     type Answer = ServiceSeen;
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::peer_probe::Probe;
 use super::script::{PEER_PROBE, Script};
-use super::{HostPrompt, InspectService, Op, Query};
+use super::{HostPrompt, HostQuery, InspectService, Op};
 use crate::base::frame::Frame;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::{LinkFault, PeerLinkSeen, PeerReply, ServiceSeen};
@@ -33,7 +33,7 @@ impl Op for InspectWithLinks {
     }
 }
 
-impl Query for InspectWithLinks {
+impl HostQuery for InspectWithLinks {
     type Answer = ServiceSeen;
 }
 

@@ -1,6 +1,6 @@
 //! Reissues a certificate with a CA's key. Nothing changes on the host.
 
-use super::{AuthorityKey, AuthoritySeen, Op, Query};
+use super::{AuthorityKey, AuthoritySeen, HostQuery, Op};
 use crate::base::duration::Span;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,6 +17,6 @@ impl Op for IssueCertificate {
     }
 }
 
-impl Query for IssueCertificate {
+impl HostQuery for IssueCertificate {
     type Answer = AuthoritySeen;
 }

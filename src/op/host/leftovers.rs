@@ -1,7 +1,7 @@
 //! Reads what runs have left on the host: revert timers, fences, freezes, the marker and run summaries.
 
 use super::script::{COMMAND, Script};
-use super::{LeftoversSeen, Op, Query};
+use super::{HostQuery, LeftoversSeen, Op};
 use super::{ReadMarker, freeze_check, read_marker};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -51,7 +51,7 @@ impl Op for Leftovers {
     }
 }
 
-impl Query for Leftovers {
+impl HostQuery for Leftovers {
     type Answer = LeftoversSeen;
 
     fn read(records: &Frame) -> Result<LeftoversSeen, String> {

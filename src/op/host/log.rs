@@ -5,7 +5,7 @@ use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};
 
 use super::script::Script;
-use super::{HostPrompt, Op, Query};
+use super::{HostPrompt, HostQuery, Op};
 use crate::base::duration::Span;
 use crate::base::frame::Frame;
 use crate::cluster::host::{Host, ServiceKind};
@@ -35,7 +35,7 @@ impl Op for Log {
     }
 }
 
-impl Query for Log {
+impl HostQuery for Log {
     type Answer = LogSeen;
 
     fn read(records: &Frame) -> Result<LogSeen, String> {

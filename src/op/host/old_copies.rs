@@ -2,7 +2,7 @@
 
 use super::inspect_service;
 use super::script::{COPIES, FILE, OWNER, Script, Values};
-use super::{Inspection, Op, Query};
+use super::{HostQuery, Inspection, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::host::service::{ServiceSeen, manager};
@@ -32,7 +32,7 @@ impl Op for OldCopies {
     }
 }
 
-impl Query for OldCopies {
+impl HostQuery for OldCopies {
     type Answer = OldCopiesSeen;
 
     fn read(records: &Frame) -> Result<OldCopiesSeen, String> {

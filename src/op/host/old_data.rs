@@ -2,7 +2,7 @@
 
 use super::inspect_service;
 use super::script::{DATA, FILE, Script};
-use super::{HostPrompt, Op, Query};
+use super::{HostPrompt, HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -29,7 +29,7 @@ impl Op for OldData {
     }
 }
 
-impl Query for OldData {
+impl HostQuery for OldData {
     type Answer = OldDataSeen;
 
     fn read(records: &Frame) -> Result<OldDataSeen, String> {

@@ -2,7 +2,7 @@
 //! expected number of connections, after a few seconds, or when etcdops disconnects.
 
 use super::script::{PEER, Script, Values};
-use super::{Inspection, Op, PeerSeen, Query, peer};
+use super::{HostQuery, Inspection, Op, PeerSeen, peer};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::{Address, parse_url};
@@ -40,7 +40,7 @@ impl Op for PeerListen {
     }
 }
 
-impl Query for PeerListen {
+impl HostQuery for PeerListen {
     type Answer = PeerSeen;
 
     fn read(records: &Frame) -> Result<PeerSeen, String> {

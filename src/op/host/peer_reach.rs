@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use super::peer;
 use super::script::{PEER, PEER_PROBE, Script, Values};
-use super::{Inspection, Op, PeerSeen, Query};
+use super::{HostQuery, Inspection, Op, PeerSeen};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
@@ -46,7 +46,7 @@ impl Op for PeerReach {
     }
 }
 
-impl Query for PeerReach {
+impl HostQuery for PeerReach {
     type Answer = PeerSeen;
 
     fn read(records: &Frame) -> Result<PeerSeen, String> {

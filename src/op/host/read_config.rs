@@ -2,7 +2,7 @@
 
 use super::inspect_service;
 use super::script::Script;
-use super::{HostPrompt, Op, Query};
+use super::{HostPrompt, HostQuery, Op};
 use crate::cluster::host::Host;
 use crate::host::service::{Intent, manager};
 use crate::host::settings::ConfigSeen;
@@ -27,6 +27,6 @@ impl Op for ReadConfig {
     }
 }
 
-impl Query for ReadConfig {
+impl HostQuery for ReadConfig {
     type Answer = ConfigSeen;
 }

@@ -1,6 +1,6 @@
 //! Reads the WAL, the Raft snapshots and some database pages, even while etcd is running.
 
-use super::{Op, Query};
+use super::{HostQuery, Op};
 use crate::op::CopySeen;
 
 pub const FUNCTIONS: &str = include_str!("read_copy.sh");
@@ -14,7 +14,7 @@ impl Op for ReadCopy {
     }
 }
 
-impl Query for ReadCopy {
+impl HostQuery for ReadCopy {
     type Answer = CopySeen;
 }
 
@@ -28,6 +28,6 @@ impl Op for ReadWholeCopy {
     }
 }
 
-impl Query for ReadWholeCopy {
+impl HostQuery for ReadWholeCopy {
     type Answer = CopySeen;
 }

@@ -1,7 +1,7 @@
 //! Reads the host's copy of a run's journal.
 
 use super::script::{RECORD, Script};
-use super::{Op, Query};
+use super::{HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
@@ -25,7 +25,7 @@ impl Op for ReadJournal {
     }
 }
 
-impl Query for ReadJournal {
+impl HostQuery for ReadJournal {
     type Answer = Option<String>;
 
     fn read(records: &Frame) -> Result<Option<String>, String> {

@@ -1,7 +1,7 @@
 //! Reads the run marker of the cluster on this host.
 
 use super::script::Script;
-use super::{Marker, Op, Query};
+use super::{HostQuery, Marker, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 
@@ -20,7 +20,7 @@ impl Op for ReadMarker {
     }
 }
 
-impl Query for ReadMarker {
+impl HostQuery for ReadMarker {
     type Answer = Option<Marker>;
 
     fn read(records: &Frame) -> Result<Option<Marker>, String> {

@@ -1,6 +1,6 @@
 //! Reads a byte range of a file. The result is shorter if the file ends within the range.
 
-use super::{Op, Query};
+use super::{HostQuery, Op};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReadPart {
@@ -16,7 +16,7 @@ impl Op for ReadPart {
     }
 }
 
-impl Query for ReadPart {
+impl HostQuery for ReadPart {
     type Answer = FilePart;
 }
 

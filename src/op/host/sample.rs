@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::script::Script;
-use super::{Op, Query, inspect_service};
+use super::{HostQuery, Op, inspect_service};
 use crate::base::duration::Span;
 use crate::base::frame::Frame;
 use crate::base::printable::one_line;
@@ -82,7 +82,7 @@ impl Op for Sample {
     }
 }
 
-impl Query for Sample {
+impl HostQuery for Sample {
     type Answer = HostSample;
 
     fn read(records: &Frame) -> Result<HostSample, String> {

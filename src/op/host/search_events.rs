@@ -2,7 +2,7 @@
 
 use super::script::Script;
 use super::search_log::{FUNCTIONS, SearchLog};
-use super::{Op, Query, RecentLog};
+use super::{HostQuery, Op, RecentLog};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::host::service::manager;
@@ -28,7 +28,7 @@ impl Op for SearchEvents {
     }
 }
 
-impl Query for SearchEvents {
+impl HostQuery for SearchEvents {
     type Answer = RecentLog;
 
     fn read(records: &Frame) -> Result<RecentLog, String> {

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::script::Script;
-use super::{HostPrompt, Op, Query, log};
+use super::{HostPrompt, HostQuery, Op, log};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::host::service::{Intent, ServiceSeen, manager, signs};
@@ -75,7 +75,7 @@ impl Op for SearchLog {
     }
 }
 
-impl Query for SearchLog {
+impl HostQuery for SearchLog {
     type Answer = RecentLog;
 
     fn read(records: &Frame) -> Result<RecentLog, String> {

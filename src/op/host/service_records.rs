@@ -1,6 +1,6 @@
 //! Looks up SRV records with the host's resolver, and returns each as `host:port`.
 
-use super::{Op, Query};
+use super::{HostQuery, Op};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ServiceRecords {
@@ -13,6 +13,6 @@ impl Op for ServiceRecords {
     }
 }
 
-impl Query for ServiceRecords {
+impl HostQuery for ServiceRecords {
     type Answer = Vec<String>;
 }

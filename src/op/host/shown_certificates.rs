@@ -1,6 +1,6 @@
 //! Reads the certificates that etcd's ports present to new connections.
 
-use super::{CertificateSeen, Op, Query};
+use super::{CertificateSeen, HostQuery, Op};
 use crate::cluster::certificate::Certificate;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -12,7 +12,7 @@ impl Op for ShownCertificates {
     }
 }
 
-impl Query for ShownCertificates {
+impl HostQuery for ShownCertificates {
     type Answer = Vec<ShownSeen>;
 }
 

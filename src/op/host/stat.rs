@@ -1,7 +1,7 @@
 //! Reads a path's type, size, mode and owner, and the content of a small file.
 
 use super::script::{FILE, Script};
-use super::{HostPrompt, Op, Query};
+use super::{HostPrompt, HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -25,7 +25,7 @@ impl Op for Stat {
     }
 }
 
-impl Query for Stat {
+impl HostQuery for Stat {
     type Answer = StatSeen;
 
     fn read(records: &Frame) -> Result<StatSeen, String> {

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use super::{Op, Query};
+use super::{HostQuery, Op};
 use crate::op::CopySeen;
 
 pub const FUNCTIONS: &str = include_str!("upgrade_backups.sh");
@@ -30,7 +30,7 @@ impl Op for UpgradeBackups {
 }
 
 /// Returns the backups newest first, up to the first one with an intact database.
-impl Query for UpgradeBackups {
+impl HostQuery for UpgradeBackups {
     type Answer = Vec<UpgradeBackup>;
 }
 

@@ -14,7 +14,7 @@ use crate::op::host::{
     AuthorityKey, AuthoritySeen, CertificatesSeen, Command, FileState, Issuer, Renewed, ShownSeen, StatSeen,
     certificate_mismatch,
 };
-use crate::op::{self, CallError, Fault, HostAnswer, HostOp, Query, THIS_MACHINE, Tag};
+use crate::op::{self, CallError, Fault, HostAnswer, HostOp, HostQuery, THIS_MACHINE, Tag};
 use crate::transport::host_access::HostAccess;
 
 /// New connections must get the new certificates within this time.
@@ -42,7 +42,7 @@ impl HostAccess<'_> {
         })
     }
 
-    async fn ask<Q: Query>(&self, query: Q) -> Result<Q::Answer, CallError> {
+    async fn ask<Q: HostQuery>(&self, query: Q) -> Result<Q::Answer, CallError> {
         self.hosts.ask(self.host, query, self.bound, self.watch).await
     }
 
@@ -157,8 +157,8 @@ impl HostAccess<'_> {
         renewal: &op::RenewCertificates,
     ) -> Result<HostOp, CallError> {
         let what = format!("renew {}", file.path);
-        let look = op::Stat { path: file.path.clone() };
-        let StatSeen { content: Some(text), sha256: Some(sha256), .. } = self.ask(look).await? else {
+        let query = op::Stat { path: file.path.clone() };
+        let StatSeen { content: Some(text), sha256: Some(sha256), .. } = self.ask(query).await? else {
             return Err(self.refused(&what, "it is not a text file"));
         };
         if text.contains("PRIVATE KEY") {

@@ -12,7 +12,7 @@ use crate::base::files::{create_private_dir, safe_name, write_private};
 use crate::base::memory_file::MemoryFile;
 use crate::cluster::certificate::pem;
 use crate::cluster::host::TlsFiles;
-use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{self, CallError, Fault};
 use crate::transport::tls::Tls;
 use crate::transport::{Transport, ask_host};
@@ -41,7 +41,7 @@ impl HostFiles {
             return None;
         }
         let part = op::ReadPart { path: path.to_owned(), offset: 0, length };
-        match ask_host(&self.host, part, &*self.transport, HOST_LOOK_BOUND).await {
+        match ask_host(&self.host, part, &*self.transport, HOST_QUERY_TIMEOUT).await {
             Ok(part) => Some(part.bytes).filter(|bytes| !bytes.is_empty()),
             Err(error) => {
                 if matches!(error.fault, Fault::Connect | Fault::Timeout | Fault::Silent | Fault::Lost) {

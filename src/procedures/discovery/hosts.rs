@@ -18,8 +18,8 @@ use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceSeen;
 use crate::host::service::identity::ServiceName;
 use crate::observe::see;
-use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{CallError, Fault, Look};
+use crate::op::query::HOST_QUERY_TIMEOUT;
+use crate::op::{CallError, Fault, Query};
 use crate::transport::host::SshAliases;
 
 /// The host of a member, or one for a later member.
@@ -268,7 +268,7 @@ async fn inspect(
 ) -> Result<Vec<ServiceAnswer>, DiscoveryError> {
     let transport = connector.connect(cluster)?;
     let asked = names.iter().map(async |name| {
-        let seen = see(&Look::service(name), cluster, &*transport, HOST_LOOK_BOUND).await;
+        let seen = see(&Query::service(name), cluster, &*transport, HOST_QUERY_TIMEOUT).await;
         seen.read::<ServiceSeen>().cloned().map(Box::new).map_err(Clone::clone)
     });
     Ok(join_all(asked).await)

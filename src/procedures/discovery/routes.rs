@@ -14,7 +14,7 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::{CauseKind, MemberSeen, Observed, Symptom};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op;
-use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::transport::ask_host;
 use crate::transport::host::SshAliases;
 
@@ -71,8 +71,10 @@ pub(super) async fn resolve_on_seed(
     let transport = connector.connect(&hosts::with_hosts(draft, std::slice::from_ref(&seed.host))?)?;
     let peer_urls = unknown.iter().flat_map(|member| member.peer_urls.clone()).collect();
     let query = op::InspectWithLinks { peer_urls, ..Default::default() };
-    let links =
-        ask_host(&seed.host, query, &*transport, HOST_LOOK_BOUND).await.map(|seen| seen.peer_links).unwrap_or_default();
+    let links = ask_host(&seed.host, query, &*transport, HOST_QUERY_TIMEOUT)
+        .await
+        .map(|seen| seen.peer_links)
+        .unwrap_or_default();
     let mut has_new = false;
     for member in unknown {
         let own = links.iter().filter(|link| member.peer_urls.contains(&link.url));

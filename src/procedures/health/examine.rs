@@ -30,7 +30,7 @@ use crate::host::service::ServiceSeen;
 use crate::host::settings::quota;
 use crate::observe::compare::{Hashing, compare};
 use crate::observe::known_runs::KnownRuns;
-use crate::observe::losses::LookResult;
+use crate::observe::losses::CurrentState;
 use crate::observe::record::{Explains, LastKnown};
 use crate::observe::streams::{self, Logs, Stream};
 use crate::observe::{Depth, Evidence, observe_with_metrics};
@@ -125,7 +125,7 @@ impl EtcdState {
         let (evidence, now) = (&mut self.evidence, self.around.now);
         let runs = own.with_answers(cluster, &evidence.observed, &leftovers::of_answers(answers));
         let Some(first) = self.record.as_mut().filter(|record| !record.findings.is_empty()) else { return runs };
-        let again = runs.record_after(request.before, &evidence.look_result(cluster, now), request.is_explained);
+        let again = runs.record_after(request.before, &evidence.current_state(cluster, now), request.is_explained);
         if let Some(mut record) = again.filter(|record| record.findings.len() < first.findings.len()) {
             record.hashes.difference.clone_from(&first.hashes.difference);
             if let Some(found) = &evidence.compared {
@@ -208,7 +208,7 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
         trial_write::run(&mut evidence, transport, remaining()).await;
     }
     let voters = evidence.recall(cluster, request.before.map_or(&[][..], |record| &record.members));
-    let seen = LookResult { cluster, observed: &evidence.observed, keys: evidence.keys(), now: transport.now() };
+    let seen = CurrentState { cluster, observed: &evidence.observed, keys: evidence.keys(), now: transport.now() };
     let mut record = if request.accept && seen.observed.is_identified() && !seen.observed.is_forked() {
         Some(LastKnown::accepted(request.before, &seen))
     } else {

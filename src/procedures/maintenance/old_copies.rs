@@ -146,8 +146,8 @@ pub async fn find_put_back(fates: &mut [CopyDecision], observed: &Observed, tran
         .filter(|fate| fate.goes && fate.copy.holds.is_some() && !healthy_on(observed, &fate.host))
         .map(|fate| fate.host.clone())
         .collect();
-    let looks = hosts.iter().map(async |host| (host, ask_host(host, op::ReadCopy, transport, bound).await));
-    let read: BTreeMap<&String, Result<CopySeen, CallError>> = join_all(looks).await.into_iter().collect();
+    let queries = hosts.iter().map(async |host| (host, ask_host(host, op::ReadCopy, transport, bound).await));
+    let read: BTreeMap<&String, Result<CopySeen, CallError>> = join_all(queries).await.into_iter().collect();
     for fate in fates.iter_mut().filter(|fate| fate.goes) {
         let startable = read.get(&fate.host).into_iter().flatten().flat_map(|copy| &copy.beside);
         fate.put_back = startable.into_iter().any(|copy| copy.path == fate.copy.path);

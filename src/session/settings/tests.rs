@@ -142,11 +142,11 @@ fn flags_override_our_variables_then_etcdctls_then_the_inventory() {
     assert_eq!(origin("tls.cert"), "--cert");
     assert_eq!(origin("tls.key"), "$ETCDCTL_KEY");
     assert!(origin("auth.user").ends_with("etcdops.yaml:5"), "{}", origin("auth.user"));
-    assert_eq!((settings.look_timeout(), settings.cluster.call_timeout), (Span::seconds(7), Span::seconds(7)));
+    assert_eq!((settings.query_timeout(), settings.cluster.call_timeout), (Span::seconds(7), Span::seconds(7)));
     let settings = world.resolve(&["--timeout", "3s"]).unwrap();
-    assert_eq!(settings.look_timeout(), Span::seconds(3));
+    assert_eq!(settings.query_timeout(), Span::seconds(3));
     let plain = World::new(ONE).resolve(&[]).unwrap();
-    assert_eq!((plain.look_timeout(), plain.cluster.call_timeout), (DEFAULT_LOOK, Span::seconds(5)));
+    assert_eq!((plain.query_timeout(), plain.cluster.call_timeout), (DEFAULT_QUERY_TIMEOUT, Span::seconds(5)));
 }
 
 #[test]

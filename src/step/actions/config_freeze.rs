@@ -68,7 +68,7 @@ fn read(context: &StepContext<'_>, seen: &Observations, waits: bool) -> FreezeSt
     let (host, freeze) = (context.host_name(), commands(context));
     let frozen = freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| seen.ask(host, op::FreezeCheck));
     let busy = freeze.filter(|_| waits).and_then(FreezeCommands::busy_command);
-    let busy = busy.map(|busy| seen.ask(host, op::RunLook { command: Command::Script(busy), become_root: true }));
+    let busy = busy.map(|busy| seen.ask(host, op::RunQuery { command: Command::Script(busy), become_root: true }));
     let last = freeze.and_then(|_| observation::last_call(context, seen));
     let error = last.and_then(Result::err).or(busy.and_then(Result::err)).or(frozen.and_then(Result::err));
     FreezeState {

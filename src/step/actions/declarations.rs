@@ -133,7 +133,7 @@ macro_rules! declares {
     ($($kind:ty),*) => {$(
         impl Action for $kind {
             fn risk(&self) -> Risk {
-                Risk::Look
+                Risk::ReadOnly
             }
 
             fn describe(&self, _context: &StepContext<'_>) -> String {

@@ -127,9 +127,9 @@ impl Action for HostRun {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        if self.risk == Risk::Look {
+        if self.risk == Risk::ReadOnly {
             let ran =
-                seen.ask(context.host_name(), op::RunLook { command: self.command(), become_root: self.as_root })?;
+                seen.ask(context.host_name(), op::RunQuery { command: self.command(), become_root: self.as_root })?;
             return if ran.code == 0 { Ok(output(ran)) } else { conflict(ran.failure()) };
         }
         match observation::last_call(context, seen) {
@@ -139,7 +139,7 @@ impl Action for HostRun {
     }
 
     fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
-        (self.risk > Risk::Look)
+        (self.risk > Risk::ReadOnly)
             .then(|| observation::on_host(context, op::Run { command: self.command(), become_root: self.as_root }))
     }
 
@@ -179,8 +179,8 @@ mod tests {
     #[test]
     fn a_command_is_a_change_unless_its_author_says_otherwise() {
         assert_eq!(parsed(json!({ "argv": ["true"] })).risk(), Risk::Change);
-        let look = parsed(json!({ "script": "cat /proc/uptime", "risk": "look" }));
-        with_context(|context| assert_eq!((look.asks(context).len(), look.called(context, &[])), (1, None)));
+        let query = parsed(json!({ "script": "cat /proc/uptime", "risk": "look" }));
+        with_context(|context| assert_eq!((query.asks(context).len(), query.called(context, &[])), (1, None)));
         assert!(serde_json::from_value::<HostRun>(json!({ "argv": ["x"], "sudo": true })).is_err());
     }
 

@@ -63,7 +63,7 @@ pub fn good(answer: &HttpAnswer, wanted: &[u16]) -> bool {
 
 impl Action for HttpRequestAction {
     fn risk(&self) -> Risk {
-        if self.changes() { Risk::Change } else { Risk::Look }
+        if self.changes() { Risk::Change } else { Risk::ReadOnly }
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

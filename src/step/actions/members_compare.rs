@@ -27,7 +27,7 @@ const OUTPUT: &[Output] = &[
 
 impl Action for MembersCompare {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

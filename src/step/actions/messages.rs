@@ -105,7 +105,7 @@ macro_rules! only_words {
     ($kind:ty, $describe:expr) => {
         impl Action for $kind {
             fn risk(&self) -> Risk {
-                Risk::Look
+                Risk::ReadOnly
             }
 
             fn describe(&self, _context: &StepContext<'_>) -> String {

@@ -80,7 +80,7 @@ const OUTPUT: &[Output] = &[
 
 impl Action for ServiceInspect {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

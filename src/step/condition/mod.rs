@@ -101,12 +101,12 @@ pub trait Condition: Send + Sync {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::{Condition, Observations, StepContext, Verdict};
-    use crate::op::{Look, Observation};
+    use crate::op::{Observation, Query};
     use crate::step::membership::tests::answering;
 
     /// Evaluates a condition against canned responses, given in query order.
     pub(crate) trait WithAnswers: Condition {
-        fn asks(&self, context: &StepContext<'_>) -> Vec<Look> {
+        fn asks(&self, context: &StepContext<'_>) -> Vec<Query> {
             Observations::wanted(|seen| self.judge(context, seen, None))
         }
 

@@ -7,7 +7,7 @@ use crate::base::size::bytes;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{MemberSeen, Observed, Standing, Symptom};
 use crate::host::service::{self, ServiceSeen};
-use crate::op::{Look, Observations};
+use crate::op::{Observations, Query};
 use crate::step::StepContext;
 use crate::step::explain::{self, Case, Explanation, HOST, how_it_ended};
 
@@ -147,7 +147,7 @@ impl Watch<'_> {
     }
 
     fn observed(&self) -> Option<&Observed> {
-        self.seen.peek::<Observed>(&Look::Cluster).or_else(|| self.watched.cluster().ok())
+        self.seen.peek::<Observed>(&Query::Cluster).or_else(|| self.watched.cluster().ok())
     }
 
     /// How etcd on this host has exited, as the end of a sentence, and the cause if it is known.

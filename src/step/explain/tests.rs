@@ -313,7 +313,7 @@ fn a_message_that_etcd_has_outlived_is_not_a_cause() {
 }
 
 #[test]
-fn a_key_that_looks_like_a_message_is_not_a_cause() {
+fn error_text_in_a_key_is_ignored() {
     let line = r#"{"level":"warn","msg":"apply request took too long","request":"put:<key:\"crc mismatch\">"}"#;
     assert_eq!(logged_cause(&with_log(&[line]), false), None);
 }

@@ -31,7 +31,7 @@ pub(super) async fn copy(
 ) -> Result<(), CallError> {
     let read = Script::new(&[read_copy::FUNCTIONS], "op_stream").with("path", file);
     let receive = Script::new(&[FILE], "receive").with("path", path).with("sha256", sha256);
-    let to = to.query(to.state, "receive the file");
+    let to = to.subquery(to.state, "receive the file");
     stream((from, &read), (&to, receive)).await.map(drop)
 }
 

@@ -68,13 +68,13 @@ pub(super) fn read_config(host: &Host, frame: &Frame) -> ConfigSeen {
 
 /// Directories and TLS files that matter, but that the script was not given and did not find itself.
 pub(super) fn folders_not_seen(host: &Host, service: &ServiceSeen, frame: &Frame, asked: &[String]) -> Vec<String> {
-    let looked: BTreeSet<String> = frame.all("dir").into_iter().chain(asked.iter().cloned()).collect();
+    let inspected: BTreeSet<String> = frame.all("dir").into_iter().chain(asked.iter().cloned()).collect();
     let ground = &service.ground;
     let next = [&ground.data, &ground.log].into_iter().flatten().map(|folder| &folder.path);
     let now = [&service.data_dir, &service.wal_dir].into_iter().flatten();
-    let missed = now.chain(next).filter(|path| path.starts_with('/') && !looked.contains(*path));
+    let missed = now.chain(next).filter(|path| path.starts_with('/') && !inspected.contains(*path));
     let files = [needs::not_tested(service, frame), directories::not_tested(host, service, frame)].concat();
-    let files = files.into_iter().filter(|need| !looked.contains(need));
+    let files = files.into_iter().filter(|need| !inspected.contains(need));
     missed.cloned().chain(files).collect()
 }
 

@@ -88,7 +88,7 @@ impl HostCall<'_> {
                 Some(op) => op.extend(inspect, self.left()),
                 None => inspect,
             };
-            let frame = self.look(&inspect).await?;
+            let frame = self.run_query(&inspect).await?;
             if !frame.yes("inspected") {
                 let why = "the inspection returned no result. Check that the host has coreutils with dd and timeout";
                 return Err(self.error(Fault::Missing, why));
@@ -117,7 +117,7 @@ impl HostCall<'_> {
         }
         let check = op::CheckFlags { binary: EtcdBinary::Installed, flags };
         let script = check.script(&self.state.host).map_err(|why| self.error(Fault::Refused, why))?;
-        let report = FlagReport::parse(&self.look(&script).await?.text("report").unwrap_or_default());
+        let report = FlagReport::parse(&self.run_query(&script).await?.text("report").unwrap_or_default());
         // A binary that does not run is a finding of its own.
         Ok(report.map(|report| report.rejected).unwrap_or_default())
     }

@@ -36,7 +36,7 @@ use crate::base::secret::Secret;
 use crate::cluster::host::{ClusterConfig, Host, Route, Shell};
 use crate::op::host::script::Values;
 use crate::op::host::{FilePart, HostAnswer, HostOp, Tag};
-use crate::op::{self, CallError, Fault, Query, Reply, Watch, answer_in};
+use crate::op::{self, CallError, Fault, HostQuery, Reply, Watch, answer_in};
 use crate::transport::dial::silent::Silent;
 use crate::transport::lock;
 use crate::transport::target::target_of;
@@ -92,7 +92,7 @@ struct HostCall<'a> {
 
 impl<'a> HostCall<'a> {
     /// Creates a read-only call to this or another host, with the same deadline.
-    fn query(&self, state: &'a HostState, what: impl Into<String>) -> Self {
+    fn subquery(&self, state: &'a HostState, what: impl Into<String>) -> Self {
         Self { state, what: what.into(), change: false, ..*self }
     }
 }
@@ -165,7 +165,7 @@ impl Hosts {
             }
             HostOp::Carry(op::Carry { from, file, path, sha256 }) => {
                 let owner = self.state_of(from, &request.what)?;
-                let there = request.query(&owner, format!("read {file}, to carry it over to {host}"));
+                let there = request.subquery(&owner, format!("read {file}, to carry it over to {host}"));
                 if request.is_not_started(tag).await? {
                     carry::copy((&there, file), (&request, path), sha256).await?;
                 }
@@ -178,7 +178,7 @@ impl Hosts {
             }
             HostOp::DeleteData(op::DeleteData { kept_on, kept, sha256, size, .. }) => {
                 let other = self.state_of(kept_on, &request.what)?;
-                let there = request.query(&other, format!("check {kept}"));
+                let there = request.subquery(&other, format!("check {kept}"));
                 old_data::is_whole(&there, kept, sha256, *size).await?;
                 request.perform(op, tag).await
             }
@@ -189,7 +189,7 @@ impl Hosts {
     }
 
     /// Runs a query and returns its typed response.
-    pub async fn ask<Q: Query>(
+    pub async fn ask<Q: HostQuery>(
         &self,
         host: &str,
         query: Q,

@@ -16,13 +16,14 @@ const CLEARING: Duration = Duration::from_secs(10);
 pub(super) async fn send(data: &op::SendData, from: &HostCall<'_>, to: &HostCall<'_>) -> Result<HostAnswer, CallError> {
     let pack = data.pack(&from.state.host);
     // These are queries: until the archive has its name, nothing has changed anywhere.
-    let reading = from.query(from.state, "pack what is sent");
-    let writing = to.query(to.state, "take in what is sent");
+    let reading = from.subquery(from.state, "pack what is sent");
+    let writing = to.subquery(to.state, "take in what is sent");
     let (sha256, size) = match stream((&reading, &pack), (&writing, data.receive("take_in"))).await {
         Ok(sent) => sent,
         Err(error) => {
             // An incomplete archive only takes up space. If this fails, the next attempt removes it.
-            let clearing = HostCall { deadline: Instant::now() + CLEARING, ..to.query(to.state, "clear what arrived") };
+            let clearing =
+                HostCall { deadline: Instant::now() + CLEARING, ..to.subquery(to.state, "clear what arrived") };
             let script = clearing.scripts().step(&data.receive("let_go"), Feed::Bytes(Vec::new()));
             let _ = clearing.exchange(script).await;
             return Err(error);
@@ -35,8 +36,8 @@ pub(super) async fn send(data: &op::SendData, from: &HostCall<'_>, to: &HostCall
 
 /// Checks, right before the deletion, that the archive exists and is what was sent.
 pub(super) async fn is_whole(there: &HostCall<'_>, kept: &str, sha256: &str, size: u64) -> Result<(), CallError> {
-    let look = op::Stat { path: kept.to_owned() };
-    let frame = there.run(there.scripts().direct(&look.into(), &Values::new())).await?;
+    let query = op::Stat { path: kept.to_owned() };
+    let frame = there.run(there.scripts().direct(&query.into(), &Values::new())).await?;
     let whole = frame.text("kind").as_deref() == Some("file")
         && frame.text("sha256").as_deref() == Some(sha256)
         && frame.number("size") == Some(size);

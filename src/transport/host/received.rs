@@ -14,7 +14,7 @@ pub fn read_all(output: &[u8]) {
     let Ok(frame) = Frame::parse(output, "0") else { return };
     let path = || "/x".to_owned();
     let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 0);
-    let looks: [HostOp; _] = [
+    let queries: [HostOp; _] = [
         op::Stat { path: path() }.into(),
         op::Disk { path: path() }.into(),
         op::ReadMarker.into(),
@@ -24,11 +24,11 @@ pub fn read_all(output: &[u8]) {
         op::OldData { data_dir: path(), wal_dir: None }.into(),
         op::OldCopies { whole: false }.into(),
         op::ReadJournal { run }.into(),
-        op::RunLook { command: Command::Argv(Vec::new()), become_root: false }.into(),
+        op::RunQuery { command: Command::Argv(Vec::new()), become_root: false }.into(),
     ];
-    for look in &looks {
+    for query in &queries {
         // An error is a response, too.
-        let _ = look.read(&frame);
+        let _ = query.read(&frame);
     }
     let mut host = Host::named("x");
     for (_, kind) in ServiceKind::NAMES {

@@ -20,7 +20,7 @@ use crate::op::host::script::{FILE, Script};
 use crate::op::host::{
     CertificatesSeen, ClockSeen, DetachedState, HostAnswer, HostOp, Inspection, RunOutput, Tag, certificates, marker,
 };
-use crate::op::{self, CallError, Fault, Query};
+use crate::op::{self, CallError, Fault, HostQuery};
 
 /// Bookkeeping is done in place, and an inspection of the service does not show it.
 pub(super) fn is_bookkeeping(op: &HostOp) -> bool {
@@ -90,8 +90,8 @@ impl HostCall<'_> {
     /// Whether nothing was started under this tag yet: then the files that the change reads must be sent first.
     pub(super) async fn is_not_started(&self, tag: Option<&Tag>) -> Result<bool, CallError> {
         let Some(tag) = tag else { return Ok(true) };
-        let look = op::Detached { tag: tag.clone() };
-        let frame = self.exchange(self.scripts().direct(&look.into(), &Values::new())).await?;
+        let query = op::Detached { tag: tag.clone() };
+        let frame = self.exchange(self.scripts().direct(&query.into(), &Values::new())).await?;
         Ok(frame.text("state").as_deref() == Some("absent"))
     }
 
@@ -176,7 +176,7 @@ impl HostCall<'_> {
     }
 
     /// Carries out a step that changes nothing and reads no input.
-    pub(super) async fn look(&self, step: &Script) -> Result<Frame, CallError> {
+    pub(super) async fn run_query(&self, step: &Script) -> Result<Frame, CallError> {
         self.run(self.scripts().step(step, Feed::Lifeline)).await
     }
 

@@ -247,8 +247,8 @@ async fn a_change_continues_after_a_timeout_and_is_never_started_twice() {
     let tag = tag("slow@h");
     let error = world.hosts.perform("h", &op, Some(&tag), Duration::from_secs(3), &Unwatched).await.unwrap_err();
     assert!(error.fault == Fault::Timeout && error.maybe_done, "{error:?}");
-    let look = op::Detached { tag: tag.clone() };
-    let seen = world.ask(look.clone().into()).await.unwrap();
+    let query = op::Detached { tag: tag.clone() };
+    let seen = world.ask(query.clone().into()).await.unwrap();
     assert!(matches!(seen, HostAnswer::Detached(DetachedState::Running { .. })), "{seen:?}");
     std::fs::File::create(world.path("go")).unwrap();
     let (first, second) = tokio::join!(
@@ -258,7 +258,7 @@ async fn a_change_continues_after_a_timeout_and_is_never_started_twice() {
     let ran = HostAnswer::Ran(RunOutput { code: 0, stdout: "out\n".to_owned(), stderr: String::new() });
     assert_eq!((first.unwrap(), second.unwrap()), (ran.clone(), ran));
     assert_eq!(std::fs::read_to_string(world.path("count")).unwrap(), "x\n");
-    let Ok(HostAnswer::Detached(DetachedState::Ended(ended))) = world.ask(look.into()).await else {
+    let Ok(HostAnswer::Detached(DetachedState::Ended(ended))) = world.ask(query.into()).await else {
         panic!("it has ended");
     };
     assert_eq!((ended.code, ended.stdout.as_str()), (0, "out\n"));
@@ -286,11 +286,11 @@ async fn the_output_of_a_failed_command_is_returned_whatever_its_status() {
             panic!("a command ran");
         };
         assert_eq!((output.code, output.stderr.as_str()), (status, "sad\n"));
-        let look = op::RunLook {
+        let query = op::RunQuery {
             command: Command::Script(format!("echo out; echo err >&2; exit {status}")),
             become_root: true,
         };
-        let HostAnswer::Ran(output) = world.ask(look.into()).await.unwrap() else {
+        let HostAnswer::Ran(output) = world.ask(query.into()).await.unwrap() else {
             panic!("a command ran");
         };
         assert_eq!((output.code, output.stdout.as_str(), output.stderr.as_str()), (status, "out\n", "err\n"));
@@ -301,8 +301,9 @@ async fn the_output_of_a_failed_command_is_returned_whatever_its_status() {
 async fn a_hanging_query_ends_in_time_and_leaves_no_process() {
     let world = World::new();
     let mark = format!("sleep 61.{}", std::process::id());
-    let look = op::RunLook { command: Command::Script(mark.clone()), become_root: true };
-    let error = world.hosts.perform("h", &look.into(), None, Duration::from_millis(400), &Unwatched).await.unwrap_err();
+    let query = op::RunQuery { command: Command::Script(mark.clone()), become_root: true };
+    let error =
+        world.hosts.perform("h", &query.into(), None, Duration::from_millis(400), &Unwatched).await.unwrap_err();
     assert!(error.fault == Fault::Timeout && !error.maybe_done, "{error:?}");
     let lives = || {
         std::fs::read_dir("/proc").unwrap().flatten().any(|entry| {
@@ -342,7 +343,7 @@ async fn at_most_8_calls_run_at_a_time_and_waiting_does_not_use_up_their_limit()
     let folder = crate::base::quote::quote(&world.path("turns"));
     std::fs::create_dir(world.path("turns")).unwrap();
     let script = format!("cd {folder}; : >in.$$; set -- in.*; echo $#; sleep 4; rm in.$$");
-    let slow = op::RunLook { command: Command::Script(script), become_root: false }.into();
+    let slow = op::RunQuery { command: Command::Script(script), become_root: false }.into();
     let ask = || world.hosts.perform("h", &slow, None, Duration::from_secs(12), &Unwatched);
     let answers = futures_util::future::join_all((0..=3 * super::AT_ONCE).map(|_| ask())).await;
     let at_once = answers.into_iter().map(|answer| match answer {

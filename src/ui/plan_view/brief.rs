@@ -162,9 +162,9 @@ mod tests {
     fn every_action_that_changes_something_has_words() {
         for kind in ACTIONS {
             let name = kind.name;
-            let is_look = kind.doc().contains("Read-only") || name.ends_with("inspect") || name == "etcd.survey";
+            let is_query = kind.doc().contains("Read-only") || name.ends_with("inspect") || name == "etcd.survey";
             let has_words = WORDS.iter().any(|(known, _)| *known == name);
-            assert!(is_look || has_words != DESCRIBED.contains(&name), "{name}");
+            assert!(is_query || has_words != DESCRIBED.contains(&name), "{name}");
         }
         for (name, _) in WORDS {
             assert!(ACTIONS.iter().any(|kind| kind.name == *name), "{name}");

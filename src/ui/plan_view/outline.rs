@@ -93,7 +93,7 @@ impl StepGroup<'_> {
 }
 
 fn groups<'p>(plan: &'p Plan, open: &[OpenStep<'p>]) -> Vec<StepGroup<'p>> {
-    let changes = open.iter().filter(|(_, step)| step.risk > Risk::Look);
+    let changes = open.iter().filter(|(_, step)| step.risk > Risk::ReadOnly);
     let changes = changes.filter_map(|(index, step)| Some((*index, *step, step.calls.first()?)));
     let (major, minor): (Vec<_>, Vec<_>) = changes.partition(|(_, _, call)| !is_minor(call));
     let mut groups: Vec<StepGroup<'p>> = Vec::new();

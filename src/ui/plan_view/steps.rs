@@ -68,7 +68,7 @@ impl<'a> Drawn<'a> {
     /// The first line of a step: number, risk, hosts, what.
     fn first(&mut self, body: &str) {
         let (word, tone) = match self.risk {
-            Risk::Look => ("check", Tone::Faint),
+            Risk::ReadOnly => ("check", Tone::Faint),
             Risk::Change => ("change", Tone::Strong),
             Risk::Destroy => ("DESTROY", Tone::Bad),
         };

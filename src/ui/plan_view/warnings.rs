@@ -95,7 +95,7 @@ fn weaker_at_end(plan: &Plan) -> Option<String> {
 
 /// The `note` steps before the first change, which may be a reason against it. Later notes are shown during the run.
 fn early_notes(open: &[OpenStep<'_>]) -> Vec<String> {
-    let first_change = open.iter().position(|(_, step)| step.risk > Risk::Look).unwrap_or(0);
+    let first_change = open.iter().position(|(_, step)| step.risk > Risk::ReadOnly).unwrap_or(0);
     open[..first_change].iter().flat_map(|(_, step)| &step.calls).filter_map(note).collect()
 }
 

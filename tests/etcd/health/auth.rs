@@ -11,7 +11,7 @@ use etcdops::procedures::health::verdict::ClusterVerdict;
 use etcdops::transport::Transport;
 use etcdops::transport::etcd::Credentials;
 
-use super::{all_healthy, cause, cluster_of, judged, look, transport, until};
+use super::{all_healthy, cause, cluster_of, judged, query, transport, until};
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::fakes::Fake;
 
@@ -78,7 +78,7 @@ async fn auth_without_credentials_still_proves_quorum_and_only_then() {
             etcds.control(0, &["role", "add", "root"]);
         }
         with_auth(&etcds);
-        let evidence = look(&cluster, Span::seconds(10)).await;
+        let evidence = query(&cluster, Span::seconds(10)).await;
         let health = judged(&evidence, &cluster);
         assert!(evidence.observed.quorum_proved, "{version}: {evidence:#?}");
         assert!(matches!(health.verdict, ClusterVerdict::Healthy | ClusterVerdict::Degraded), "{version} {health:#?}");
@@ -102,7 +102,7 @@ async fn auth_without_credentials_still_proves_quorum_and_only_then() {
         let bound = Span::seconds(4);
         // The first look may still catch the old leader's last moments.
         until(&cluster, "the quorum is gone", |seen| !seen.quorum_proved).await;
-        let evidence = look(&cluster, bound).await;
+        let evidence = query(&cluster, bound).await;
         assert!(!evidence.observed.quorum_proved, "{version}: a denied read proved a quorum that is not there");
         // Logins fail now: calls without credentials still show it.
         let known =

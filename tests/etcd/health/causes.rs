@@ -5,7 +5,7 @@ use etcdops::cluster::host::TlsFiles;
 use etcdops::cluster::observed::{CauseKind, Symptom};
 use etcdops::procedures::health::verdict::ClusterVerdict;
 
-use super::{all_healthy, cause, cluster_of, configured, judged, look, until};
+use super::{all_healthy, cause, cluster_of, configured, judged, query, until};
 use crate::support::certificates::Authority;
 use crate::support::etcd::{Etcds, Port, USUAL};
 use crate::support::fakes::Fake;
@@ -16,7 +16,7 @@ async fn an_endpoint_that_is_no_member_is_a_row() {
     let mut cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     cluster.endpoints.push(etcds.url(0).replace("127.0.0.1", "localhost"));
-    let evidence = look(&cluster, Span::seconds(5)).await;
+    let evidence = query(&cluster, Span::seconds(5)).await;
     assert_eq!(evidence.observed.members.len(), 2);
     let stray = evidence.observed.members.iter().find(|seen| seen.member.is_none()).unwrap();
     assert!(cause(stray).1.contains("load balancer"), "{stray:#?}");
@@ -27,7 +27,7 @@ async fn an_endpoint_that_is_no_member_is_a_row() {
 /// The cause for one endpoint.
 async fn only_cause(url: String, tls: TlsFiles, symptom: Option<Symptom>) -> (CauseKind, String) {
     let cluster = configured(vec![url], tls);
-    let evidence = look(&cluster, Span::seconds(2)).await;
+    let evidence = query(&cluster, Span::seconds(2)).await;
     assert_eq!(judged(&evidence, &cluster).verdict, ClusterVerdict::Unknown, "{evidence:#?}");
     let (kind, message) = cause(&evidence.observed.members[0]);
     assert_eq!(evidence.observed.members[0].symptom(), symptom, "{message}");

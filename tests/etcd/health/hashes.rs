@@ -2,7 +2,7 @@
 
 use etcdops::base::duration::Span;
 use etcdops::observe::see;
-use etcdops::op::{Look, Observation, StoreSeen};
+use etcdops::op::{Observation, Query, StoreSeen};
 
 use super::{all_healthy, cluster_of, transport, until};
 use crate::support::etcd::{Etcds, USUAL};
@@ -21,7 +21,7 @@ async fn members_that_are_written_to_are_not_taken_to_differ() {
     let transport = transport(&cluster, None);
     let mut whole = 0;
     for _ in 0..50 {
-        let seen = see(&Look::Hashes { revision: 0 }, &cluster, &transport, Span::seconds(5)).await;
+        let seen = see(&Query::Hashes { revision: 0 }, &cluster, &transport, Span::seconds(5)).await;
         let Observation::Hashes(hashes) = &seen else {
             panic!("{seen:?}");
         };

@@ -4,7 +4,7 @@ use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Become, ClusterConfig, Host, Shell};
 use etcdops::procedures::health::verdict::ClusterVerdict;
 
-use super::{all_healthy, cause, cluster_of, judged, look, row, until};
+use super::{all_healthy, cause, cluster_of, judged, query, row, until};
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::wait_until;
 
@@ -28,7 +28,7 @@ async fn is_mute(etcds: &mut Etcds, mut cluster: ClusterConfig) {
     }
     // A random port number is no default: the inventory names the peer port.
     cluster.hosts = vec![host("h1", &etcds.url(0), &etcds.peer_url(0))];
-    let evidence = look(&cluster, Span::seconds(6)).await;
+    let evidence = query(&cluster, Span::seconds(6)).await;
     let health = judged(&evidence, &cluster);
     assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "etcd {version}: {evidence:#?}");
     let url = etcds.url(0);
@@ -45,7 +45,7 @@ async fn lost_quorum_is_told_and_a_restarted_member_is_mute() {
     etcds.kill(1);
     etcds.kill(2);
     until(&cluster, "no leader", |seen| seen.leader.is_none()).await;
-    let evidence = look(&cluster, Span::seconds(10)).await;
+    let evidence = query(&cluster, Span::seconds(10)).await;
     let health = judged(&evidence, &cluster);
     assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "{health:#?}");
     assert!(evidence.observed.member_list_known, "the list needs no quorum");

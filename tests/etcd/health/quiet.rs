@@ -5,7 +5,7 @@ use std::time::Duration;
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::observe::{Depth, observe_with_evidence, see};
-use etcdops::op::{Call, EtcdAnswer, EtcdOp, HttpRequest, Look, Observation, Reply, To, Unwatched};
+use etcdops::op::{Call, EtcdAnswer, EtcdOp, HttpRequest, Observation, Query, Reply, To, Unwatched};
 use etcdops::transport::Transport;
 
 use super::{all_healthy, cluster_of, transport, until};
@@ -54,7 +54,7 @@ async fn at_rest(cluster: &ClusterConfig) -> u64 {
     index(cluster).await
 }
 
-async fn look_everywhere(cluster: &ClusterConfig) {
+async fn query_everywhere(cluster: &ClusterConfig) {
     let transport = transport(cluster, None);
     for depth in [Depth::Brief, Depth::Thorough] {
         for _ in 0..5 {
@@ -63,7 +63,7 @@ async fn look_everywhere(cluster: &ClusterConfig) {
         }
     }
     for _ in 0..3 {
-        let hashes = see(&Look::Hashes { revision: 0 }, cluster, &transport, BOUND).await;
+        let hashes = see(&Query::Hashes { revision: 0 }, cluster, &transport, BOUND).await;
         assert!(
             matches!(&hashes, Observation::Hashes(all) if all.iter().all(|(_, store)| store.is_ok())),
             "{hashes:?}"
@@ -80,7 +80,7 @@ async fn looks_add_nothing_to_the_log_whatever_the_version() {
     for ((version, asking_writes), etcds) in versions.iter().zip(&all) {
         let cluster = cluster_of(etcds);
         let before = at_rest(&cluster).await;
-        look_everywhere(&cluster).await;
+        query_everywhere(&cluster).await;
         assert_eq!(index(&cluster).await, before, "{version}: a look wrote to the log");
         for words in [
             &["health"][..],

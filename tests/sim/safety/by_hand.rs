@@ -99,7 +99,7 @@ fn what_manual_prints_is_shell_on_the_bastion_and_on_the_hosts() {
                 // Another version may know all settings by the same names, and only kubelet has a limit for a start.
                 let may_be_none =
                     ["for_version", "ready_within"].iter().any(|key| call.action.with.get(*key).is_some());
-                if lines.is_empty() && step.risk != Risk::Look && !may_be_none {
+                if lines.is_empty() && step.risk != Risk::ReadOnly && !may_be_none {
                     silent.insert(call.action.name.clone());
                 }
                 for line in lines {

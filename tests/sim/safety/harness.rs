@@ -156,7 +156,7 @@ impl Journal for Sink<'_> {
             return Ok(());
         }
         if let Some(witness) = &self.witness {
-            witness.look(&self.record, record);
+            witness.query(&self.record, record);
         }
         assert!(kept < RUNAWAY, "runs for ever:\n{}", self.record.tail());
         self.record.events().push(record.clone());
@@ -165,7 +165,7 @@ impl Journal for Sink<'_> {
 }
 
 impl Witness<'_> {
-    fn look(&self, record: &Record, event: &Event) {
+    fn query(&self, record: &Record, event: &Event) {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         if let EventKind::CallStarted { step, .. } = &event.kind
             && !record.started(step)

@@ -11,7 +11,7 @@ use etcdops::engine::run::summary;
 use etcdops::etcd_files::Shelf;
 use etcdops::findings::problem::{Code, Problem, Severity};
 use etcdops::observe::{self, Depth};
-use etcdops::op::{LibraryOp, Look};
+use etcdops::op::{LibraryOp, Query};
 use etcdops::procedures::backup;
 use etcdops::procedures::health::examine::{Request, examine};
 use etcdops::procedures::health::leftovers;
@@ -70,7 +70,7 @@ fn collect_warnings(scenario: &Scenario, world: &World, departed: &[String]) -> 
                 }
             }
             found.extend(leftovers::problems(&left, &|_| Hint::text("resume")));
-            let listed = observe::see(&Look::Library(LibraryOp::List), cluster, world, TIMEOUT).await;
+            let listed = observe::see(&Query::Library(LibraryOp::List), cluster, world, TIMEOUT).await;
             let store = listed.read::<Shelf>().unwrap();
             // Unlike the real store, the simulation does not verify the safety copy of a survivor while it fetches it.
             if store.regular().any(|kept| kept.manifest.verified.is_some()) {

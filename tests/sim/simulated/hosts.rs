@@ -199,11 +199,11 @@ fn a_slow_change_outlives_the_caller() {
     };
     assert!(world.drive(world.perform(&call, &Unwatched)).is_none());
     world.revive();
-    let look = || op::Detached { tag: tag.clone() };
-    let running = on(&world, "etcd-3", look().into()).unwrap();
+    let query = || op::Detached { tag: tag.clone() };
+    let running = on(&world, "etcd-3", query().into()).unwrap();
     assert!(format!("{running:?}").contains("Running") && service(&world, "etcd-3").is_active());
     pass(&world, 6);
-    let ended = on(&world, "etcd-3", look().into()).unwrap();
+    let ended = on(&world, "etcd-3", query().into()).unwrap();
     assert!(format!("{ended:?}").contains("Ended(RunOutput { code: 0"), "{ended:?}");
     assert!(!service(&world, "etcd-3").is_active());
 }

@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use etcdops::cluster::observed::Standing;
 use etcdops::observe::{self, Depth};
-use etcdops::op::{Look, Observation, Watch};
+use etcdops::op::{Observation, Query, Watch};
 use etcdops::transport::FutureReply;
 
 use super::*;
@@ -73,8 +73,8 @@ fn a_spare_host_that_serves_a_cluster_of_its_own_and_answers_first_is_not_taken_
     assert_ne!(own.cluster_id, ours.cluster_id);
     for depth in [Depth::Brief, Depth::Thorough] {
         let transport = Odd { world: &world, endpoint: "etcd-4", silent: None };
-        let look = observe::observe(&cluster, &transport, Span::seconds(10), depth);
-        let seen = world.drive(look).expect("nobody kills this test");
+        let query = observe::observe(&cluster, &transport, Span::seconds(10), depth);
+        let seen = world.drive(query).expect("nobody kills this test");
         assert_eq!(seen.cluster_id.map(|id| id.0), Some(ours.cluster_id), "{depth:?}: {seen:#?}");
         let members = seen.members.iter().filter(|seen| seen.member.is_some());
         let hosts: Vec<_> = members.map(|seen| seen.host.as_deref().unwrap_or("?")).collect();
@@ -88,8 +88,8 @@ fn a_brief_look_waits_a_second_for_who_says_nothing_and_hardly_at_all_for_who_sa
     for (silent, took_at_all) in [(Duration::ZERO, 1000..1020), (Duration::from_secs(5), 20..80)] {
         let transport = Odd { world: &world, endpoint: "etcd-3", silent: Some(silent) };
         let before = world.now();
-        let look = observe::observe(&cluster, &transport, Span::seconds(10), Depth::Brief);
-        let seen = world.drive(look).expect("nobody kills this test");
+        let query = observe::observe(&cluster, &transport, Span::seconds(10), Depth::Brief);
+        let seen = world.drive(query).expect("nobody kills this test");
         let took = world.now().duration_since(before).as_millis();
         assert!(took_at_all.contains(&took), "{took} ms, silent for {silent:?} before it");
         let model = seen.model();
@@ -137,8 +137,8 @@ fn without_any_answer_in_time_all_are_asked_once_more() {
     for depth in [Depth::Brief, Depth::Thorough] {
         let (world, cluster) = World::of(V3535, 3).build();
         let slow = Slow { world: &world, asked: std::sync::Mutex::default() };
-        let look = observe::observe(&cluster, &slow, Span::seconds(10), depth);
-        let seen = world.drive(look).unwrap();
+        let query = observe::observe(&cluster, &slow, Span::seconds(10), depth);
+        let seen = world.drive(query).unwrap();
         assert!(seen.member_list_known && seen.quorum_proved, "{depth:?}: {seen:#?}");
         let well = seen.members.iter().filter(|seen| seen.standing == Standing::Healthy);
         assert_eq!(well.count(), 3, "{depth:?}: {seen:#?}");
@@ -175,9 +175,9 @@ impl Transport for Large<'_> {
 #[test]
 fn a_large_database_is_given_the_time_that_its_hash_takes() {
     let (world, cluster) = World::of(V3535, 3).build();
-    let (large, wanted) = (Large(&world), Look::Hashes { revision: 0 });
-    let look = observe::see(&wanted, &cluster, &large, Span::seconds(5));
-    let Some(Observation::Hashes(stores)) = world.drive(look) else {
+    let (large, wanted) = (Large(&world), Query::Hashes { revision: 0 });
+    let query = observe::see(&wanted, &cluster, &large, Span::seconds(5));
+    let Some(Observation::Hashes(stores)) = world.drive(query) else {
         panic!("no member was asked");
     };
     assert!(stores.len() == 3 && stores.iter().all(|(_, store)| store.is_ok()), "{stores:?}");

@@ -11,8 +11,8 @@ use crate::engine::run::left;
 use crate::engine::run::store::Stored;
 use crate::host::service::ServiceSeen;
 use crate::observe;
-use crate::op::Look;
-use crate::op::look::HOST_LOOK_BOUND;
+use crate::op::Query;
+use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::session::act::{self, given};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
@@ -59,7 +59,7 @@ impl Restarts {
             if failure.is_none() && !state.abandoned {
                 return Some((host, Restart::First));
             }
-            let seen = observe::see(&Look::service(&host), &plan.cluster, transport, HOST_LOOK_BOUND).await;
+            let seen = observe::see(&Query::service(&host), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
             Some((host, Restart::after(failure, seen.read().ok())?))
         });
         Self(join_all(decisions).await.into_iter().flatten().collect())

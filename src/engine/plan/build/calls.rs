@@ -54,7 +54,7 @@ impl Builder<'_> {
         let mut planned = PlannedStep {
             path: path.to_owned(),
             title: step.title.as_ref().map(|title| scope.text(title)).transpose()?,
-            risk: step.risk.unwrap_or(Risk::Look),
+            risk: step.risk.unwrap_or(Risk::ReadOnly),
             calls: Vec::new(),
             at_once: step.at_once,
             within: step.within,
@@ -75,7 +75,7 @@ impl Builder<'_> {
             let named = self.name_backup(named, host.as_deref(), &planned.calls);
             let action = action(&named)?;
             let is_idle = action.nothing_to_do(&self.context(host.as_deref(), path)).is_some();
-            planned.risk = planned.risk.max(if is_idle { Risk::Look } else { action.risk() });
+            planned.risk = planned.risk.max(if is_idle { Risk::ReadOnly } else { action.risk() });
             let call = self.call(step, path, host.as_deref(), named, (action.as_ref(), scope))?;
             self.guards(path, host.as_deref(), &call.guard)?;
             self.check_majority(action.as_ref(), host.as_deref(), path);
@@ -172,7 +172,7 @@ impl Builder<'_> {
         planned: &mut PlannedStep,
         actions: &[(Box<dyn Action>, Option<String>)],
     ) -> Result<(), String> {
-        if planned.risk == Risk::Look {
+        if planned.risk == Risk::ReadOnly {
             return Ok(());
         }
         if planned.calls.iter().any(|call| call.action.name == "leader.move") {

@@ -25,7 +25,7 @@ use crate::engine::plan::request::Refusal;
 impl Builder<'_> {
     /// Refuses actions that the host's kind of service does not support, and hosts on which something prevents changes.
     pub(super) fn check_support(&mut self, planned: &PlannedStep) {
-        if planned.risk == Risk::Look {
+        if planned.risk == Risk::ReadOnly {
             return;
         }
         for call in &planned.calls {
@@ -61,7 +61,7 @@ impl Builder<'_> {
 
     /// Refuses a step that touches a data directory which may not be the one that etcd uses.
     pub(super) fn check_data_dirs(&mut self, planned: &PlannedStep) {
-        for call in planned.calls.iter().filter(|_| planned.risk > Risk::Look) {
+        for call in planned.calls.iter().filter(|_| planned.risk > Risk::ReadOnly) {
             // A salvage runs on this machine, and reads several hosts.
             let sources = call.action.with["from"].as_array().into_iter().flatten().filter_map(Value::as_str);
             for host in call.host.as_deref().into_iter().chain(sources) {

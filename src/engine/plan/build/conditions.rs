@@ -7,7 +7,7 @@ use crate::engine::plan::types::Checked;
 use crate::engine::registry::{condition, host_fields, is_acceptable};
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::Keyed;
-use crate::op::{Look, Observations};
+use crate::op::{Observations, Query};
 use crate::step::Named;
 use crate::step::actions::messages;
 use crate::step::condition::Unmet;
@@ -136,7 +136,7 @@ impl Builder<'_> {
 
     fn require(&mut self, at: &str, keyed: &Keyed, scope: &Scope) -> Result<(), String> {
         let named = self.named(keyed, scope)?;
-        if needs_no_look(&named) {
+        if has_empty_host_lists(&named) {
             return Ok(());
         }
         let condition = condition(&named)?;
@@ -184,11 +184,11 @@ impl Builder<'_> {
     }
 
     /// The hosts on which one of these queries failed.
-    fn silent_hosts(&self, looks: &[Look]) -> Vec<String> {
+    fn silent_hosts(&self, queries: &[Query]) -> Vec<String> {
         let mut hosts = Vec::new();
-        for look in looks {
-            if let Look::Host { host, .. } = look
-                && self.known.has_failed(look)
+        for query in queries {
+            if let Query::Host { host, .. } = query
+                && self.known.has_failed(query)
                 && !hosts.contains(host)
             {
                 hosts.push(host.clone());
@@ -233,7 +233,7 @@ pub(super) fn not_checked(why: &str) -> String {
 }
 
 /// Whether the condition applies to no host, so that there is nothing to check.
-fn needs_no_look(named: &Named) -> bool {
+fn has_empty_host_lists(named: &Named) -> bool {
     let fields = host_fields(&named.name);
     let none = |field: &String| matches!(named.with.get(field), Some(Value::Array(hosts)) if hosts.is_empty());
     !fields.is_empty() && fields.iter().all(none)

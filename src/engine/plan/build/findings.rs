@@ -10,7 +10,7 @@ use crate::engine::plan::guarded::{Concern, Guarded};
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::Checked;
 use crate::findings::{Change, Effect, Override, Report};
-use crate::op::Look;
+use crate::op::Query;
 use crate::step::Named;
 
 impl<'a> Builder<'a> {
@@ -61,7 +61,7 @@ impl<'a> Builder<'a> {
         }
         let hosts: BTreeSet<&String> = guarded.iter().flat_map(|(_, _, hosts)| hosts).collect();
         let hosts = hosts.into_iter().filter(|host| !self.request.is_dead(host)).cloned().collect();
-        let report: &'a Report = self.known.read(&Look::Health { hosts }).ok()?;
+        let report: &'a Report = self.known.read(&Query::Health { hosts }).ok()?;
         let now = self.observed.model();
         let concerns = guarded.iter().flat_map(|(guarded, model, _)| {
             let concerns = guarded.concerns(report, &guarded.expected_links(report, &now, model), model);

@@ -4,7 +4,7 @@ use super::Builder;
 use crate::engine::plan::request::Refusal;
 use crate::host::service::ServiceSeen;
 use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS, Requirement, group_by_tool};
-use crate::op::Look;
+use crate::op::Query;
 use crate::step::Risk;
 
 impl Builder<'_> {
@@ -15,7 +15,7 @@ impl Builder<'_> {
         }
         let (known, cluster) = (self.known, self.request.cluster);
         let found = cluster.hosts.iter().flat_map(|host| {
-            let service = known.peek::<ServiceSeen>(&Look::service(&host.name));
+            let service = known.peek::<ServiceSeen>(&Query::service(&host.name));
             service.into_iter().flat_map(|seen| &seen.unmet_requirements).map(|unmet| (host.name.as_str(), unmet))
         });
         let groups = group_by_tool(found.filter(|(host, unmet)| self.depends_on(host, unmet.requirement)));
@@ -36,7 +36,7 @@ impl Builder<'_> {
     }
 
     fn depends_on(&self, host: &str, requirement: &Requirement) -> bool {
-        let changes = self.steps.iter().filter(|step| step.risk > Risk::Look).flat_map(|step| &step.calls);
+        let changes = self.steps.iter().filter(|step| step.risk > Risk::ReadOnly).flat_map(|step| &step.calls);
         let mut on_host = changes.filter(|call| call.host.as_deref() == Some(host));
         // A refusal can end the planning before the host's first step.
         let is_involved = self.observed.on_host(host).is_some() || self.request.words().any(|word| word == host);

@@ -10,7 +10,7 @@ use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::engine::registry::action;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE, login_hint};
-use crate::op::{self, CallError, CopySeen, EtcdAnswer, Fault, Look};
+use crate::op::{self, CallError, CopySeen, EtcdAnswer, Fault, Query};
 use crate::procedures::recovery::checks::content;
 use crate::step::Named;
 use crate::step::actions::etcd_swap;
@@ -70,7 +70,7 @@ impl<'a> Builder<'a> {
         let has_password = cluster.auth.user.is_some();
         let reads_anonymously = !has_password && cluster.tls.cert.is_none() && observed.read_revision.is_some();
         // Without quorum, only the data directories that a recovery has read show whether authentication is enabled.
-        let copy = |host: &str| self.known.peek::<CopySeen>(&Look::on_host(host, op::ReadCopy));
+        let copy = |host: &str| self.known.peek::<CopySeen>(&Query::on_host(host, op::ReadCopy));
         let on_disk = cluster.hosts.iter().filter_map(|host| Some(copy(&host.name)?.auth)).max();
         if reads_anonymously || !observed.quorum_proved && on_disk == Some(false) {
             return if restores_users { Access::Unknown("the users come from the backup") } else { Access::Granted };
@@ -88,7 +88,7 @@ impl<'a> Builder<'a> {
         else {
             return unknown(if has_password { "a login needs quorum" } else { "no member responds" });
         };
-        match self.known.read::<EtcdAnswer>(&Look::RootRole { endpoint: member.endpoint.clone() }) {
+        match self.known.read::<EtcdAnswer>(&Query::RootRole { endpoint: member.endpoint.clone() }) {
             Ok(_) => Access::Granted,
             Err(error) if error.fault == Fault::Auth && error.symptom != Some(Symptom::SshDenied) => {
                 Access::Denied(error)

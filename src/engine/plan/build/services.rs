@@ -8,7 +8,7 @@ use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::Checked;
 use crate::host::misplaced::{Homes, Misplaced, SAME_SERVICE, SERVICE_MOVED, Wrong};
 use crate::host::service::ServiceSeen;
-use crate::op::Look;
+use crate::op::Query;
 use crate::step::Named;
 
 impl Builder<'_> {
@@ -49,7 +49,7 @@ impl Builder<'_> {
         let touched = &self.hosts() | &self.required_services;
         // A misconfigured host may be the cause of any other refusal, even if the plan does not touch it.
         let counts = |host: &&Host| touched.contains(&host.name) || !self.refusals.is_empty();
-        let is_seen = |host: &&Host| self.known.peek::<ServiceSeen>(&Look::service(&host.name)).is_some();
+        let is_seen = |host: &&Host| self.known.peek::<ServiceSeen>(&Query::service(&host.name)).is_some();
         let units = |host: &str| self.service(host)?.ok();
         written.hosts.iter().filter(counts).filter(is_seen).filter_map(|host| homes.misplaced(host, &units)).collect()
     }

@@ -10,7 +10,7 @@ use crate::engine::plan::targets::{Target, Touch};
 use crate::engine::runbook::embedded::is_built_in;
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER};
 use crate::host::service::ServiceSeen;
-use crate::op::{self, CopySeen, Look};
+use crate::op::{self, CopySeen, Query};
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Footprint, LossLimit, UpTo, is_in_serving_cluster, read_copy};
 use crate::step::Risk;
@@ -23,10 +23,10 @@ impl Builder<'_> {
         let footprint = Footprint { cluster: written, known: &known };
         let (mut refusals, mut unreadable) = (Vec::new(), Vec::new());
         for host in &written.hosts {
-            let Some(service) = self.known.peek::<ServiceSeen>(&Look::service(&host.name)) else { continue };
+            let Some(service) = self.known.peek::<ServiceSeen>(&Query::service(&host.name)) else { continue };
             let touch = touched.get(&host.name);
             // The data of another cluster would also falsify the facts of a recovery.
-            let is_read = self.known.has(&Look::on_host(&host.name, op::ReadCopy)) && footprint.has_host(host);
+            let is_read = self.known.has(&Query::on_host(&host.name, op::ReadCopy)) && footprint.has_host(host);
             if touch.is_some() {
                 self.targets.0.insert(host.name.clone(), Target::of(service));
             }
@@ -52,7 +52,7 @@ impl Builder<'_> {
 
     fn touched_hosts(&self) -> BTreeMap<String, Touch> {
         let mut touched = BTreeMap::new();
-        for call in self.steps.iter().filter(|step| step.risk > Risk::Look).flat_map(|step| &step.calls) {
+        for call in self.steps.iter().filter(|step| step.risk > Risk::ReadOnly).flat_map(|step| &step.calls) {
             if let Some(host) = &call.host
                 && let Some(Ok(service)) = self.service(host)
             {

@@ -8,7 +8,7 @@ use super::{Attempt, LONGEST_PAUSE, SHORTEST_PAUSE, Turn, later};
 use crate::engine::event::CallEnd;
 use crate::engine::run::driver::Halt;
 use crate::op::host::{DetachedState, HostAnswer};
-use crate::op::{self, Call, CallError, Fault, Look, Observation, Observations, To};
+use crate::op::{self, Call, CallError, Fault, Observation, Observations, Query, To};
 
 impl Attempt<'_, '_, '_> {
     /// Decides whether to retry a failed call whose effect the probe does not show.
@@ -70,14 +70,14 @@ impl Attempt<'_, '_, '_> {
         let Some(host) = self.call.host.as_ref().filter(|_| self.unanswered) else {
             return Ok(None);
         };
-        let look =
-            Look::Host { host: host.clone(), op: op::Detached { tag: self.tag(self.so_far().last_attempt()) }.into() };
+        let query =
+            Query::Host { host: host.clone(), op: op::Detached { tag: self.tag(self.so_far().last_attempt()) }.into() };
         loop {
-            let seen = self.driver.see(std::slice::from_ref(&look)).await;
+            let seen = self.driver.see(std::slice::from_ref(&query)).await;
             let seconds = match seen.first() {
                 Some(Observation::Host(HostAnswer::Detached(DetachedState::Running { seconds }))) => *seconds,
                 // The host is unreachable, but the probe may still show the outcome.
-                Some(Observation::Blind(_)) => return Ok(None),
+                Some(Observation::Failed(_)) => return Ok(None),
                 _ => {
                     self.unanswered = false;
                     return Ok(None);

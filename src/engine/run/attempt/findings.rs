@@ -4,7 +4,7 @@ use super::Attempt;
 use super::holding::Objection;
 use crate::engine::plan::guarded::{Concern, Guarded};
 use crate::findings::{Change, Report};
-use crate::op::{Look, Observations};
+use crate::op::{Observations, Query};
 
 impl<'d> Attempt<'d, '_, '_> {
     pub(super) fn guarded(&self) -> Option<Guarded<'d>> {
@@ -14,12 +14,12 @@ impl<'d> Attempt<'d, '_, '_> {
 
     /// The guarded call and its health query. Returns `None` once this process has started the change, so that it is
     /// completed.
-    pub(super) fn health_guard(&self) -> Option<(Guarded<'d>, Look)> {
+    pub(super) fn health_guard(&self) -> Option<(Guarded<'d>, Query)> {
         let model = self.step.model_before.as_ref().filter(|_| self.made.is_empty())?;
         let guarded = self.guarded().filter(|guarded| guarded.can_be_forbidden(model))?;
         let mut hosts = guarded.hosts(model)?;
         hosts.retain(|host| !self.driver.plan.dead.contains(host));
-        Some((guarded, Look::Health { hosts }))
+        Some((guarded, Query::Health { hosts }))
     }
 
     /// A stop or restart cannot harm a member that is down.
@@ -29,8 +29,8 @@ impl<'d> Attempt<'d, '_, '_> {
     }
 
     /// The first finding that forbids the change and that the operator has not overridden.
-    pub(super) fn forbidden(&self, guarded: &Guarded<'_>, look: &Look, seen: &Observations) -> Option<Objection> {
-        let (report, observed) = match (seen.read::<Report>(look), seen.cluster()) {
+    pub(super) fn forbidden(&self, guarded: &Guarded<'_>, query: &Query, seen: &Observations) -> Option<Objection> {
+        let (report, observed) = match (seen.read::<Report>(query), seen.cluster()) {
             (Ok(report), Ok(observed)) => (report, observed),
             (Err(error), _) | (_, Err(error)) => return Some(format!("not checked: {error}").into()),
         };

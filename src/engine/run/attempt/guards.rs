@@ -20,7 +20,7 @@ use crate::engine::run::lock::LockLost;
 use crate::engine::run::state::{CallState, State};
 use crate::host::service::ServiceSeen;
 use crate::host::settings::next_start::StartOutcome;
-use crate::op::{Look, Observation, Observations};
+use crate::op::{Observation, Observations, Query};
 use crate::step::checks::next_start::{self, NEXT_START};
 use crate::step::explain::missing_data_dir;
 use crate::step::{Named, Probe, ReleaseWhen, Risk};
@@ -36,7 +36,7 @@ pub(super) struct Guards<'d> {
     /// The model that the cluster must match, and the hosts whose member this step may have taken down already.
     model: Option<(&'d Model, Vec<String>)>,
     /// The call that health findings can block, and the query for those findings.
-    health: Option<(Guarded<'d>, Look)>,
+    health: Option<(Guarded<'d>, Query)>,
 }
 
 /// Guards whose queries ran together with the probe's, so that the cluster is queried only once. The lock check may
@@ -49,25 +49,25 @@ pub(super) struct EarlyGuards<'d> {
 
 impl<'d> Attempt<'d, '_, '_> {
     /// Runs the probe. The first probe is nearly always followed by a call, so it also prefetches the guards' queries.
-    pub(super) async fn look(
+    pub(super) async fn probe_with_guards(
         &self,
         so_far: &CallState,
     ) -> Result<(Probe, Observations, Option<EarlyGuards<'d>>), Halt> {
         let ask = |seen: &Observations| self.ask(so_far.before.as_ref(), seen);
-        let begins = so_far.attempts == 0 && self.last_call.is_none() && self.action.risk() > Risk::Look;
+        let begins = so_far.attempts == 0 && self.last_call.is_none() && self.action.risk() > Risk::ReadOnly;
         if !begins {
             let (probe, seen) = self.driver.observe(ask).await;
             return Ok((probe, seen, None));
         }
-        let guards = self.guards_to_look_at()?;
+        let guards = self.collect_guards()?;
         let (probed, guarded) = (Observations::wanted(ask), Observations::wanted(|seen| self.refusal(&guards, seen)));
-        let looks = [&probed[..], &guarded].concat();
+        let queries = [&probed[..], &guarded].concat();
         let driver: &'d Driver<'_, '_> = self.driver;
         // The lock is read only before the first change. After that, copying the journal to the hosts verifies it.
         let first = !driver.recorder.with_state(|state| state.changes_began);
         let lost: LocalBoxFuture<'d, Option<LockLost>> =
             if first { Box::pin(driver.lost_before(&self.step.path)) } else { Box::pin(ready(None)) };
-        let (mut seen, lost) = match select(Box::pin(driver.see_or_recall(&looks)), lost).await {
+        let (mut seen, lost) = match select(Box::pin(driver.see_or_recall(&queries)), lost).await {
             Either::Left((seen, lost)) => (seen, lost),
             Either::Right((lost, seeing)) => (seeing.await, ready(lost).boxed_local()),
         };
@@ -83,7 +83,7 @@ impl<'d> Attempt<'d, '_, '_> {
             let ((refusal, _), lost) = if let Some(EarlyGuards { guards, seen, lost }) = early.take() {
                 tokio::join!(self.driver.complete(seen, |seen| self.refusal(&guards, seen)), lost)
             } else {
-                let guards = self.guards_to_look_at()?;
+                let guards = self.collect_guards()?;
                 tokio::join!(self.driver.observe(|seen| self.refusal(&guards, seen)), self.driver.lost())
             };
             match lost {
@@ -145,7 +145,7 @@ impl<'d> Attempt<'d, '_, '_> {
         };
         let until = self.driver.deadline(PATIENCE);
         loop {
-            let seen = self.driver.see_or_recall(&[Look::Cluster]).await;
+            let seen = self.driver.see_or_recall(&[Query::Cluster]).await;
             let Some(Observation::Cluster(observed)) = seen.first() else {
                 return Ok(end);
             };
@@ -180,7 +180,7 @@ impl<'d> Attempt<'d, '_, '_> {
         };
         // This action sets `force-new-cluster` on purpose.
         let own = self.call.action.name == "etcd.force_new_cluster";
-        let around = next_start::around(seen.peek(&Look::Cluster), &self.place());
+        let around = next_start::around(seen.peek(&Query::Cluster), &self.place());
         let trouble = next_start::refused(service, &around, own)?;
         let accepted = self.driver.plan.accepted.iter().any(|name| name == NEXT_START);
         if accepted && trouble.outcome != StartOutcome::Forces {
@@ -209,7 +209,7 @@ impl<'d> Attempt<'d, '_, '_> {
         });
         let health = guards.health.as_ref().filter(|(guarded, _)| !self.is_stopped_already(guarded, seen));
         // The health query is the most expensive, so it runs only once the other guards hold.
-        let finding = || health.and_then(|(guarded, look)| self.forbidden(guarded, look, seen));
+        let finding = || health.and_then(|(guarded, query)| self.forbidden(guarded, query, seen));
         let wrong = self.driver.wrong_target((self.step, self.call), seen).map(Objection::from);
         differs.map(Objection::from).or(own.err()).or(wrong).or_else(finding)
     }
@@ -220,7 +220,7 @@ impl<'d> Attempt<'d, '_, '_> {
         guard::costs_quorum(observed, self.call.host.as_deref().filter(|_| is_promised)?)
     }
 
-    fn guards_to_look_at(&self) -> Result<Guards<'d>, Halt> {
+    fn collect_guards(&self) -> Result<Guards<'d>, Halt> {
         let own = self.conditions(&self.own_guards()?)?;
         Ok(Guards { own: Conditions(own), model: self.expected_model(), health: self.health_guard() })
     }

@@ -11,7 +11,7 @@ use crate::engine::event::CallEnd;
 use crate::engine::registry;
 use crate::engine::run::driver::Halt;
 use crate::engine::run::state::field;
-use crate::op::{Look, Observations};
+use crate::op::{Observations, Query};
 use crate::step::condition::{Condition, Unmet};
 use crate::step::deferred::{self, Slot};
 use crate::step::{Named, SAYS, StepContext};
@@ -71,7 +71,7 @@ impl Attempt<'_, '_, '_> {
                 // Fresh observations of the step before are reused.
                 self.driver.observe_or_recall(judge).await
             };
-            if let Some(broken) = seen.peek(&Look::Cluster).and_then(|now| self.driver.wrong_cluster(self.step, now)) {
+            if let Some(broken) = seen.peek(&Query::Cluster).and_then(|now| self.driver.wrong_cluster(self.step, now)) {
                 let why = format!("the plan promised {}, but {}", broken.promised, broken.found.trim_end_matches('.'));
                 let hint = "check which data directory etcd uses there: etcdops config check".to_owned();
                 return Ok(CallEnd::Failed { why, hint: Some(hint) });

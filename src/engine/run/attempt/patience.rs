@@ -12,7 +12,7 @@ use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::engine::registry;
 use crate::engine::run::watchdog::{DeadEnd, Needs};
-use crate::op::{Look, Observations};
+use crate::op::{Observations, Query};
 use crate::step::condition::WaitProgress;
 use crate::step::condition::progress::{Obstacle, Outlook};
 
@@ -158,12 +158,12 @@ impl Attempt<'_, '_, '_> {
         let reports: UnmetConditions =
             unmet.map(|(place, one)| (place, one.progress(&context, seen, &patience.watched.0))).collect();
         let needs = |model: &Model| Needs {
-            host: self.call.host.clone().filter(|host| seen.has_failed(&Look::service(host))),
+            host: self.call.host.clone().filter(|host| seen.has_failed(&Query::service(host))),
             members: reports
                 .iter()
                 .flat_map(|(place, _)| conditions.0[*place].awaited_hosts(&context, model))
                 .collect(),
-            quorum: seen.has(&Look::Cluster),
+            quorum: seen.has(&Query::Cluster),
         };
         let dead_end = self.watchdog.check(needs).await;
         let dead_end = dead_end.map(|DeadEnd { why, hint }| Obstacle { text: why, hint, outlook: Outlook::CannotRun });

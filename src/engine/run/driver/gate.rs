@@ -43,7 +43,7 @@ impl Driver<'_, '_> {
             let creates_data = target.ids.is_none() && (other.starts_member() || other.action.name == "etcd.configure");
             other.host == call.host && (creates_data || target.touch(other) >= Touch::Data)
         });
-        if step.risk == Risk::Look || step.gives_back() || target.touch(call) == Touch::Nothing || is_own_data {
+        if step.risk == Risk::ReadOnly || step.gives_back() || target.touch(call) == Touch::Nothing || is_own_data {
             return None;
         }
         let found = match seen.service(host) {

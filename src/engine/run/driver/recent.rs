@@ -7,9 +7,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Driver;
 use crate::engine::run::lock::LockLost;
-use crate::engine::run::looks::together;
+use crate::engine::run::queries::together;
 use crate::op::host::HostOp;
-use crate::op::{Call, Look, Observation, Observations, To};
+use crate::op::{Call, Observation, Observations, Query, To};
 
 /// How long a service state is cached. The query itself takes about half as long, so repeating it would gain little.
 const FRESH: SignedDuration = SignedDuration::from_millis(200);
@@ -38,20 +38,20 @@ impl Recent {
 }
 
 /// The host, if the query inspects its service.
-fn unit(look: &Look) -> Option<&String> {
-    match look {
-        Look::Host { host, op: HostOp::InspectService(_) } => Some(host),
+fn unit(query: &Query) -> Option<&String> {
+    match query {
+        Query::Host { host, op: HostOp::InspectService(_) } => Some(host),
         _ => None,
     }
 }
 
 impl Driver<'_, '_> {
     /// Runs the queries in parallel, and caches the service states.
-    pub(in crate::engine::run) async fn see(&self, looks: &[Look]) -> Vec<Observation> {
+    pub(in crate::engine::run) async fn see(&self, queries: &[Query]) -> Vec<Observation> {
         let (cluster, began) = (&self.plan.cluster, self.transport.now());
-        let seen = together(looks, cluster, self.transport, cluster.call_timeout).await;
-        let units = looks.iter().zip(&seen).filter_map(|(look, observation)| Some((unit(look)?, observation)));
-        let answered = units.filter(|(_, observation)| !matches!(observation, Observation::Blind(_)));
+        let seen = together(queries, cluster, self.transport, cluster.call_timeout).await;
+        let units = queries.iter().zip(&seen).filter_map(|(query, observation)| Some((unit(query)?, observation)));
+        let answered = units.filter(|(_, observation)| !matches!(observation, Observation::Failed(_)));
         self.recent.units().extend(answered.map(|(host, observation)| (host.clone(), (began, observation.clone()))));
         seen
     }
@@ -66,9 +66,9 @@ impl Driver<'_, '_> {
         &self,
         read: impl Fn(&Observations) -> T,
     ) -> (T, Observations) {
-        let looks = Observations::wanted(&read);
-        let seen = self.see_or_recall(&looks).await;
-        self.complete(looks.into_iter().zip(seen).collect(), read).await
+        let queries = Observations::wanted(&read);
+        let seen = self.see_or_recall(&queries).await;
+        self.complete(queries.into_iter().zip(seen).collect(), read).await
     }
 
     /// Like `observe`, but starts from existing observations.
@@ -85,21 +85,22 @@ impl Driver<'_, '_> {
             }
 
             let answers = self.see(&missing).await;
-            std::iter::zip(missing, answers).for_each(|(look, observation)| seen.add(look, observation));
+            std::iter::zip(missing, answers).for_each(|(query, observation)| seen.add(query, observation));
         }
     }
 
     /// Like `run_queries`, but reuses cached service states.
-    pub(in crate::engine::run) async fn see_or_recall(&self, looks: &[Look]) -> Vec<Observation> {
+    pub(in crate::engine::run) async fn see_or_recall(&self, queries: &[Query]) -> Vec<Observation> {
         let now = self.transport.now();
         let recalled: Vec<Option<Observation>> = {
             let units = self.recent.units();
             let fresh = |(began, _): &&(Timestamp, Observation)| now.duration_since(*began) <= FRESH;
-            let known = |look: &Look| units.get(unit(look)?).filter(fresh).map(|(_, observation)| observation.clone());
-            looks.iter().map(known).collect()
+            let known =
+                |query: &Query| units.get(unit(query)?).filter(fresh).map(|(_, observation)| observation.clone());
+            queries.iter().map(known).collect()
         };
-        let unknown = looks.iter().zip(&recalled).filter(|(_, known)| known.is_none());
-        let unknown: Vec<Look> = unknown.map(|(look, _)| look.clone()).collect();
+        let unknown = queries.iter().zip(&recalled).filter(|(_, known)| known.is_none());
+        let unknown: Vec<Query> = unknown.map(|(query, _)| query.clone()).collect();
         let mut seen = self.see(&unknown).await.into_iter();
         recalled.into_iter().filter_map(|known| known.or_else(|| seen.next())).collect()
     }

@@ -9,7 +9,7 @@ use crate::engine::run::attempt;
 use crate::engine::run::state::{State, doubtful_holds, doubtful_services};
 use crate::observe::together::together;
 use crate::op::host::HostAnswer;
-use crate::op::{Look, Observation};
+use crate::op::{Observation, Query};
 use crate::step::Undone;
 use crate::transport::Transport;
 
@@ -26,8 +26,9 @@ pub async fn undone_services<'p>(
     transport: &dyn Transport,
 ) -> Vec<(&'p PlannedStep, &'p PlannedCall, String)> {
     let doubtful = doubtful_services(plan, state);
-    let looks: Vec<Look> = doubtful.iter().filter_map(|(_, call)| call.host.as_deref().map(Look::service)).collect();
-    let seen = together(&looks, &plan.cluster, transport, plan.cluster.call_timeout).await;
+    let queries: Vec<Query> =
+        doubtful.iter().filter_map(|(_, call)| call.host.as_deref().map(Query::service)).collect();
+    let seen = together(&queries, &plan.cluster, transport, plan.cluster.call_timeout).await;
     let mut undone = Vec::new();
     for ((step, call), seen) in doubtful.into_iter().zip(seen) {
         let Observation::Host(HostAnswer::Service(service)) = seen else { continue };
@@ -96,8 +97,8 @@ impl Driver<'_, '_> {
             self.recorder
                 .with_state(|state| named.filter(|(step, call)| state.is_call_done(&step.path, call)).collect())
         };
-        let looks = prepared(&["etcd.restore"]).into_iter().map(|(step, call)| attempt::probe(self, step, call));
-        let gone = join_all(looks).await.into_iter().find_map(|probe| match probe {
+        let probes = prepared(&["etcd.restore"]).into_iter().map(|(step, call)| attempt::probe(self, step, call));
+        let gone = join_all(probes).await.into_iter().find_map(|probe| match probe {
             Some(Err(Undone::NotYet(saw))) => Some(saw),
             _ => None,
         });

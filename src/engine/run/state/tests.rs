@@ -43,7 +43,7 @@ fn a_stop_is_doubtful_as_long_as_a_step_needs_it() {
 #[test]
 fn a_start_is_doubtful_until_the_run_has_ended() {
     let mut plan = cold_copy();
-    plan.steps.push(sample::step("wait", Risk::Look, vec![sample::call(None, "wait", "wait")]));
+    plan.steps.push(sample::step("wait", Risk::ReadOnly, vec![sample::call(None, "wait", "wait")]));
     assert_eq!(doubtful(&plan, &after(&plan, 3)), ["service.start"]);
     assert_eq!(doubtful(&plan, &after(&plan, 4)), [""; 0]);
 }

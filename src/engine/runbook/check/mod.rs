@@ -146,7 +146,7 @@ impl<'a> Checker<'a> {
         self.action(&fact.action, &below, &seen, Timing::Early);
         if let Some((name, with)) = fact.action.iter().next()
             && is_literal(with)
-            && crate::engine::registry::risk(name, with).is_some_and(|risk| risk != Risk::Look)
+            && crate::engine::registry::risk(name, with).is_some_and(|risk| risk != Risk::ReadOnly)
         {
             self.wrong_key(
                 &child(&below, name),

@@ -41,7 +41,7 @@ fn values_are_read_as_systemd_reads_them() {
 }
 
 #[test]
-fn a_quote_in_shell_fashion_is_not_what_it_looks_like() {
+fn quoting_differs_from_the_shell() {
     // A shell reads `--token 'x'`; systemd keeps the quotes that follow the escape.
     assert_eq!(one(r"A='--token '\''x'\'' y'"), "--token ''x''' y'");
     assert_eq!(

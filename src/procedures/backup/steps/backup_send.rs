@@ -7,7 +7,7 @@ use crate::base::counted::counted;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
 use crate::etcd_files::shelf::Upcoming;
 use crate::etcd_files::{Shelf, StoredBackup};
-use crate::op::{Call, LibraryOp, Look, Observations, To};
+use crate::op::{Call, LibraryOp, Observations, Query, To};
 use crate::procedures::backup::off_site_retention::due;
 use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, StepContext, not_yet};
 
@@ -41,7 +41,7 @@ impl Action for BackupSend {
         upcoming: &Upcoming,
         seen: &Observations,
     ) -> Option<NamedDeletions> {
-        let (copies, library) = (seen.read::<Vec<OffSiteCopies>>(&Look::Library(LibraryOp::Copies)), seen.library());
+        let (copies, library) = (seen.read::<Vec<OffSiteCopies>>(&Query::Library(LibraryOp::Copies)), seen.library());
         let library = library.map_or(&[][..], |shelf| &shelf.backups);
         let backups = &context.cluster.backups;
         let (mut only, mut notes) = (Deletions::new(), Vec::new());
@@ -72,7 +72,7 @@ impl Action for BackupSend {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
         // This machine's own record of the copies, which is written when they are complete.
-        let (record, library) = (seen.read::<Sent>(&Look::Library(LibraryOp::Sent)), seen.library());
+        let (record, library) = (seen.read::<Sent>(&Query::Library(LibraryOp::Sent)), seen.library());
         let (record, library) = (record?, library?);
         if let Some(place) = places(context).find(|place| !is_current(record, place, library)) {
             return not_yet(format!("{place} lacks the newest backup"));

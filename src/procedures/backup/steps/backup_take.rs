@@ -12,7 +12,7 @@ use crate::etcd_files::{Agreement, Manifest, StoredBackup};
 use crate::findings::Change;
 use crate::findings::login::login_hint;
 use crate::op::library::TakeSnapshot;
-use crate::op::{Call, CallError, Fault, HttpRequest, LibraryOp, Look, Observation, Observations, To};
+use crate::op::{Call, CallError, Fault, HttpRequest, LibraryOp, Observation, Observations, Query, To};
 use crate::procedures::backup::naming::name;
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
@@ -159,7 +159,7 @@ impl Action for BackupTake {
     /// A cold copy needs no quorum.
     fn instead(&self, seen: &Observations) -> Option<String> {
         // It would go to the same backup store.
-        if seen.all().any(|(look, found)| matches!((look, found), (Look::Library(_), Observation::Blind(_)))) {
+        if seen.all().any(|(query, found)| matches!((query, found), (Query::Library(_), Observation::Failed(_)))) {
             return Some("check the backup store: etcdops backups list".to_owned());
         }
         let members = &seen.cluster().ok()?.members;
@@ -207,7 +207,7 @@ fn candidates(observed: &Observed) -> Vec<&MemberSeen> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::op::Look;
+    use crate::op::Query;
     use crate::step::membership::tests::{answering, member, seen};
 
     /// A wrong password was once tried ten times, for half a minute.
@@ -225,7 +225,7 @@ mod tests {
         lonely.standing = Standing::Unhealthy;
         let mut gone = member(1, "etcd-1", false);
         gone.standing = Standing::Unreachable;
-        let hint = |members| BackupTake::default().instead(&answering(vec![Look::Cluster], &seen(members))).unwrap();
+        let hint = |members| BackupTake::default().instead(&answering(vec![Query::Cluster], &seen(members))).unwrap();
         assert!(hint(vec![gone.clone(), lonely]).ends_with("etcdops backup --offline etcd-2"));
         assert!(hint(vec![gone]).ends_with("etcdops backup --offline HOST"));
     }

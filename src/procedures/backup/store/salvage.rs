@@ -159,7 +159,7 @@ impl HostCopier<'_> {
 
     async fn names(&self, folder: &str) -> Result<Vec<String>, CallError> {
         let words = ["ls", "-1", "--", folder].map(str::to_owned);
-        let op = op::RunLook { command: Command::Argv(words.to_vec()), become_root: true };
+        let op = op::RunQuery { command: Command::Argv(words.to_vec()), become_root: true };
         let output = self.hosts.ask(self.host, op, PART_BOUND, self.watch).await?;
         Ok(segments(output.stdout.lines().map(str::to_owned)))
     }

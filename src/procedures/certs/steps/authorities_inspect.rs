@@ -155,7 +155,7 @@ fn subjects<'c>(certificates: impl Iterator<Item = &'c CertificateDer<'static>>)
 
 impl Action for AuthoritiesInspect {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -318,17 +318,17 @@ mod tests {
     #[test]
     fn a_spare_host_with_unusable_files_is_named_and_hinders_nothing() {
         let authority = Authority::new("new");
-        let look =
+        let query =
             |spare| AuthoritiesInspect { add: Some(authority.0.pem()), drop_unused: false, clients: vec![], spare };
         let gone = CertificateSeen { trouble: Some("does not exist".to_owned()), ..file("trusted-ca-file", "") };
         let files = vec![file("cert-file", &authority.issue("etcd-1")), gone];
-        assert!(matches!(probed(&look(false), std::slice::from_ref(&files)), Err(Undone::Unknown(_))));
-        let Ok(found) = probed(&look(true), &[files]) else { panic!("it is a spare host") };
+        assert!(matches!(probed(&query(false), std::slice::from_ref(&files)), Err(Undone::Unknown(_))));
+        let Ok(found) = probed(&query(true), &[files]) else { panic!("it is a spare host") };
         assert_eq!((&found["ready"], &found["changed"]), (&json!(false), &json!(false)));
         assert!(
             found["trouble"].as_str().unwrap().ends_with("/pki/trusted-ca-file, its trusted-ca-file, does not exist")
         );
-        let Ok(none) = probed(&look(true), &[vec![]]) else { panic!("it has no certificates") };
+        let Ok(none) = probed(&query(true), &[vec![]]) else { panic!("it has no certificates") };
         assert_eq!((&none["ready"], &none["trouble"]), (&json!(false), &Value::Null));
     }
 

@@ -158,7 +158,7 @@ fn names(context: &StepContext<'_>, service: &ServiceSeen, setting: &str) -> Vec
 
 impl Action for CertificatesInspect {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

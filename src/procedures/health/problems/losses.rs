@@ -52,7 +52,7 @@ fn may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
 }
 
 fn keys_may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
-    evidence.look_result(&ClusterConfig::default(), jiff::Timestamp::UNIX_EPOCH).has_most_keys(record)
+    evidence.current_state(&ClusterConfig::default(), jiff::Timestamp::UNIX_EPOCH).has_most_keys(record)
 }
 
 fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, finding: &UnexplainedLoss) -> Problem {

@@ -23,7 +23,7 @@ pub(super) fn behind(evidence: &Evidence, seen: &MemberSeen) -> Option<Problem> 
     Some(warning(
         Code::MemberBehind,
         format!("{} is {entries} raft entries behind the leader.", name(seen)),
-        look_into_log(seen).fill(HOST, &[host_or_name(seen)]),
+        check_log_hint(seen).fill(HOST, &[host_or_name(seen)]),
     ))
 }
 
@@ -171,7 +171,7 @@ fn may_wait(evidence: &Evidence, seen: &MemberSeen) -> bool {
     moved::runs_without_leader(evidence, seen) || no_quorum::may_run(evidence, seen)
 }
 
-fn look_into_log(seen: &MemberSeen) -> Hint {
+fn check_log_hint(seen: &MemberSeen) -> Hint {
     match &seen.host {
         Some(_) => etcdops("logs").arg(HOST).into(),
         None => Hint::text("Check the etcd log on the member's host, which is not in the inventory."),
@@ -214,7 +214,7 @@ fn remedy(
         return restart_if_it_hangs(seen);
     }
     if answers_without_leader(evidence, seen) || is_starting(evidence, seen) {
-        return look_into_log(seen);
+        return check_log_hint(seen);
     }
     if let Some(hint) = hint_if_running(evidence, seen) {
         return hint;
@@ -246,7 +246,7 @@ fn remedy(
         Some(CauseKind::Etcd) if seen.symptom() == Some(Symptom::NotEtcd) => {
             Hint::text("Check the endpoint {endpoint}. The default client port is 2379.").line(where_configured())
         }
-        Some(CauseKind::Etcd) if seen.raft_term.is_some() => look_into_log(seen),
+        Some(CauseKind::Etcd) if seen.raft_term.is_some() => check_log_hint(seen),
         _ if verdict == ClusterVerdict::NoQuorum => etcdops("recover").into(),
         Some(CauseKind::Connect | CauseKind::Timeout | CauseKind::Shell) => match &seen.host {
             Some(_) if quorum.voters == 1 && verdict == ClusterVerdict::Unknown => {
@@ -256,12 +256,12 @@ fn remedy(
             None => Hint::text("Start etcd on the member's host.")
                 .line(if_host_is_lost(replace.arg("--host").placeholder("HOST"))),
         },
-        _ => look_into_log(seen),
+        _ => check_log_hint(seen),
     }
 }
 
 fn restart_if_it_hangs(seen: &MemberSeen) -> Hint {
-    Hint::when("Check the log", look_into_log(seen))
+    Hint::when("Check the log", check_log_hint(seen))
         .line(Hint::when("If etcd still does not respond", etcdops("restart").arg(HOST)))
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use super::Query;
+use super::HistoryQuery;
 use super::change::{Change, ChangeKind, SortedChanges};
 use super::scope::namespace_named;
 use super::times::Times;
@@ -23,7 +23,7 @@ const FREQUENT_EDITS: usize = 20;
 pub(super) fn read(
     source: &DatabasePart,
     values: &KeyValues<'_, DatabasePart>,
-    query: &Query<'_>,
+    query: &HistoryQuery<'_>,
     cut: Option<u64>,
 ) -> Result<(SortedChanges, Times), Damage> {
     let (mut by_key, mut times) = (Sorter::default(), Times::default());

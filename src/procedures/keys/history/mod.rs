@@ -33,14 +33,14 @@ pub use summary::{History, Listing, Row, State, Subject};
 
 /// The part of the history to search.
 #[derive(Clone, Debug)]
-pub struct Query<'a> {
+pub struct HistoryQuery<'a> {
     /// A selected Kubernetes object includes the objects that were deleted with it.
     pub selection: &'a Selection,
     /// The revisions that can be read.
     pub revisions: RangeInclusive<u64>,
 }
 
-impl<'a> Query<'a> {
+impl<'a> HistoryQuery<'a> {
     /// Searches the whole history of a backup.
     pub fn of(manifest: &Manifest, source: &DatabasePart, selection: &'a Selection) -> Result<Self, Damage> {
         let revisions = if manifest.lacks_history() { manifest.revisions() } else { revisions(source)? };
@@ -51,7 +51,7 @@ impl<'a> Query<'a> {
 /// Finds the rows that are most likely to be accidental changes. `taken` is the time of the database's last revision.
 pub fn search(
     source: &DatabasePart,
-    query: &Query<'_>,
+    query: &HistoryQuery<'_>,
     listing: Listing,
     taken: Option<Timestamp>,
 ) -> Result<History, Damage> {
@@ -66,7 +66,11 @@ pub fn search(
 }
 
 /// Finds the row that contains `revision`, and returns its first revision and its selected changes.
-pub fn row_at(source: &DatabasePart, query: &Query<'_>, revision: u64) -> Result<Option<(u64, Members)>, Damage> {
+pub fn row_at(
+    source: &DatabasePart,
+    query: &HistoryQuery<'_>,
+    revision: u64,
+) -> Result<Option<(u64, Members)>, Damage> {
     let values = KeyValues::open(source)?;
     let (changes, times) = changes::read(source, &values, query, Some(revision))?;
     let assigned = rows::assign(changes, (&values, &times), query, Some(revision))?;

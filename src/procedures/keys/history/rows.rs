@@ -1,6 +1,6 @@
 //! Assigns each revision to a row, and sorts the changes by row. A transaction is never divided.
 
-use super::Query;
+use super::HistoryQuery;
 use super::actions::{Actions, Verdict};
 use super::bursts::{Bursts, Repetitions};
 use super::change::{Change, ChangeKind, Place, SortedChanges};
@@ -24,7 +24,7 @@ pub(super) struct Assigned {
 pub(super) fn assign(
     mut changes: SortedChanges,
     (values, times): (&KeyValues<'_, DatabasePart>, &Times),
-    query: &Query<'_>,
+    query: &HistoryQuery<'_>,
     wanted: Option<u64>,
 ) -> Result<Assigned, Damage> {
     let (mut actions, mut bursts) = (Actions::new(values, times, query.selection), Bursts::default());

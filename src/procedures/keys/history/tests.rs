@@ -69,7 +69,7 @@ impl Store {
         paths.split(' ').map(|path| self.delete(&format!("/registry/{path}"))).collect::<Vec<_>>()[0]
     }
 
-    fn read<T>(&self, selection: &Selection, read: impl FnOnce(&DatabasePart, &Query<'_>) -> T) -> T {
+    fn read<T>(&self, selection: &Selection, read: impl FnOnce(&DatabasePart, &HistoryQuery<'_>) -> T) -> T {
         let file = tempfile::NamedTempFile::new().unwrap();
         let mut writer = Writer::new(file.reopen().unwrap()).unwrap();
         for (key, value) in &self.entries {
@@ -77,7 +77,7 @@ impl Store {
         }
         writer.end_bucket(b"key").unwrap();
         writer.finish().unwrap();
-        let query = Query { selection, revisions: self.compacted.max(1)..=self.revisions + 1 };
+        let query = HistoryQuery { selection, revisions: self.compacted.max(1)..=self.revisions + 1 };
         read(&DatabasePart::open(file.path()).unwrap(), &query)
     }
 

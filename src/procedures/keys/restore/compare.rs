@@ -18,7 +18,7 @@ use crate::op::etcd::COMPACTED;
 use crate::op::keys::{CompareKeys, KeySeen, KeysCompared};
 use crate::op::{CallError, LibraryAnswer};
 use crate::procedures::keys::argument::{Resolved, resolve};
-use crate::procedures::keys::history::{Query, row_at};
+use crate::procedures::keys::history::{HistoryQuery, row_at};
 use crate::procedures::keys::lookup::Among;
 
 const WHAT: &str = "compare the cluster with the backup";
@@ -76,7 +76,7 @@ impl KeyRestorer<'_> {
             return Box::pin(objects::prepare(found, &folder, [stored, stored], compare, member)).await;
         };
         let damaged = |damage| refused(WHAT, damage);
-        let query = Query::of(&kept.manifest, stored, &compare.selection).map_err(damaged)?;
+        let query = HistoryQuery::of(&kept.manifest, stored, &compare.selection).map_err(damaged)?;
         let Some((row, members)) = block_in_place(|| row_at(stored, &query, change)).map_err(damaged)? else {
             return Ok(KeysCompared::default());
         };

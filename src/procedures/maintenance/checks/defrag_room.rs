@@ -118,8 +118,8 @@ mod tests {
 
     #[test]
     fn a_host_that_stops_answering_is_not_taken_for_one_with_room() {
-        let blind = Observation::Blind(CallError::new(Fault::Connect, "look", "etcd-2", "no route"));
-        assert!(matches!(judged(Some(1), [unit(Some(1 << 30)), blind]), Err(Unmet::Unknown(_))));
+        let failed = Observation::Failed(CallError::new(Fault::Connect, "look", "etcd-2", "no route"));
+        assert!(matches!(judged(Some(1), [unit(Some(1 << 30)), failed]), Err(Unmet::Unknown(_))));
         assert!(judged(Some(1), [unit(Some(1 << 30)), unit(None)]).is_ok(), "it answers, and does not know");
     }
 }

@@ -159,7 +159,7 @@ mod tests {
     use crate::cluster::member::{Id, Member};
     use crate::host::service::ServiceSeen;
     use crate::op::host::HostAnswer;
-    use crate::op::{Fault, Look, Observation};
+    use crate::op::{Fault, Observation, Query};
     use crate::step::Undone;
     use crate::step::membership::tests::{WithAnswers, answering, with_context};
 
@@ -218,9 +218,9 @@ mod tests {
         let answers = [seen(1000, Some(1)), unit];
         let known = EtcdDefragment { host: Some("etcd-2".to_owned()), ..action(0) };
         with_context(|context| {
-            assert_eq!(known.asks(context), [Look::Cluster], "nothing is left before the call");
+            assert_eq!(known.asks(context), [Query::Cluster], "nothing is left before the call");
             let after = StepContext { attempts: 1, ..*context };
-            assert_eq!(known.asks(&after), [Look::Cluster, Look::service("etcd-2")]);
+            assert_eq!(known.asks(&after), [Query::Cluster, Query::service("etcd-2")]);
             let hint = known.left_behind(&after, &error(false), &answering(known.asks(&after), &answers)).unwrap();
             assert!(hint.contains("62 MiB") && hint.contains("on etcd-2, while no"), "{hint}");
             assert!(hint.ends_with(&format!(": rm {path}")), "{hint}");

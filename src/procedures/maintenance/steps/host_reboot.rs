@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn only_another_boot_is_the_end_and_silence_is_waited_for_once_it_began() {
-        let gone = || Observation::Blind(CallError::new(Fault::Connect, "look", "etcd-1", "No route to host"));
+        let gone = || Observation::Failed(CallError::new(Fault::Connect, "look", "etcd-1", "No route to host"));
         let before = json!({ "boot": "a" });
         with_context(|context| {
             let reboot = HostReboot { starts_etcd: true };
@@ -155,7 +155,7 @@ mod tests {
         let state = |state| Observation::Host(HostAnswer::Detached(state));
         let exited =
             |code| state(DetachedState::Ended(RunOutput { code, stdout: String::new(), stderr: String::new() }));
-        let blind = |fault| Observation::Blind(CallError::new(fault, "look", "etcd-1", "failed"));
+        let failed = |fault| Observation::Failed(CallError::new(fault, "look", "etcd-1", "failed"));
         let reboot = HostReboot { starts_etcd: true };
         with_context(|context| {
             assert!(!reboot.is_under_way(context, &Observations::default()), "nothing was requested");
@@ -164,10 +164,10 @@ mod tests {
                 (state(DetachedState::Vanished), true),
                 (state(DetachedState::Running { seconds: 1 }), true),
                 (exited(0), true),
-                (blind(Fault::Connect), true),
+                (failed(Fault::Connect), true),
                 (state(DetachedState::Absent), false),
                 (exited(1), false),
-                (blind(Fault::Sudo), false),
+                (failed(Fault::Sudo), false),
             ] {
                 let answers: Observations =
                     reboot.asks(&context).into_iter().zip([seen("a"), request.clone()]).collect();

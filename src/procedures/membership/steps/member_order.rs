@@ -154,7 +154,7 @@ impl MemberOrder {
 
 impl Action for MemberOrder {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

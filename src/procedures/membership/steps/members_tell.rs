@@ -114,7 +114,7 @@ fn updates(before: &MembersTell, clients: &[String], peers: &[String], cluster: 
 
 impl Action for MembersTell {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

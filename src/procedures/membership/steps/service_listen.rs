@@ -97,7 +97,7 @@ fn other_listeners(service: &ServiceSeen) -> Vec<(&'static str, Address)> {
 
 impl Action for ServiceListen {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

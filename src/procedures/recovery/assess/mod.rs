@@ -39,7 +39,7 @@ pub use crate::op::copy::LEAST_BUMP;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::op::copy::CopySeen;
-use crate::op::{self, Answered, CallError, Look, Observations};
+use crate::op::{self, Answered, CallError, Observations, Query};
 
 /// The remaining data of a cluster, from which the outcome of each recovery method is derived.
 #[derive(Debug)]
@@ -99,7 +99,7 @@ impl<'a> Assessment<'a> {
     }
 
     /// Whether the hosts have data of several clusters, one of which is the last observed cluster.
-    pub fn last_look_chooses_cluster(&self) -> bool {
+    pub fn is_cluster_chosen_by_record(&self) -> bool {
         self.candidates().only.is_some()
     }
 
@@ -112,8 +112,8 @@ impl<'a> Assessment<'a> {
     /// The highest revision in local records: the last observed state and the newest backup.
     pub fn remembered_revision(&self) -> u64 {
         let history = &self.history;
-        let last_look = if self.is_superseded(history.last_cluster) { 0 } else { history.last_revision };
-        last_look.max(history.current_revision())
+        let last_recorded = if self.is_superseded(history.last_cluster) { 0 } else { history.last_revision };
+        last_recorded.max(history.current_revision())
     }
 
     /// The revision that the cluster with this ID is known to have reached.
@@ -124,7 +124,7 @@ impl<'a> Assessment<'a> {
 
     /// Whether the hosts have data of several clusters, and it is unknown which one is current.
     pub fn has_rival_clusters(&self) -> bool {
-        self.copies().clusters().len() > 1 && !self.last_look_chooses_cluster()
+        self.copies().clusters().len() > 1 && !self.is_cluster_chosen_by_record()
     }
 
     /// The highest revision that any source knows of the present cluster.
@@ -175,7 +175,7 @@ impl<'a> Assessment<'a> {
 
 /// Returns the state of a host's data directory, preferring the result of `VerifyDataDir` if there is one.
 pub fn read_copy<'a>(seen: &'a Observations, host: &str) -> Answered<'a, CopySeen> {
-    seen.peek(&Look::on_host(host, op::ReadWholeCopy)).map_or_else(|| seen.ask(host, op::ReadCopy), Ok)
+    seen.peek(&Query::on_host(host, op::ReadWholeCopy)).map_or_else(|| seen.ask(host, op::ReadCopy), Ok)
 }
 
 fn owned(hosts: &[&str]) -> Vec<String> {

@@ -121,10 +121,10 @@ fn is_remote(address: &str) -> bool {
 }
 
 /// Tries to connect from a host.
-fn connect(address: &str, port: u16) -> op::RunLook {
+fn connect(address: &str, port: u16) -> op::RunQuery {
     let words = ["timeout", PATIENCE, "bash", "-c", "exec 3<>\"/dev/tcp/$0/$1\"", address, &port.to_string()];
     let command = Command::Argv(words.map(str::to_owned).to_vec());
-    op::RunLook { command, become_root: false }
+    op::RunQuery { command, become_root: false }
 }
 
 /// The ports of the host: address, number, and name for the message.

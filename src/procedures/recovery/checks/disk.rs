@@ -10,7 +10,7 @@ use crate::base::size;
 use crate::cluster::host::Host;
 use crate::host::service::DiskSeen;
 use crate::op::host::OldDataSeen;
-use crate::op::{self, Answered, CallError, LibraryOp, Look, Observations};
+use crate::op::{self, Answered, CallError, LibraryOp, Observations, Query};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 
@@ -145,7 +145,7 @@ impl DiskSpace {
         if self.library <= 0.0 {
             return Ok(None);
         }
-        let free = *seen.read::<u64>(&Look::Library(LibraryOp::Room))? as f64;
+        let free = *seen.read::<u64>(&Query::Library(LibraryOp::Room))? as f64;
         let folder = context.cluster.library();
         let place = folder.map_or_else(String::new, |folder| format!(" in {}", folder.display()));
         Ok((free < self.library).then(|| {

@@ -160,7 +160,7 @@ impl Planner<'_> {
         discarded.retain(|other| other != host);
         let request = SurvivorRequest {
             host,
-            named: assessment.last_look_chooses_cluster(),
+            named: assessment.is_cluster_chosen_by_record(),
             // A host that responds cannot be declared dead.
             dead: &[assessment.copies().silent_hosts(), self.goal.dead.clone()].concat(),
             discarded: &discarded,

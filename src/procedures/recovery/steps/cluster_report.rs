@@ -60,7 +60,7 @@ fn report(observed: &Observed, stores: &[(String, Result<StoreSeen, String>)]) -
 
 impl Action for ClusterReport {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -86,7 +86,7 @@ mod tests {
         assert_eq!((&same["equal"], &same["keys"]), (&json!(true), &json!(3)));
         assert!(same[SAYS].as_str().unwrap().contains("hash 00000001, revision 7, 3 keys"));
         assert_eq!(report(&observed, &[of(1), of(2)])["equal"], json!(false));
-        let blind = ("etcd-2".to_owned(), Err("no answer".to_owned()));
-        assert_eq!(report(&observed, &[of(1), blind])["equal"], json!(false));
+        let failed = ("etcd-2".to_owned(), Err("no answer".to_owned()));
+        assert_eq!(report(&observed, &[of(1), failed])["equal"], json!(false));
     }
 }

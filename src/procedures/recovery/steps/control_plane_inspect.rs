@@ -35,7 +35,7 @@ const OUTPUT: &[Output] = &[
 
 impl Action for ControlPlaneInspect {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

@@ -70,7 +70,7 @@ impl EtcdSurvey {
 
 impl Action for EtcdSurvey {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

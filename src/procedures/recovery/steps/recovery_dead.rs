@@ -36,7 +36,7 @@ const OUTPUT: &[Output] = &[
 
 impl Action for RecoveryDead {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

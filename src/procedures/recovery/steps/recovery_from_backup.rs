@@ -89,7 +89,7 @@ const OUTPUT: &[Output] = &[
 
 impl Action for RecoveryFromBackup {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

@@ -84,7 +84,7 @@ const OUTPUT: &[Output] = &[
 
 impl Action for RecoveryFromSurvivor {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

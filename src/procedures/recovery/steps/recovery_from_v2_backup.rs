@@ -49,7 +49,7 @@ const OUTPUT: &[Output] = &[
 
 impl Action for RecoveryFromV2Backup {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

@@ -71,7 +71,7 @@ const OUTPUT: &[Output] = &[
 
 impl Action for RecoveryPutBack {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

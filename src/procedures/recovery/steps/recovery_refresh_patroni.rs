@@ -32,7 +32,7 @@ pub const KIND: ActionKind =
 
 impl Action for RecoveryRefreshPatroni {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

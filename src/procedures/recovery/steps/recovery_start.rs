@@ -38,7 +38,7 @@ const OUTPUT: &[Output] = &[
 
 impl Action for RecoveryStart {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

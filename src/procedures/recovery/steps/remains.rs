@@ -7,7 +7,7 @@ use crate::cluster::observed::Remembered;
 use crate::etcd_files::summary::WriteDigest;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::host::service::ServiceSeen;
-use crate::op::{Answered, CopySeen, LibraryOp, Look, Observations};
+use crate::op::{Answered, CopySeen, LibraryOp, Observations, Query};
 use crate::procedures::recovery::assess::{
     Assessment, BackupCandidate, BackupRevision, History, Loss, RestoredBackup, read_copy,
 };
@@ -130,7 +130,7 @@ impl<'a> Remains<'a> {
                 !copy.there
                     || copy.running && copy.revision == revision && copy.cluster == kept.manifest.source.cluster_id
             });
-        let query = Look::Library(LibraryOp::RecentWrites(Box::new(kept.clone())));
+        let query = Query::Library(LibraryOp::RecentWrites(Box::new(kept.clone())));
         let writes =
             (!is_idle && assessment.has_data_up_to(revision)).then(|| self.seen.read::<Vec<WriteDigest>>(&query).ok());
         CopySeen::of_database(kept.manifest.source.cluster_id, revision, writes.flatten().cloned().unwrap_or_default())

@@ -48,7 +48,7 @@ const RECOMMENDED_QUOTA: u64 = 8 << 30;
 
 impl Action for SettingsCompare {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

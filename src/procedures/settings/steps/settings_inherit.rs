@@ -64,7 +64,7 @@ impl SettingsInherit {
 
 impl Action for SettingsInherit {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {

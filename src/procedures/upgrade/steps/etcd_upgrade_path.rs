@@ -81,7 +81,7 @@ impl UpgradePath {
             Ok(Install::Binaries(folder)) => vec![seen.bastion(room::list_command(folder), false)],
             Ok(Install::Package(name)) => {
                 let command = Command::Argv(["apt-cache", "madison", name].map(str::to_owned).to_vec());
-                let each = seen.ask_each(&self.hosts, &op::RunLook { command, become_root: true });
+                let each = seen.ask_each(&self.hosts, &op::RunQuery { command, become_root: true });
                 each.into_iter().map(|(_, offer)| offer).collect()
             }
             _ => Vec::new(),
@@ -244,7 +244,7 @@ fn member_versions(observed: &Observed) -> Result<Vec<Version>, String> {
 
 impl Action for UpgradePath {
     fn risk(&self) -> Risk {
-        Risk::Look
+        Risk::ReadOnly
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -274,8 +274,8 @@ mod tests {
         let off = answer(404, "404 page not found");
         let served = |answers: &[Observation]| {
             let urls = || ["http://a:2379", "http://b:2379", "http://c:2379"].into_iter().take(answers.len());
-            let looks = Observations::wanted(|seen| has_v2_keys(urls(), seen));
-            has_v2_keys(urls(), &answering(looks, answers))
+            let queries = Observations::wanted(|seen| has_v2_keys(urls(), seen));
+            has_v2_keys(urls(), &answering(queries, answers))
         };
         assert_eq!(served(std::slice::from_ref(&off)), None);
         assert_eq!(served(&[off.clone(), empty.clone()]), Some(false));

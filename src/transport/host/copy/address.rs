@@ -38,7 +38,7 @@ impl HostCall<'_> {
     }
 
     async fn leads_here(&self, name: &str) -> Result<bool, CallError> {
-        let frame = self.look(&Script::new(&[read_copy::FUNCTIONS], "op_addresses").with("name", name)).await?;
+        let frame = self.run_query(&Script::new(&[read_copy::FUNCTIONS], "op_addresses").with("name", name)).await?;
         let addresses = |key: &str| -> Vec<IpAddr> {
             let text = frame.text(key).unwrap_or_default();
             text.split_whitespace().filter_map(|word| word.parse().ok()).collect()

@@ -157,7 +157,7 @@ impl HostCall<'_> {
     async fn listing(&self, member: &str, log: &str) -> Result<Listing, CallError> {
         let functions = [manager(&self.state.host).script(), read_copy::FUNCTIONS];
         let list = Script::new(&functions, "op_list").with("member", member).with("log", log);
-        Ok(Listing::read(&self.look(&list).await?))
+        Ok(Listing::read(&self.run_query(&list).await?))
     }
 
     /// Reads `length` bytes of a file from `offset` on, fewer at its end. Also returns the size of the file.
@@ -166,7 +166,7 @@ impl HostCall<'_> {
             .with("path", path)
             .with("offset", offset)
             .with("length", length);
-        let frame = self.look(&part).await?;
+        let frame = self.run_query(&part).await?;
         let bytes = frame.bytes("bytes").map(<[u8]>::to_vec);
         bytes
             .zip(frame.number("size"))

@@ -89,11 +89,11 @@ impl HostCall<'_> {
     ) -> Result<(), CallError> {
         let separate = service.wal_dir.as_ref().filter(|_| service.log_inside().is_none());
         let log = separate.map_or("", String::as_str);
-        let look = Script::new(&[OWNER, read_copy::FUNCTIONS], "op_old_data")
+        let query = Script::new(&[OWNER, read_copy::FUNCTIONS], "op_old_data")
             .with("data", data)
             .with("log", log)
             .with("user", service.user.as_deref().unwrap_or_default());
-        let frame = self.look(&look).await?;
+        let frame = self.run_query(&query).await?;
         copy.notes.extend(ignored(&frame, data));
         let old_logs = frame.all("old_log");
         for old in all(&frame) {

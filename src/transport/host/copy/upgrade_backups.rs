@@ -27,7 +27,7 @@ impl HostCall<'_> {
         prefix: &str,
     ) -> Result<Vec<UpgradeBackup>, CallError> {
         let functions = [OWNER, read_copy::FUNCTIONS, upgrade_backups::FUNCTIONS];
-        let frame = self.look(&Script::new(&functions, "op_upgrade_backups").with("prefix", prefix)).await?;
+        let frame = self.run_query(&Script::new(&functions, "op_upgrade_backups").with("prefix", prefix)).await?;
         let mut listed: Vec<_> = frame.all("backup").iter().filter_map(|record| parse(record)).collect();
         listed.sort_by_cached_key(|(taken, path, _)| Reverse((*taken, path.clone())));
         let mut found = Vec::new();

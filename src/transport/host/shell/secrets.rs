@@ -34,7 +34,7 @@ pub(super) const LOAD: &str = concat!(secrets_file!(), ". \"$secrets\" || exit 1
 pub(super) fn apart(op: &HostOp, host: &Host) -> Result<Option<String>, String> {
     match op {
         HostOp::Run(op::Run { command: Command::Secretly { secrets, .. }, .. })
-        | HostOp::RunLook(op::RunLook { command: Command::Secretly { secrets, .. }, .. }) => {
+        | HostOp::RunQuery(op::RunQuery { command: Command::Secretly { secrets, .. }, .. }) => {
             exported(secrets).map(Some)
         }
         HostOp::Freeze(_) | HostOp::Thaw(_) => {

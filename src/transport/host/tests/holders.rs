@@ -33,7 +33,7 @@ impl Reader {
             quote(file),
             binary = self.binary
         );
-        let query = op::RunLook { command: Command::Script(script.clone()), become_root: true };
+        let query = op::RunQuery { command: Command::Script(script.clone()), become_root: true };
         let (read, tag) = if self.is_query { (query.into(), None) } else { (run(&script), Some(tag("read"))) };
         let reading = world.hosts.perform("h", &read, tag.as_ref(), BOUND, &Unwatched);
         let working = async {

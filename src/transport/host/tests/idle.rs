@@ -9,8 +9,8 @@ const READER: &str = "p=$$; while :; do case $(tr '\\0' ' ' </proc/$p/cmdline) i
                       p=$(cut -d' ' -f4 /proc/$p/stat); done";
 
 async fn reader(world: &World) -> String {
-    let look = op::RunLook { command: Command::Script(READER.to_owned()), become_root: false };
-    match world.ask(look.into()).await.unwrap() {
+    let query = op::RunQuery { command: Command::Script(READER.to_owned()), become_root: false };
+    match world.ask(query.into()).await.unwrap() {
         HostAnswer::Ran(RunOutput { code: 0, stdout, .. }) => stdout.trim().to_owned(),
         other => panic!("{other:?}"),
     }

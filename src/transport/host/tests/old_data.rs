@@ -238,8 +238,8 @@ async fn a_directory_that_may_not_be_etcds_is_left_alone() {
         (world.path("both"), Some(world.path("log")), "one of them is not etcd's"),
         (world.path("real"), Some(world.path("foreign")), "not etcd's"),
     ] {
-        let look = op::OldData { data_dir: data_dir.clone(), wal_dir: wal_dir.clone() };
-        let HostAnswer::OldData(seen) = world.ask(look.into()).await.unwrap() else {
+        let query = op::OldData { data_dir: data_dir.clone(), wal_dir: wal_dir.clone() };
+        let HostAnswer::OldData(seen) = world.ask(query.into()).await.unwrap() else {
             panic!("another answer");
         };
         assert!(seen.refused.as_ref().is_some_and(|why| why.contains(words)), "{words}: {seen:?}");

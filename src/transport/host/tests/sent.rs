@@ -36,8 +36,8 @@ async fn nothing_is_written_if_the_input_breaks_off() {
         assert!(said.contains("\nlost\n"), "{said}");
         assert_eq!(world.stat(&path).await.content.as_deref(), Some("ETCD_NAME=h\n"));
     }
-    let look = op::Detached { tag };
-    assert_eq!(world.ask(look.into()).await.unwrap(), HostAnswer::Detached(DetachedState::Absent));
+    let query = op::Detached { tag };
+    assert_eq!(world.ask(query.into()).await.unwrap(), HostAnswer::Detached(DetachedState::Absent));
     // The next call with the same tag succeeds.
     assert_eq!(world.change(op, "cut").await.unwrap(), HostAnswer::Done);
 
@@ -56,11 +56,11 @@ const LINES: &str = "p=$$; while :; do l=$(tr '\\0' ' ' </proc/$p/cmdline); echo
 #[tokio::test]
 async fn no_script_is_in_a_command_line() {
     let world = World::new();
-    for look in [true, false] {
+    for query in [true, false] {
         let path = world.path("lines");
         let (command, become_root) = (Command::Script(format!("exec >{}; {LINES}", quote(&path))), true);
         let op =
-            if look { op::RunLook { command, become_root }.into() } else { op::Run { command, become_root }.into() };
+            if query { op::RunQuery { command, become_root }.into() } else { op::Run { command, become_root }.into() };
         world.ask(op).await.unwrap();
         let lines = std::fs::read_to_string(path).unwrap();
         assert!(lines.contains("hello") && !lines.contains("private_dir"), "{lines}");

@@ -121,8 +121,8 @@ async fn a_fence_holds_under_every_name_of_the_cluster() {
                      put() { echo \"$1 $2\"; }; fail() { echo \"$1 $2\"; exit 1; }; try() { \"$@\"; }; left_behind() { :; }\n";
         // In a shell of its own: the one of the call has functions with the same names.
         let script = crate::base::quote::quote(&format!("{values}\n{script}\n{stubs}\n{call}\n"));
-        let look = op::RunLook { command: Command::Script(format!("sh -c {script}")), become_root: true };
-        match world.ask(look.into()).await.unwrap() {
+        let query = op::RunQuery { command: Command::Script(format!("sh -c {script}")), become_root: true };
+        match world.ask(query.into()).await.unwrap() {
             HostAnswer::Ran(RunOutput { stdout, .. }) => stdout,
             other => panic!("{other:?}"),
         }

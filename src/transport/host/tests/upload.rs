@@ -41,8 +41,8 @@ async fn an_upload_that_breaks_off_leaves_nothing_of_that_name_and_the_next_one_
     let sha256 = sha256_hex(&content);
     let never_arrived = async |what: &str| {
         assert_eq!(world.stat(&path).await.kind, None, "{what}");
-        let look = op::Detached { tag: tag(what) };
-        let begun = world.ask(look.into()).await.unwrap();
+        let query = op::Detached { tag: tag(what) };
+        let begun = world.ask(query.into()).await.unwrap();
         assert_eq!(begun, HostAnswer::Detached(DetachedState::Absent), "{what}");
         let _ = fs::remove_file(&part);
     };

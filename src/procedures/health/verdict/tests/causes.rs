@@ -15,7 +15,7 @@ fn hosts_that_are_off_are_switched_on_and_not_given_up() {
 }
 
 #[test]
-fn members_that_look_for_each_other_at_old_addresses_have_lost_nothing() {
+fn stale_peer_addresses_are_not_data_loss() {
     let moved = evidence(false, vec![leaderless(1), leaderless(2), leaderless(3)]);
     let mut cluster = cluster();
     for number in 1..=3 {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::op::host::HostAnswer;
-use crate::op::{self, HostOp, LibraryAnswer, LibraryOp, Look, Observation};
+use crate::op::{self, HostOp, LibraryAnswer, LibraryOp, Observation, Query};
 use crate::step::condition::tests::WithAnswers;
 use crate::step::membership::tests::with_context;
 
@@ -48,7 +48,7 @@ fn the_fullest_disk_decides() {
 fn this_machine_needs_room_for_backups() {
     with_context(|context| {
         let disk = DiskSpace { library: 5000.0, ..needs(1000.0) };
-        assert_eq!(disk.asks(context).last(), Some(&Look::Library(LibraryOp::Room)));
+        assert_eq!(disk.asks(context).last(), Some(&Query::Library(LibraryOp::Room)));
         let judged = |room| {
             let seen = [has(4096, None), has(4096, None), Observation::Library(LibraryAnswer::Room(room))];
             disk.judged(context, &seen)
@@ -76,8 +76,8 @@ fn needs_on_the_same_file_system_are_summed() {
         let paths: Vec<String> = disk
             .asks(context)
             .into_iter()
-            .map(|look| match look {
-                Look::Host { op: HostOp::Disk(op::Disk { path }), .. } => path,
+            .map(|query| match query {
+                Query::Host { op: HostOp::Disk(op::Disk { path }), .. } => path,
                 other => panic!("{other:?}"),
             })
             .collect();

@@ -8,7 +8,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
 use crate::op::host::{HostAnswer, RunOutput};
-use crate::op::{CallError, Fault, HttpAnswer, Look, Observation};
+use crate::op::{CallError, Fault, HttpAnswer, Observation, Query};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::checks::dead::Dead;
 use crate::procedures::recovery::checks::startable::Startable;
@@ -65,7 +65,7 @@ fn ran(code: i32) -> Observation {
 }
 
 fn gone(fault: Fault) -> Observation {
-    Observation::Blind(CallError::new(fault, "look", "etcd", "No route to host"))
+    Observation::Failed(CallError::new(fault, "look", "etcd", "No route to host"))
 }
 
 fn no_members() -> Observation {
@@ -264,17 +264,17 @@ fn a_forced_start_may_be_finished() {
 fn a_host_that_answers_any_other_host_is_not_dead() {
     on_five(|context| {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
-        let looks = condition.asks(context);
+        let queries = condition.asks(context);
         let with = |place: usize, observation: Observation| {
             let mut seen = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
-            seen.resize_with(looks.len(), || gone(Fault::Connect));
+            seen.resize_with(queries.len(), || gone(Fault::Connect));
             seen[place] = observation;
             condition.judged(context, &seen)
         };
-        let place = |wanted: &dyn Fn(&Look) -> bool| looks.iter().position(wanted).unwrap();
-        let shell = place(&|look| *look == Look::service("etcd-2"));
-        let http = place(&|look| matches!(look, Look::Http(request) if request.url == "http://etcd-3:2380/version"));
-        let from_survivor = looks.len() - 1;
+        let place = |wanted: &dyn Fn(&Query) -> bool| queries.iter().position(wanted).unwrap();
+        let shell = place(&|query| *query == Query::service("etcd-2"));
+        let http = place(&|query| matches!(query, Query::Http(request) if request.url == "http://etcd-3:2380/version"));
+        let from_survivor = queries.len() - 1;
         refused(
             with(shell, Observation::Host(HostAnswer::Service(Box::default()))),
             "etcd-2 is not dead: its shell responds",
@@ -343,8 +343,8 @@ fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
 fn dead_hosts_are_checked_from_all_others() {
     on_five(|context| {
         let condition = Dead { hosts: names(&[5]), asked_from: names(&[1, 2]), quorum: false, members: Vec::new() };
-        let looks = condition.asks(context);
-        let silent = || vec![gone(Fault::Connect); looks.len()];
+        let queries = condition.asks(context);
+        let silent = || vec![gone(Fault::Connect); queries.len()];
         let found = |condition: &Dead| match condition.judged(context, &silent()) {
             Ok(saw) => saw,
             other => panic!("{other:?}"),
@@ -353,8 +353,8 @@ fn dead_hosts_are_checked_from_all_others() {
         let many = Dead { quorum: true, ..condition.clone() };
         assert!(found(&many).contains("they form a second cluster"));
         let asked = |host: &str| {
-            let from = |look: &Look| matches!(look, Look::Host { host: from, .. } if from == host);
-            looks.iter().position(from).unwrap()
+            let from = |query: &Query| matches!(query, Query::Host { host: from, .. } if from == host);
+            queries.iter().position(from).unwrap()
         };
         let mut seen = silent();
         seen[asked("etcd-2")] = ran(0);

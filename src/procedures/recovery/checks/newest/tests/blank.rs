@@ -86,8 +86,8 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
         assert!(found(judged(both(), None, None, nothing())).contains("/srv/after on etcd-1"));
         let on_one = || [vec![after(1), before(1)], vec![after(2)], vec![after(3)]];
         assert!(found(judged(on_one(), None, None, nothing())).contains("/srv/after on etcd-1"));
-        let since_the_last_look = judged(both(), None, Some("c0"), nothing());
-        assert!(found(since_the_last_look).contains("/srv/after on etcd-1"));
+        let since_the_last_query = judged(both(), None, Some("c0"), nothing());
+        assert!(found(since_the_last_query).contains("/srv/after on etcd-1"));
         assert!(found(judged(both(), Some("c0"), None, nothing())).contains("/srv/before on etcd-1"));
 
         let only_before = || [1, 2, 3].map(|number| vec![before(number)]);

@@ -15,22 +15,23 @@ fn dead_hosts_are_tried_at_the_urls_of_their_members() {
         let mut members = copy(1, 9, (2, 9), 2).members;
         members[1].client_urls = vec!["http://localhost:2379".to_owned(), "http://0.0.0.0:2379".to_owned()];
         let condition = Newest { members, forced: true, ..newest("etcd-1", &[2, 3]) };
-        let looks = condition.asks(context);
+        let queries = condition.asks(context);
         let with = |port: &str, observation: Observation| {
-            let knocks = |look: &Look| {
+            let knocks = |query: &Query| {
                 let command = |command: &Command| matches!(command, Command::Argv(words) if words.ends_with(&["etcd-2".to_owned(), port.to_owned()]));
-                matches!(look, Look::Host { host, op: HostOp::RunLook(op::RunLook { command: asked, .. }) } if host == "etcd-1" && command(asked))
+                matches!(query, Query::Host { host, op: HostOp::RunQuery(op::RunQuery { command: asked, .. }) } if host == "etcd-1" && command(asked))
             };
             let mut seen = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
-            seen.resize_with(looks.len(), || gone(Fault::Connect));
-            seen[looks.iter().position(knocks).unwrap()] = observation;
+            seen.resize_with(queries.len(), || gone(Fault::Connect));
+            seen[queries.iter().position(knocks).unwrap()] = observation;
             condition.judged(context, &seen)
         };
         let told = refused(with("2380", ran(0)), "etcd-2 is not dead: its peer port, asked from etcd-1");
         assert!(told.contains(&format!("etcdops runs abandon {}, then", context.run)), "{told}");
         refused(with("22", ran(0)), "its ssh port, asked from etcd-1");
-        let home = |look: &Look| format!("{look:?}").contains("localhost") || format!("{look:?}").contains("0.0.0.0");
-        assert!(!looks.iter().any(home), "a host that asks localhost gets its own answer: {looks:?}");
+        let home =
+            |query: &Query| format!("{query:?}").contains("localhost") || format!("{query:?}").contains("0.0.0.0");
+        assert!(!queries.iter().any(home), "a host that asks localhost gets its own answer: {queries:?}");
         let unknown = Dead { hosts: names(&[2]), asked_from: names(&[1]), quorum: false, members: Vec::new() };
         assert_eq!(unknown.asks(context).len(), 2, "its shell, from here and from there");
     });

@@ -1,17 +1,17 @@
 //! Runs a command that changes nothing.
 
 use super::script::{COMMAND, Script};
-use super::{Command, HostPrompt, Op, Query, RunOutput};
+use super::{Command, HostPrompt, HostQuery, Op, RunOutput};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct RunLook {
+pub struct RunQuery {
     pub command: Command,
     pub become_root: bool,
 }
 
-impl Op for RunLook {
+impl Op for RunQuery {
     fn what(&self) -> String {
         "run the command".to_owned()
     }
@@ -27,7 +27,7 @@ impl Op for RunLook {
     }
 }
 
-impl Query for RunLook {
+impl HostQuery for RunQuery {
     type Answer = RunOutput;
 
     fn read(records: &Frame) -> Result<RunOutput, String> {

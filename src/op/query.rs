@@ -1,6 +1,6 @@
 //! Read-only queries made by probes, conditions and facts. The `observe` module executes each with one or more calls.
 
-use super::Query;
+use super::HostQuery;
 use super::comparison::Comparison;
 use super::error::CallError;
 use super::etcd::EtcdAnswer;
@@ -12,7 +12,7 @@ use crate::cluster::observed::Observed;
 use crate::findings::Report;
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Look {
+pub enum Query {
     /// The state of all members and endpoints.
     Cluster,
     /// One query to a host.
@@ -58,12 +58,12 @@ pub enum Observation {
     Health(Report),
     Library(LibraryAnswer),
     Ran(RunOutput),
-    Blind(CallError),
+    Failed(CallError),
 }
 
-impl Look {
+impl Query {
     /// A read-only operation on a host.
-    pub fn on_host(host: &str, op: impl Query) -> Self {
+    pub fn on_host(host: &str, op: impl HostQuery) -> Self {
         Self::Host { host: host.to_owned(), op: op.into() }
     }
 
@@ -98,4 +98,4 @@ pub struct StoreSeen {
 }
 
 /// The default timeout of a host query.
-pub const HOST_LOOK_BOUND: Span = Span(std::time::Duration::from_secs(20));
+pub const HOST_QUERY_TIMEOUT: Span = Span(std::time::Duration::from_secs(20));

@@ -4,38 +4,38 @@ use futures_util::future::{LocalBoxFuture, join_all};
 
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
-use crate::observe::losses::{LookResult, Lost};
+use crate::observe::losses::{CurrentState, Lost};
 use crate::observe::record::LastKnown;
 use crate::observe::{self, Depth};
-use crate::op::look::HOST_LOOK_BOUND;
-use crate::op::{Look, Observation};
+use crate::op::query::HOST_QUERY_TIMEOUT;
+use crate::op::{Observation, Query};
 use crate::procedures::health::examine::{Request, examine};
 use crate::transport::Transport;
 
-pub(super) async fn see(look: &Look, cluster: &ClusterConfig, transport: &dyn Transport, limit: Span) -> Observation {
-    match look {
-        Look::Health { hosts } => health(hosts, cluster, transport, limit).await,
-        _ => observe::see(look, cluster, transport, limit).await,
+pub(super) async fn see(query: &Query, cluster: &ClusterConfig, transport: &dyn Transport, limit: Span) -> Observation {
+    match query {
+        Query::Health { hosts } => health(hosts, cluster, transport, limit).await,
+        _ => observe::see(query, cluster, transport, limit).await,
     }
 }
 
 pub(super) async fn together(
-    looks: &[Look],
+    queries: &[Query],
     cluster: &ClusterConfig,
     transport: &dyn Transport,
     limit: Span,
 ) -> Vec<Observation> {
-    let is_health = |look: &Look| matches!(look, Look::Health { .. });
-    if !looks.iter().any(is_health) {
-        return observe::together::together(looks, cluster, transport, limit).await;
+    let is_health = |query: &Query| matches!(query, Query::Health { .. });
+    if !queries.iter().any(is_health) {
+        return observe::together::together(queries, cluster, transport, limit).await;
     }
-    let (health, others): (Vec<Look>, Vec<Look>) = looks.iter().cloned().partition(is_health);
+    let (health, others): (Vec<Query>, Vec<Query>) = queries.iter().cloned().partition(is_health);
     let (health, others) = tokio::join!(
-        join_all(health.iter().map(|look| see(look, cluster, transport, limit))),
+        join_all(health.iter().map(|query| see(query, cluster, transport, limit))),
         Box::pin(observe::together::together(&others, cluster, transport, limit))
     );
     let (mut health, mut others) = (health.into_iter(), others.into_iter());
-    looks.iter().filter_map(|look| if is_health(look) { health.next() } else { others.next() }).collect()
+    queries.iter().filter_map(|query| if is_health(query) { health.next() } else { others.next() }).collect()
 }
 
 fn health<'a>(
@@ -54,7 +54,7 @@ fn health<'a>(
             is_explained: &may_be_intended,
             // Several hosts are examined only if the change depends on peer links, whose state is in etcd's metrics.
             metrics: hosts.len() > 1,
-            ..Request::new(limit.max(HOST_LOOK_BOUND), Depth::Brief)
+            ..Request::new(limit.max(HOST_QUERY_TIMEOUT), Depth::Brief)
         };
         Observation::Health(examine(cluster, transport, request).await.health.report)
     })
@@ -62,6 +62,6 @@ fn health<'a>(
 
 /// Missing keys and members may be intentional, as before a compaction or after a removal. They count as lost only if
 /// `health` has already reported them.
-fn may_be_intended(_seen: &LookResult<'_>, before: &LastKnown, lost: &Lost) -> bool {
+fn may_be_intended(_seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
     matches!(lost, Lost::Keys | Lost::Members { .. }) && before.finding(lost).is_none()
 }
