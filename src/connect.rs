@@ -145,8 +145,8 @@ impl RealTransport {
             To::Bastion { command, .. } => Box::pin(run_locally(command, bound)).await.map(Reply::Ran),
             To::Host { host, op, tag } => {
                 let mut answer = Box::pin(self.on_host(host, op, tag.as_ref(), bound, watch)).await;
-                if let (Ok(HostAnswer::Service(seen)), Some(records)) = (&mut answer, &self.records) {
-                    services::remember(records, &self.cluster, host, seen);
+                if let (Ok(HostAnswer::Service(service)), Some(records)) = (&mut answer, &self.records) {
+                    services::remember(records, &self.cluster, host, service);
                 }
                 answer.map(Reply::Host)
             }

@@ -125,7 +125,7 @@ impl Expr {
     /// Evaluates the expression with these variables. An undefined value is an error.
     pub fn eval_with(&self, names: &[(&str, EngineValue)]) -> Result<Value, ExprError> {
         let Parsed { text, compiled, .. } = &*self.0;
-        let names = names.iter().map(|(name, seen)| (*name, seen.computed()));
+        let names = names.iter().map(|(name, variable)| (*name, variable.computed()));
         let computed = compiled.eval(Computed::from_pairs(names)).map_err(|error| explain(&error, text))?;
         if holds_undefined(&computed, 0) {
             let message = format!("`{}` has no value here", text.trim());
@@ -146,8 +146,8 @@ impl Expr {
         }
         let mut parts = path.split('.');
         let first = parts.next()?;
-        let (_, seen) = names.iter().find(|(name, _)| *name == first)?;
-        parts.try_fold(seen.value(), |value, part| value.get(part))
+        let (_, variable) = names.iter().find(|(name, _)| *name == first)?;
+        parts.try_fold(variable.value(), |value, part| value.get(part))
     }
 
     /// The text as it was written.

@@ -43,10 +43,7 @@ pub enum FileError {
     },
     /// The file holds no usable secret.
     #[error("{} holds no usable secret: {why}", path.display())]
-    NoSecret {
-        path: PathBuf,
-        why: &'static str,
-    },
+    NoSecret { path: PathBuf, why: &'static str },
 }
 
 impl FileError {
@@ -277,9 +274,9 @@ pub fn read_limited(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 
 /// The free bytes on the file system of a directory, which need not exist yet.
 pub fn free_space(folder: &Path) -> Result<u64, FileError> {
-    let seen = rustix::fs::statvfs(existing_folder(folder));
-    let seen = seen.map_err(|error| failed("read the free space of", folder)(error.into()))?;
-    Ok(seen.f_bavail.saturating_mul(seen.f_frsize))
+    let stats = rustix::fs::statvfs(existing_folder(folder));
+    let stats = stats.map_err(|error| failed("read the free space of", folder)(error.into()))?;
+    Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
 }
 
 fn sync_dir(folder: &Path) -> io::Result<()> {

@@ -286,10 +286,10 @@ fn ask(cluster: &ClusterConfig) -> Vec<Member> {
         runtime.shutdown_background();
         let observed = found?;
         if observed.member_list_known {
-            let seen = CurrentState { cluster, observed: &observed, keys: None, now: clock::now() };
-            let _ = LastKnown::of(&seen).write(&folders::cache());
+            let current = CurrentState { cluster, observed: &observed, keys: None, now: clock::now() };
+            let _ = LastKnown::of(&current).write(&folders::cache());
         }
-        Some(observed.members.into_iter().filter_map(|seen| seen.member).collect())
+        Some(observed.members.into_iter().filter_map(|state| state.member).collect())
     };
     asked().unwrap_or_default()
 }

@@ -3,7 +3,7 @@
 use super::host::ClusterConfig;
 use super::member::{Id, Member};
 use super::model::ModelMember;
-use super::observed::{MemberSeen, Observed};
+use super::observed::{MemberState, Observed};
 
 /// The names by which a member can be found.
 pub struct Names<'a> {
@@ -24,7 +24,7 @@ impl MemberNames for ModelMember {
     }
 }
 
-impl MemberNames for MemberSeen {
+impl MemberNames for MemberState {
     fn names(&self) -> Option<Names<'_>> {
         let member = self.member.as_ref()?;
         Some(Names { id: Some(member.id), name: &member.name, host: self.host.as_deref() })
@@ -139,8 +139,8 @@ fn find_only<'a, M: MemberNames>(
 
 /// The host of a member, as its responses show it, or else its URLs.
 pub(crate) fn host_of<'a>(config: &'a ClusterConfig, member: &Member, observed: &'a Observed) -> Option<&'a str> {
-    let seen = observed.by_id(member.id).and_then(|seen| seen.host.as_deref());
-    seen.or_else(|| config.host_of_member(member).map(|host| host.name.as_str()))
+    let observed_state = observed.by_id(member.id).and_then(|state| state.host.as_deref());
+    observed_state.or_else(|| config.host_of_member(member).map(|host| host.name.as_str()))
 }
 
 /// The hosts that get a member from a backup: as the cluster was seen last, unless the backup has more members. Members may have been added

@@ -109,7 +109,7 @@ pub enum Standing {
 
 /// The observed state of a member, or of an endpoint whose member is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct MemberSeen {
+pub struct MemberState {
     /// `None` for an endpoint that has not reported its member.
     pub member: Option<Member>,
     /// The inventory's host, if known.
@@ -162,7 +162,7 @@ pub enum OwnList {
     Other(String),
 }
 
-impl MemberSeen {
+impl MemberState {
     pub fn symptom(&self) -> Option<Symptom> {
         self.cause.as_ref()?.symptom
     }
@@ -255,7 +255,7 @@ pub struct Observed {
     pub downgrade_to: Option<Version>,
     /// Whether the member list came from a member (serializable) or is only what the inventory lists.
     pub member_list_known: bool,
-    pub members: Vec<MemberSeen>,
+    pub members: Vec<MemberState>,
     /// Endpoints served by a grpc-proxy. They are not in `members`.
     #[serde(skip)]
     pub proxies: Vec<Proxy>,
@@ -306,8 +306,8 @@ impl Observed {
     }
 
     /// The entries of etcd's member list, each with its observed state.
-    fn listed(&self) -> impl Iterator<Item = (&MemberSeen, &Member)> {
-        self.members.iter().filter_map(|seen| Some((seen, seen.member.as_ref()?)))
+    fn listed(&self) -> impl Iterator<Item = (&MemberState, &Member)> {
+        self.members.iter().filter_map(|state| Some((state, state.member.as_ref()?)))
     }
 
     /// Whether a member has reported the cluster ID and the member list.
@@ -317,24 +317,24 @@ impl Observed {
 
     /// Whether [`Version::restricts_maintenance`] applies to any member.
     pub fn restricts_maintenance(&self) -> bool {
-        self.members.iter().filter_map(|seen| seen.version).any(Version::restricts_maintenance)
+        self.members.iter().filter_map(|state| state.version).any(Version::restricts_maintenance)
     }
 
-    pub fn by_id(&self, id: Id) -> Option<&MemberSeen> {
-        self.members.iter().find(|seen| seen.member.as_ref().is_some_and(|member| member.id == id))
+    pub fn by_id(&self, id: Id) -> Option<&MemberState> {
+        self.members.iter().find(|state| state.member.as_ref().is_some_and(|member| member.id == id))
     }
 
-    pub fn on_host(&self, host: &str) -> Option<&MemberSeen> {
-        self.members.iter().find(|seen| seen.host.as_deref() == Some(host))
+    pub fn on_host(&self, host: &str) -> Option<&MemberState> {
+        self.members.iter().find(|state| state.host.as_deref() == Some(host))
     }
 
     /// Whether etcd on this host has never had data: it has no member, or one that has never started.
     pub fn is_new_on(&self, host: &str) -> bool {
-        if let Some((_, member)) = self.listed().find(|(seen, _)| seen.host.as_deref() == Some(host)) {
+        if let Some((_, member)) = self.listed().find(|(state, _)| state.host.as_deref() == Some(host)) {
             return !member.started();
         }
         // A started member whose host is unknown may be on this one.
-        self.member_list_known && self.listed().all(|(seen, member)| seen.host.is_some() || !member.started())
+        self.member_list_known && self.listed().all(|(state, member)| state.host.is_some() || !member.started())
     }
 
     /// The current member list, falling back to the last known one.
@@ -349,8 +349,8 @@ impl Observed {
     /// The highest revision that a member reports. Ignores endpoints outside the member list, which may belong to
     /// another cluster.
     pub fn highest_revision(&self) -> Option<u64> {
-        let members = self.members.iter().filter(|seen| seen.member.is_some() || !self.member_list_known);
-        members.filter_map(|seen| seen.revision).max()
+        let members = self.members.iter().filter(|state| state.member.is_some() || !self.member_list_known);
+        members.filter_map(|state| state.revision).max()
     }
 
     /// Merges this observation into the last known state.
@@ -372,15 +372,15 @@ impl Observed {
 
     /// The model that a plan starts from: the members that etcd lists. Healthy ones are up.
     pub fn model(&self) -> Model {
-        let members = self.listed().map(|(seen, member)| ModelMember {
+        let members = self.listed().map(|(state, member)| ModelMember {
             id: Some(member.id),
             name: member.name.clone(),
-            host: seen.host.clone(),
+            host: state.host.clone(),
             peer_urls: member.peer_urls.clone(),
             client_urls: member.client_urls.clone(),
             learner: member.learner,
-            up: seen.standing == Standing::Healthy,
-            version: seen.version,
+            up: state.standing == Standing::Healthy,
+            version: state.version,
         });
         let model = Model { cluster_id: self.cluster_id, members: members.collect(), ..Model::default() };
         let proved = self.quorum_proved && model.voter_count() > 0 && !model.has_quorum();
@@ -392,13 +392,13 @@ impl Observed {
 
     /// Voters that respond but have no leader.
     fn waiting_voters(&self) -> BTreeSet<Id> {
-        let waits = |seen: &MemberSeen| {
+        let waits = |state: &MemberState| {
             // The others refuse a member with an expired certificate.
-            let is_refused = seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Tls);
-            let is_separate = matches!(seen.own_list, OwnList::Other(_));
-            seen.standing == Standing::Unhealthy && seen.leader.is_none() && !is_refused && !is_separate
+            let is_refused = state.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Tls);
+            let is_separate = matches!(state.own_list, OwnList::Other(_));
+            state.standing == Standing::Unhealthy && state.leader.is_none() && !is_refused && !is_separate
         };
-        let waiting = self.listed().filter(|(seen, member)| waits(seen) && member.started() && !member.learner);
+        let waiting = self.listed().filter(|(state, member)| waits(state) && member.started() && !member.learner);
         waiting.map(|(_, member)| member.id).collect()
     }
 }
@@ -416,8 +416,8 @@ mod tests {
             client_urls: Vec::new(),
             learner: false,
         };
-        let own = MemberSeen { member: Some(member), revision: Some(7), ..MemberSeen::default() };
-        let stray = MemberSeen { revision: Some(1_000_000_007), ..MemberSeen::default() };
+        let own = MemberState { member: Some(member), revision: Some(7), ..MemberState::default() };
+        let stray = MemberState { revision: Some(1_000_000_007), ..MemberState::default() };
         let mut observed = Observed { member_list_known: true, members: vec![own, stray], ..Observed::default() };
         assert_eq!(observed.highest_revision(), Some(7));
         observed.member_list_known = false;

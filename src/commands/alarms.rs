@@ -5,7 +5,7 @@ use std::time::Instant;
 use serde_json::json;
 
 use crate::base::duration::Span;
-use crate::cluster::observed::{MemberSeen, Standing};
+use crate::cluster::observed::{MemberState, Standing};
 use crate::findings::problem::{Code, Problem};
 use crate::observe::alarms::Alarm;
 use crate::observe::compare::{Hashing, compare};
@@ -55,7 +55,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     let remaining = || Span(bound.0.saturating_sub(started.elapsed()));
     let cluster = &settings.cluster;
     let mut evidence = observe_with_evidence(cluster, &transport, remaining(), Depth::Thorough).await;
-    let answers = |seen: &MemberSeen| seen.standing == Standing::Healthy;
+    let answers = |state: &MemberState| state.standing == Standing::Healthy;
     if !evidence.observed.members.iter().any(answers) {
         return Err(Failure::new(Exit::Unknown, "cannot list alarms: no member is healthy").hint("etcdops health"));
     }
@@ -68,7 +68,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     )
     .await;
     // Before 3.4 etcd reports them only to a request that writes to its log, and looking writes nothing.
-    let known = evidence.observed.members.iter().any(|seen| seen.alarms.is_some());
+    let known = evidence.observed.members.iter().any(|state| state.alarms.is_some());
     let mut problems = of_alarms(&evidence, cluster);
     for problem in &mut problems {
         problem.hint = context.ui.cluster_flags().add_to(&problem.hint);
@@ -95,7 +95,7 @@ fn show(context: &Context, evidence: &Evidence, known: bool, problems: &[Problem
         ui.data(&text);
     }
     if !known && problems.iter().all(|problem| problem.code != Code::AlarmsUnknown) {
-        let cause = evidence.observed.members.iter().find_map(|seen| seen.cause.as_ref());
+        let cause = evidence.observed.members.iter().find_map(|state| state.cause.as_ref());
         let reason = cause.map_or("no member reports them", |cause| &cause.message);
         ui.data(&not_checked_lines(ui, &[format!("alarms ({reason})")]).unwrap_or_default());
     }

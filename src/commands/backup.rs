@@ -85,8 +85,8 @@ async fn choose_host(
     let observed = choose::members(settings, transport).await;
     let state = |name: &str| match observed.on_host(name) {
         None => (4, "not a member"),
-        Some(seen) => match seen.standing {
-            Standing::Healthy if seen.member.as_ref().map(|member| member.id) == observed.leader => {
+        Some(state) => match state.standing {
+            Standing::Healthy if state.member.as_ref().map(|member| member.id) == observed.leader => {
                 (1, "healthy, leader")
             }
             Standing::Healthy => (0, "healthy"),

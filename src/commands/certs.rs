@@ -15,7 +15,7 @@ use crate::base::quote::quote;
 use crate::cluster::certificate::{Authority, Certificate, all};
 use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::observe::see;
-use crate::op::host::{CertificateSeen, CertificatesSeen};
+use crate::op::host::{CertificateState, CertificatesState};
 use crate::op::{self, Query};
 use crate::procedures::certs::listing::{HERE, Overview};
 use crate::session::act::{act, given};
@@ -138,14 +138,14 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
     context.ui.status(Some("Reading certificates"));
     let queries = hosts.iter().map(async |host| {
         let query = Query::on_host(&host.name, op::Certificates);
-        let seen = see(&query, &settings.cluster, &transport, settings.query_timeout()).await;
-        (host.name.clone(), seen.read::<CertificatesSeen>().cloned().map_err(Clone::clone))
+        let observation = see(&query, &settings.cluster, &transport, settings.query_timeout()).await;
+        (host.name.clone(), observation.read::<CertificatesState>().cloned().map_err(Clone::clone))
     });
-    let mut seen = join_all(queries).await;
+    let mut states = join_all(queries).await;
     context.ui.status(None);
-    let silent = seen.iter().all(|(_, seen)| seen.is_err());
-    seen.push((HERE.to_owned(), Ok(client_certificates(&settings.cluster.tls))));
-    let (overview, now) = (Overview::of(&seen), context.now());
+    let silent = states.iter().all(|(_, state)| state.is_err());
+    states.push((HERE.to_owned(), Ok(client_certificates(&settings.cluster.tls))));
+    let (overview, now) = (Overview::of(&states), context.now());
     let within = SignedDuration::try_from(args.within.0).unwrap_or(SignedDuration::MAX);
     let ui = &context.ui;
     if ui.is_json() {
@@ -179,20 +179,20 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
 }
 
 /// The certificates that this machine uses as a client.
-fn client_certificates(tls: &TlsFiles) -> CertificatesSeen {
+fn client_certificates(tls: &TlsFiles) -> CertificatesState {
     let files = [("cert", &tls.cert), ("ca", &tls.ca)];
     let files = files.into_iter().filter_map(|(setting, path)| {
         let path = path.as_ref()?;
         let text = read_limited(path, LONGEST_TEXT).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-        Some(CertificateSeen {
+        Some(CertificateState {
             setting: setting.to_owned(),
             path: path.display().to_string(),
             trouble: text.as_ref().err().map(ToString::to_string),
             pem: text.unwrap_or_default(),
-            ..CertificateSeen::default()
+            ..CertificateState::default()
         })
     });
-    CertificatesSeen { files: files.collect(), ..CertificatesSeen::default() }
+    CertificatesState { files: files.collect(), ..CertificatesState::default() }
 }
 
 async fn replace(context: &Context, args: &ReplaceCaArgs) -> Result<Exit, Failure> {

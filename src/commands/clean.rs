@@ -178,12 +178,12 @@ async fn examine(
         return Err(misplaced::failure(&cluster.name, found));
     }
     let shelf = listed.map_err(|error| Failure::of(Exit::Refused, &error))?;
-    for (host, error) in found.iter().filter_map(|(host, seen)| Some((host, seen.as_ref().err()?))) {
+    for (host, error) in found.iter().filter_map(|(host, state)| Some((host, state.as_ref().err()?))) {
         if aloud {
             context.ui.warn(&format!("cannot check {host}: {}", error.message));
         }
     }
-    if found.iter().all(|(_, seen)| seen.is_err()) {
+    if found.iter().all(|(_, state)| state.is_err()) {
         return Err(Failure::new(Exit::Unknown, "cannot check any host for old data").hint("etcdops config check"));
     }
     mark_other_histories(&mut found, &observed, transport, QUERY_TIMEOUT).await;

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::upgrade::InstallOptions;
 use crate::base::counted::counted;
-use crate::cluster::observed::{MemberSeen, Observed};
+use crate::cluster::observed::{MemberState, Observed};
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
 use crate::observe::{Depth, observe};
@@ -76,8 +76,8 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
     while let Some((runbook, parameters)) = todo.next() {
         let plan = match act_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await {
             Err(refused) if is_drift_check && refused.exit == Exit::Refused => {
-                let seen = choose::members(&settings, &transport).await;
-                let found = differences(&seen, members, version);
+                let observed = choose::members(&settings, &transport).await;
+                let found = differences(&observed, members, version);
                 return Err(not_as_declared(&settings.cluster.name, &found, refused));
             }
             ended => ended?,
@@ -121,18 +121,18 @@ async fn size(context: &Context, args: &ConvergeArgs, settings: &Settings, now: 
 }
 
 /// How the cluster differs from what is declared. Empty: it does not, or its members are not known.
-fn differences(seen: &Observed, members: Option<u32>, version: Option<WantedVersion>) -> Vec<String> {
-    if !seen.member_list_known {
+fn differences(observed: &Observed, members: Option<u32>, version: Option<WantedVersion>) -> Vec<String> {
+    if !observed.member_list_known {
         return Vec::new();
     }
     let mut found = Vec::new();
-    let name = |seen: &MemberSeen| {
-        let member = seen.member.as_ref()?;
-        let own = Some(&member.name).filter(|name| !name.is_empty()).or(seen.host.as_ref());
+    let name = |state: &MemberState| {
+        let member = state.member.as_ref()?;
+        let own = Some(&member.name).filter(|name| !name.is_empty()).or(state.host.as_ref());
         Some(own.cloned().unwrap_or_else(|| member.id.to_string()))
     };
     if let Some(wanted) = version {
-        let versions = seen.members.iter().filter_map(|seen| Some((name(seen)?, seen.version?)));
+        let versions = observed.members.iter().filter_map(|state| Some((name(state)?, state.version?)));
         let others = versions.filter(|(_, version)| !wanted.is(*version));
         let others: Vec<String> = others.map(|(name, version)| format!("{version} on {name}")).collect();
         if !others.is_empty() {
@@ -140,8 +140,9 @@ fn differences(seen: &Observed, members: Option<u32>, version: Option<WantedVers
         }
     }
     if let Some(members) = members {
-        let voters = seen.model().voter_count();
-        let learners = seen.members.iter().filter(|seen| seen.member.as_ref().is_some_and(|member| member.learner));
+        let voters = observed.model().voter_count();
+        let learners =
+            observed.members.iter().filter(|state| state.member.as_ref().is_some_and(|member| member.learner));
         let learners: Vec<String> = learners.filter_map(name).collect();
         if voters != members as usize || !learners.is_empty() {
             let learners: Vec<String> = learners.iter().map(|name| format!(", and the learner {name}")).collect();
@@ -165,8 +166,8 @@ fn not_as_declared(cluster: &str, found: &[String], refused: Failure) -> Failure
 
 /// Whether the version is older than that of a member. `None`: all have it.
 async fn direction(settings: &Settings, transport: &dyn Transport, wanted: WantedVersion) -> Option<bool> {
-    let seen = observe(&settings.cluster, transport, settings.query_timeout(), Depth::Brief).await;
-    let versions: Vec<Version> = seen.members.iter().filter_map(|member| member.version).collect();
+    let observed = observe(&settings.cluster, transport, settings.query_timeout(), Depth::Brief).await;
+    let versions: Vec<Version> = observed.members.iter().filter_map(|member| member.version).collect();
     if !versions.is_empty() && versions.iter().all(|version| wanted.is(*version)) {
         return None;
     }
@@ -180,7 +181,7 @@ mod tests {
 
     #[test]
     fn only_voters_count_and_a_learner_differs() {
-        let with = |rows: Vec<MemberSeen>, members| differences(&observed(rows), Some(members), None).concat();
+        let with = |rows: Vec<MemberState>, members| differences(&observed(rows), Some(members), None).concat();
         assert_eq!(with(three(), 3), "");
         assert_eq!(with(three(), 5), "declared: 5 members; found: 3 voters");
         let learner = || three().into_iter().chain([member(4, "etcd-4", true)]).collect();
@@ -191,11 +192,11 @@ mod tests {
     #[test]
     fn a_refused_plan_tells_whether_the_cluster_differs() {
         let refused = || Failure::refused("refused").cause("no host is free").hint("add one");
-        let seen = observed(three());
+        let observed_state = observed(three());
         let judged = |found: &[String]| not_as_declared("c", found, refused());
-        assert_eq!(judged(&differences(&seen, Some(3), None)), refused());
+        assert_eq!(judged(&differences(&observed_state, Some(3), None)), refused());
         let wanted: WantedVersion = "3.9".parse().unwrap();
-        let failure = judged(&differences(&seen, Some(3), Some(wanted)));
+        let failure = judged(&differences(&observed_state, Some(3), Some(wanted)));
         assert_eq!(failure.exit, Exit::Differs);
         let causes = failure.causes.join("\n");
         assert!(causes.starts_with("declared: etcd 3.9; found: ") && causes.ends_with("\nno host is free"), "{causes}");

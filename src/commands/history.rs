@@ -9,7 +9,7 @@ use super::backups::revision::described;
 use crate::base::hint::etcdops;
 use crate::base::id::RunId;
 use crate::base::printable::key_text;
-use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::connect::RealTransport;
 use crate::etcd_files::keys::{DatabasePart, Selection};
 use crate::etcd_files::{Agreement, How, Shelf, StoredBackup};
@@ -147,16 +147,16 @@ pub(super) async fn save(context: &Context, settings: &Settings, transport: &Rea
 }
 
 /// The voters that respond, the newest data first. The leader has more load, so it comes after its equals.
-fn sources(observed: &Observed) -> Vec<&MemberSeen> {
-    let is_source = |seen: &&MemberSeen| {
-        let is_foreign = seen.cluster_id.zip(observed.cluster_id).is_some_and(|(own, cluster)| own != cluster);
-        seen.standing != Standing::Unreachable
+fn sources(observed: &Observed) -> Vec<&MemberState> {
+    let is_source = |state: &&MemberState| {
+        let is_foreign = state.cluster_id.zip(observed.cluster_id).is_some_and(|(own, cluster)| own != cluster);
+        state.standing != Standing::Unreachable
             && !is_foreign
-            && seen.member.as_ref().is_none_or(|member| !member.learner)
+            && state.member.as_ref().is_none_or(|member| !member.learner)
     };
-    let mut found: Vec<&MemberSeen> = observed.members.iter().filter(is_source).collect();
-    found.sort_by_key(|seen| {
-        (seen.standing != Standing::Healthy, Reverse(seen.revision), seen.role == Some(Role::Leader))
+    let mut found: Vec<&MemberState> = observed.members.iter().filter(is_source).collect();
+    found.sort_by_key(|state| {
+        (state.standing != Standing::Healthy, Reverse(state.revision), state.role == Some(Role::Leader))
     });
     found
 }

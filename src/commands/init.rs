@@ -146,7 +146,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
 
 /// Names the cluster after its members, unless `--cluster` is given.
 fn set_name(context: &Context, draft: &mut ClusterDraft, observed: &Observed, place: &write::InventoryFile) {
-    let members = observed.members.iter().filter_map(|seen| seen.member.as_ref());
+    let members = observed.members.iter().filter_map(|state| state.member.as_ref());
     if context.global.cluster.is_none() {
         let names: Vec<String> = members.map(|member| member.name.clone()).collect();
         let found = draft.discovery.as_ref().and_then(|found| found.name.clone());

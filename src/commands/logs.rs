@@ -14,7 +14,7 @@ use crate::base::nearest::nearest_host;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::host::service;
 use crate::observe::{self, Depth};
-use crate::op::host::LogSeen;
+use crate::op::host::LogState;
 use crate::op::{self, CallError};
 use crate::session::remembered::last_record;
 use crate::session::settings::Settings;
@@ -101,7 +101,7 @@ async fn observe_endlessly(cluster: &ClusterConfig, transport: &dyn Transport, b
 /// The reply of a host, and when it arrived.
 struct Answer<'h> {
     host: &'h Host,
-    log: Result<LogSeen, CallError>,
+    log: Result<LogState, CallError>,
     now: Timestamp,
 }
 
@@ -202,7 +202,7 @@ impl LogStream {
     }
 
     /// The message for a host that has logged more than one query reads, with the command that shows the rest.
-    fn missed_lines(&self, host: &Host, log: &LogSeen) -> Option<(String, String)> {
+    fn missed_lines(&self, host: &Host, log: &LogState) -> Option<(String, String)> {
         let read = self.read.get(&host.name).unwrap_or(&self.oldest);
         let from = log.from.filter(|from| log.cut && from > read)?;
         let left_out = format!("the log of {} is too long, so lines before {} are omitted", host.name, rfc3339(from));
@@ -326,7 +326,7 @@ mod tests {
         let began: Timestamp = "2026-11-20T12:00:00Z".parse().unwrap();
         let mut stream = LogStream::since(began, Span::seconds(600));
         let host = Host::named("etcd-1");
-        let log = |from: &str, cut| LogSeen { from: from.parse().ok(), cut, ..LogSeen::default() };
+        let log = |from: &str, cut| LogState { from: from.parse().ok(), cut, ..LogState::default() };
         let (told, rest) = stream.missed_lines(&host, &log("2026-11-20T11:58:00Z", true)).unwrap();
         assert_eq!(told, "the log of etcd-1 is too long, so lines before 2026-11-20T11:58:00Z are omitted");
         assert_eq!(

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::connect::RealTransport;
 use crate::observe;
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -89,7 +89,8 @@ pub async fn add(context: &Context, args: &AddMemberArgs) -> Result<Exit, Failur
         None => cluster.choose_free_host().await?,
     };
     if cluster.settings.cluster.host(&host).is_none() && new_host::can_offer(&cluster.settings, &args.change.act) {
-        let members: Vec<Member> = cluster.members().await.members.into_iter().filter_map(|seen| seen.member).collect();
+        let members: Vec<Member> =
+            cluster.members().await.members.into_iter().filter_map(|state| state.member).collect();
         if new_host::offer(context, &cluster.settings, &host, &members).await? {
             cluster = ConnectedCluster::of(context, &args.change).await?;
         }
@@ -115,7 +116,7 @@ pub async fn replace(context: &Context, args: &ReplaceMemberArgs) -> Result<Exit
 
 pub async fn promote(context: &Context, args: &PromoteArgs) -> Result<Exit, Failure> {
     let cluster = ConnectedCluster::of(context, &args.change).await?;
-    let learner = |seen: &MemberSeen| seen.member.as_ref().is_some_and(|member| member.learner);
+    let learner = |state: &MemberState| state.member.as_ref().is_some_and(|member| member.learner);
     let named = args.member.as_ref();
     let has_no_learner = |observed: &Observed| observed.member_list_known && !observed.members.iter().any(learner);
     if named.is_none() && has_no_learner(&cluster.members().await) {
@@ -164,7 +165,7 @@ impl<'a> ConnectedCluster<'a> {
         &self,
         named: Option<&String>,
         question: &str,
-        wanted: impl Fn(&MemberSeen) -> bool,
+        wanted: impl Fn(&MemberState) -> bool,
     ) -> Result<String, Failure> {
         match named {
             Some(named) => Ok(named.clone()),
@@ -178,12 +179,12 @@ impl<'a> ConnectedCluster<'a> {
         let may_ask = !self.options.act.yes && !self.options.act.only_shows();
         let observed = self.members().await;
         let found = member_lookup::find(&observed.members, member).ok().flatten();
-        let Some(seen) = found.filter(|_| observed.quorum_proved) else {
+        let Some(state) = found.filter(|_| observed.quorum_proved) else {
             return Ok(None);
         };
-        let why = match seen.host.as_deref() {
+        let why = match state.host.as_deref() {
             None => format!("the inventory has no host for {member}"),
-            Some(home) if may_ask && seen.standing != Standing::Healthy && self.is_unreachable(home).await => {
+            Some(home) if may_ask && state.standing != Standing::Healthy && self.is_unreachable(home).await => {
                 format!("{home} is unreachable")
             }
             Some(_) => return Ok(None),
@@ -191,7 +192,7 @@ impl<'a> ConnectedCluster<'a> {
         if may_ask && let Some(chosen) = self.offer_free_host(&observed).await? {
             return Ok(Some(chosen));
         }
-        if seen.host.is_some() {
+        if state.host.is_some() {
             return Ok(None);
         }
         Err(Failure::usage(why).cause("nothing was changed").hint("choose a host for the new member with --host HOST"))
@@ -206,7 +207,7 @@ impl<'a> ConnectedCluster<'a> {
 
     async fn free_hosts(&self, observed: &Observed) -> Vec<(String, String)> {
         let carries = |name: &str| {
-            let there = |seen: &MemberSeen| seen.member.is_some() && seen.host.as_deref() == Some(name);
+            let there = |state: &MemberState| state.member.is_some() && state.host.as_deref() == Some(name);
             observed.members.iter().any(there)
         };
         let runs = shared_runs::known(self.context, (&self.settings.cluster, observed), &[], &self.transport).await;

@@ -7,7 +7,7 @@ use super::logs::select_hosts;
 use crate::base::duration::Span;
 use crate::base::nearest::nearest;
 use crate::cluster::observed::Observed;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::observe::{Depth, observe};
 use crate::op::{self, CallError};
 use crate::procedures::settings::change::{Change, flag_name};
@@ -120,7 +120,7 @@ async fn show(context: &Context, args: &SettingsArgs) -> Result<Exit, Failure> {
 /// The members whose settings were read, and the reasons for everything that is missing. Spare hosts are left out.
 fn sort_out<'a>(
     observed: &Observed,
-    services: &'a [(&'a str, Result<ServiceSeen, CallError>)],
+    services: &'a [(&'a str, Result<ServiceState, CallError>)],
 ) -> (Vec<Inspected<'a>>, Vec<(String, String)>) {
     let (mut members, mut not_checked) = (Vec::new(), Vec::new());
     for (host, service) in services {

@@ -63,8 +63,8 @@ impl Voters {
             changes.filter(move |change| change.index > from && change.index <= to)
         };
         let mut found = base.clone();
-        let seen = applied.index.clamp(from, commit.max(from));
-        within(from, seen).for_each(|change| found.change(change));
+        let observed = applied.index.clamp(from, commit.max(from));
+        within(from, observed).for_each(|change| found.change(change));
         let known: BTreeSet<u64> = applied.members.iter().map(|member| member.id.0).collect();
         // In a copy made by other tools, the database may contain the members of another cluster.
         let own = log.identity.is_some_and(|(own, _)| known.contains(&own));
@@ -75,7 +75,7 @@ impl Voters {
         let mut urls: BTreeMap<u64, Vec<String>> =
             applied.members.iter().map(|member| (member.id.0, member.peer_urls.clone())).collect();
         let mut removed: BTreeSet<u64> = applied.removed.iter().copied().collect();
-        for change in within(seen, commit) {
+        for change in within(observed, commit) {
             let context: ChangeContext = serde_json::from_str(&change.context).unwrap_or_default();
             let new_urls = context.peer_urls.unwrap_or_default();
             let is_member = found.has(change.member);

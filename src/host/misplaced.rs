@@ -15,13 +15,13 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::host_of;
 use crate::cluster::observed::{Observed, Remembered};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 /// The settings with the URLs of a member. Others find it there.
 const ADVERTISED: [&str; 2] = ["initial-advertise-peer-urls", "advertise-client-urls"];
 
 /// The inspected service of a host, if the host has responded.
-type Units<'f, 's> = &'f dyn Fn(&str) -> Option<&'s ServiceSeen>;
+type Units<'f, 's> = &'f dyn Fn(&str) -> Option<&'s ServiceState>;
 
 /// The part of a host's entry that does not match its member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,19 +114,19 @@ impl<'a> Homes<'a> {
     }
 
     /// Whether ssh to this host, or its unit, clearly leads to another etcd. `units`: the units of hosts, as far as they respond.
-    pub fn misplaced<'s>(&self, host: &Host, units: &dyn Fn(&str) -> Option<&'s ServiceSeen>) -> Option<Misplaced> {
+    pub fn misplaced<'s>(&self, host: &Host, units: &dyn Fn(&str) -> Option<&'s ServiceState>) -> Option<Misplaced> {
         self.on_another_host(host, units).or_else(|| {
-            let seen = units(&host.name)?;
-            let by_service = || self.in_another_service(host, seen, units);
-            outside_unit(host, seen)
+            let service = units(&host.name)?;
+            let by_service = || self.in_another_service(host, service, units);
+            outside_unit(host, service)
                 .or_else(by_service)
-                .or_else(|| self.in_another_unit(host, seen))
-                .or_else(|| self.with_other_ids(host, seen))
+                .or_else(|| self.in_another_unit(host, service))
+                .or_else(|| self.with_other_ids(host, service))
         })
     }
 
     /// ssh to the host leads to the etcd of another one.
-    fn on_another_host<'s>(&self, host: &Host, units: &dyn Fn(&str) -> Option<&'s ServiceSeen>) -> Option<Misplaced> {
+    fn on_another_host<'s>(&self, host: &Host, units: &dyn Fn(&str) -> Option<&'s ServiceState>) -> Option<Misplaced> {
         let service = units(&host.name)?;
         let Shell::Ssh { destination, .. } = &host.shell else {
             return None;
@@ -165,7 +165,7 @@ impl<'a> Homes<'a> {
     }
 
     /// The host to which the etcd belongs that was found at `place`, and the URL that shows it. `None`: it is unclear.
-    fn owner(&self, place: &Host, service: &ServiceSeen) -> Option<(&'a Host, String)> {
+    fn owner(&self, place: &Host, service: &ServiceState) -> Option<(&'a Host, String)> {
         let values = ADVERTISED.iter().filter_map(|key| service.setting(key));
         let urls = values.flat_map(|urls| urls.split(',')).map(|url| url.trim().trim_end_matches('/'));
         let mut owners = urls.filter_map(|url| Some((self.host_of(url, place)?, url)));
@@ -228,7 +228,7 @@ impl<'a> Homes<'a> {
 }
 
 /// Whether two hosts of the inventory lead to one unit on one machine.
-fn is_same_unit((one, found): (&Host, &ServiceSeen), (other, there): (&Host, &ServiceSeen)) -> bool {
+fn is_same_unit((one, found): (&Host, &ServiceState), (other, there): (&Host, &ServiceState)) -> bool {
     let same_way = one.shell == other.shell && one.service.unit == other.service.unit;
     same_way || found.invocation.is_some() && found.invocation == there.invocation
 }
@@ -240,24 +240,24 @@ mod tests {
     use super::*;
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::Id;
-    use crate::cluster::observed::MemberSeen;
+    use crate::cluster::observed::MemberState;
     use crate::host::settings::{Setting, SettingFrom};
 
     /// A running etcd with these settings: name, peer URL, client URL.
-    pub(super) fn etcd(name: &str, peer: &str, client: &str) -> ServiceSeen {
+    pub(super) fn etcd(name: &str, peer: &str, client: &str) -> ServiceState {
         let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Flag };
         let settings = [("name", name), (ADVERTISED[0], peer), (ADVERTISED[1], client)];
-        ServiceSeen {
+        ServiceState {
             exists: true,
             active: "active".to_owned(),
             invocation: Some(format!("{name} {peer}")),
             settings: settings.into_iter().map(|(key, value)| (key.to_owned(), setting(value))).collect(),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         }
     }
 
     /// The etcd of machine `number`, whose URLs contain the machine's name.
-    pub(super) fn usual(number: u64) -> ServiceSeen {
+    pub(super) fn usual(number: u64) -> ServiceState {
         let at = |port: u16| format!("http://etcd-{number}:{port}");
         etcd(&format!("etcd-{number}"), &at(2380), &at(2379))
     }
@@ -269,7 +269,7 @@ mod tests {
     }
 
     /// The member that such an etcd is.
-    pub(super) fn member(id: u64, service: &ServiceSeen) -> Member {
+    pub(super) fn member(id: u64, service: &ServiceState) -> Member {
         let urls = |key: &str| vec![service.setting(key).unwrap().to_owned()];
         let (peer_urls, client_urls) = (urls(ADVERTISED[0]), urls(ADVERTISED[1]));
         let name = service.setting("name").unwrap().to_owned();
@@ -277,18 +277,18 @@ mod tests {
     }
 
     /// The lines to correct. `machines`: the etcds by ssh destination; the first `voters` of them are the members of the cluster.
-    fn lines(hosts: &[Host], machines: &[(&str, ServiceSeen)], voters: usize) -> Vec<String> {
+    fn lines(hosts: &[Host], machines: &[(&str, ServiceState)], voters: usize) -> Vec<String> {
         let cluster = ClusterConfig { hosts: hosts.to_vec(), ..ClusterEntry::empty("c").config };
         let members = machines[..voters].iter().zip(1..).map(|((_, service), id)| member(id, service));
-        let seen = |member: Member| MemberSeen {
+        let seen = |member: Member| MemberState {
             host: cluster.host_of_member(&member).map(|host| host.name.clone()),
             member: Some(member),
-            ..MemberSeen::without_answer("")
+            ..MemberState::without_answer("")
         };
         let observed = Observed { members: members.map(seen).collect(), ..Observed::default() };
         let before = Remembered::default();
         let homes = Homes::new(&cluster, &observed, &before);
-        let services: BTreeMap<&str, &ServiceSeen> = machines.iter().map(|(at, service)| (*at, service)).collect();
+        let services: BTreeMap<&str, &ServiceState> = machines.iter().map(|(at, service)| (*at, service)).collect();
         let units = |name: &str| match &cluster.host(name)?.shell {
             Shell::Ssh { destination, .. } => services.get(destination.as_str()).copied(),
             Shell::Local => None,
@@ -297,7 +297,7 @@ mod tests {
         found.map(|misplaced| misplaced.line).collect()
     }
 
-    fn three() -> Vec<(&'static str, ServiceSeen)> {
+    fn three() -> Vec<(&'static str, ServiceState)> {
         vec![("etcd-1", usual(1)), ("etcd-2", usual(2)), ("etcd-3", usual(3))]
     }
 
@@ -320,11 +320,11 @@ mod tests {
         let hosts = [host("etcd-1", "etcd-1"), host("etcd-4", "etcd-1")];
         assert_eq!(lines(&hosts, &three(), 3), ["etcd-4: {ssh: etcd-4}"]);
         let hosts = [host("etcd-1", "etcd-1"), host("etcd-4", "etcd-4")];
-        let copy = ServiceSeen { active: "inactive".to_owned(), invocation: None, ..usual(1) };
-        let with = |spare: ServiceSeen| [three(), vec![("etcd-4", spare)]].concat();
+        let copy = ServiceState { active: "inactive".to_owned(), invocation: None, ..usual(1) };
+        let with = |spare: ServiceState| [three(), vec![("etcd-4", spare)]].concat();
         assert_eq!(lines(&hosts, &with(copy.clone()), 3), [""; 0]);
         assert_eq!(lines(&hosts, &with(copy)[1..], 2), [""; 0], "the other one does not answer");
-        assert_eq!(lines(&hosts, &with(ServiceSeen::default()), 3), [""; 0], "it has no settings");
+        assert_eq!(lines(&hosts, &with(ServiceState::default()), 3), [""; 0], "it has no settings");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::metrics::Metrics;
 use crate::cluster::proxy::is_proxy_list;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::etcd::{LeasedCount, MemberList, StatusAnswer};
 use crate::op::host::RecentLog;
 use crate::op::{CallError, EtcdAnswer, HttpAnswer};
@@ -117,6 +117,6 @@ impl EndpointAnswers {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Answers {
     pub endpoints: Vec<EndpointAnswers>,
-    pub services: BTreeMap<String, Result<ServiceSeen, CallError>>,
+    pub services: BTreeMap<String, Result<ServiceState, CallError>>,
     pub logs: BTreeMap<String, RecentLog>,
 }

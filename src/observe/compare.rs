@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::observe::hashes::AgreedHash;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, observe, observe_with_evidence, routine, stores};
-use crate::op::StoreSeen;
+use crate::op::StoreState;
 use crate::op::comparison::{CORRUPT, place_of, votes};
 use crate::transport::Transport;
 
@@ -140,7 +140,7 @@ async fn by_hash(
     if !is_wanted && !alarmed && !apart && !counts_differ(evidence) {
         return None;
     }
-    let revision = answering(observed).filter_map(|seen| seen.revision).min()?;
+    let revision = answering(observed).filter_map(|state| state.revision).min()?;
     let found = Comparison::of(revision, stores::all(observed, revision, transport, bound).await);
     Some(if apart && !found.differs() { by_revision(found, evidence) } else { found })
 }
@@ -163,7 +163,7 @@ pub async fn compare_healthy(
     bound: Span,
 ) -> Option<Comparison> {
     let mut observed = evidence.observed.clone();
-    observed.members.retain(|seen| votes(seen) && seen.standing == Standing::Healthy);
+    observed.members.retain(|state| votes(state) && state.standing == Standing::Healthy);
     if observed.members.len() < 2 {
         return None;
     }
@@ -177,7 +177,7 @@ async fn up_to_latest(found: Comparison, observed: &Observed, transport: &dyn Tr
     };
     // A lagging member lowers the revision of the comparison, which then says nothing about later writes.
     let mut agreeing = observed.clone();
-    agreeing.members.retain(|seen| most.places.contains(&place_of(seen)));
+    agreeing.members.retain(|state| most.places.contains(&place_of(state)));
     let Some(latest) = agreeing.highest_revision().filter(|latest| *latest > found.revision) else {
         return found;
     };
@@ -195,15 +195,15 @@ async fn up_to_latest(found: Comparison, observed: &Observed, transport: &dyn Tr
 fn by_revision(mut found: Comparison, evidence: &Evidence) -> Comparison {
     let Some(same) = found.groups.pop() else { return found };
     let mut groups: BTreeMap<u64, EqualMembers> = BTreeMap::new();
-    for seen in answering(&evidence.observed) {
-        let place = place_of(seen);
-        let Some(revision) = seen.revision.filter(|_| same.places.contains(&place)) else {
+    for state in answering(&evidence.observed) {
+        let place = place_of(state);
+        let Some(revision) = state.revision.filter(|_| same.places.contains(&place)) else {
             continue;
         };
-        let keys = evidence.counts.get(&seen.endpoint).map(|counted| counted.keys);
+        let keys = evidence.counts.get(&state.endpoint).map(|counted| counted.keys);
         let group = groups.entry(revision).or_insert_with(|| EqualMembers {
             places: Vec::new(),
-            store: StoreSeen { revision, keys: keys.unwrap_or(same.store.keys), ..same.store },
+            store: StoreState { revision, keys: keys.unwrap_or(same.store.keys), ..same.store },
         });
         group.places.push(place);
     }
@@ -213,20 +213,20 @@ fn by_revision(mut found: Comparison, evidence: &Evidence) -> Comparison {
     found
 }
 
-fn answering(observed: &Observed) -> impl Iterator<Item = &MemberSeen> {
+fn answering(observed: &Observed) -> impl Iterator<Item = &MemberState> {
     let members = observed.members.iter();
-    members.filter(|seen| seen.member.is_some() && seen.standing != Standing::Unreachable)
+    members.filter(|state| state.member.is_some() && state.standing != Standing::Unreachable)
 }
 
 /// Whether two members have the same applied index but different revisions.
 fn revisions_differ(observed: &Observed) -> bool {
-    let members = || answering(observed).filter_map(|seen| Some((seen.raft_applied_index?, seen.revision?)));
+    let members = || answering(observed).filter_map(|state| Some((state.raft_applied_index?, state.revision?)));
     members().any(|(index, revision)| members().any(|(other, at)| other == index && at != revision))
 }
 
 /// Whether two members have the same revision but different key counts.
 fn counts_differ(evidence: &Evidence) -> bool {
-    let members = || answering(&evidence.observed).filter_map(|seen| evidence.counts.get(&seen.endpoint));
+    let members = || answering(&evidence.observed).filter_map(|state| evidence.counts.get(&state.endpoint));
     members().any(|one| members().any(|other| other.revision == one.revision && other.keys != one.keys))
 }
 
@@ -236,21 +236,21 @@ mod tests {
     use crate::observe::answers::Counted;
     use crate::observe::sample;
 
-    fn store(hash: u32, keys: u64, compacted: u64) -> StoreSeen {
-        StoreSeen { hash, keys, revision: 10, compacted }
+    fn store(hash: u32, keys: u64, compacted: u64) -> StoreState {
+        StoreState { hash, keys, revision: 10, compacted }
     }
 
-    fn row(number: u64, index: u64, revision: u64) -> MemberSeen {
-        MemberSeen {
+    fn row(number: u64, index: u64, revision: u64) -> MemberState {
+        MemberState {
             member: Some(sample::member(number)),
             standing: Standing::Healthy,
             raft_applied_index: Some(index),
             revision: Some(revision),
-            ..MemberSeen::without_answer(&format!("http://e{number}"))
+            ..MemberState::without_answer(&format!("http://e{number}"))
         }
     }
 
-    fn compared(stores: &[StoreSeen]) -> Comparison {
+    fn compared(stores: &[StoreState]) -> Comparison {
         let named = stores.iter().enumerate();
         let named = named.map(|(place, store)| (format!("etcd-{}", place + 1), Ok(*store)));
         Comparison::of(10, named.collect())

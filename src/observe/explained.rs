@@ -18,35 +18,39 @@ impl KnownRuns {
     pub fn record_after(
         &self,
         before: Option<&LastKnown>,
-        seen: &CurrentState<'_>,
+        current: &CurrentState<'_>,
         is_intended: Explains<'_>,
     ) -> Option<LastKnown> {
-        let is_explained = |seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost| {
-            self.explain(seen, before, lost) || is_intended(seen, before, lost)
+        let is_explained = |current: &CurrentState<'_>, before: &LastKnown, lost: &Lost| {
+            self.explain(current, before, lost) || is_intended(current, before, lost)
         };
-        if self.placement().is_unconfirmed(seen.cluster, seen.observed, before.and_then(|before| before.cluster_id)) {
-            return LastKnown::after(Some(before?), seen, &|_, _, _| false);
+        if self.placement().is_unconfirmed(
+            current.cluster,
+            current.observed,
+            before.and_then(|before| before.cluster_id),
+        ) {
+            return LastKnown::after(Some(before?), current, &|_, _, _| false);
         }
-        let mut record = LastKnown::after(before, seen, &is_explained)?;
-        if record.findings.is_empty() && seen.observed.read_revision.is_some() {
-            let is_rewritten = |before| self.unseen(before, seen.now).any(RunSummary::rewrites_history);
-            if seen.keys.is_none() && before.is_some_and(is_rewritten) {
+        let mut record = LastKnown::after(before, current, &is_explained)?;
+        if record.findings.is_empty() && current.observed.read_revision.is_some() {
+            let is_rewritten = |before| self.unseen(before, current.now).any(RunSummary::rewrites_history);
+            if current.keys.is_none() && before.is_some_and(is_rewritten) {
                 (record.keys, record.permanent_keys) = (None, None);
             }
-            let is_over = |run: &&RunSummary| run.is_closed() && run.last <= seen.now;
-            let ended = self.unseen(&record, seen.now).filter(is_over).filter(|run| !run.changes.effects.is_empty());
+            let is_over = |run: &&RunSummary| run.is_closed() && run.last <= current.now;
+            let ended = self.unseen(&record, current.now).filter(is_over).filter(|run| !run.changes.effects.is_empty());
             for run in ended.map(|run| run.run.clone()).collect::<Vec<_>>() {
-                record.add_seen_run(&run);
+                record.mark_run_applied(&run);
             }
         }
         Some(record)
     }
 
     /// Whether runs since the record have caused the loss, or have undone it.
-    fn explain(&self, seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
+    fn explain(&self, current: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
         let found: Option<Timestamp> = before.finding(lost).and_then(|finding| finding.found.parse().ok());
         let effects = |counts: &dyn Fn(&RunSummary) -> bool| -> Vec<Effect> {
-            self.unseen(before, seen.now)
+            self.unseen(before, current.now)
                 .filter(|run| counts(run))
                 .flat_map(|run| run.changes.effects.clone())
                 .collect()
@@ -55,39 +59,39 @@ impl KnownRuns {
         let earlier = effects(&|run| found.is_none_or(|found| run.began < found));
         // An abandoned run has not verified that the data is back.
         let later = effects(&|run| !run.progress.abandoned && found.is_none_or(|found| run.last >= found));
-        causes(&earlier, seen, before, lost) || undoes(&later, seen, before, lost)
+        causes(&earlier, current, before, lost) || undoes(&later, current, before, lost)
     }
 
     /// The runs that were active after `record` was saved, except those whose result it already includes.
     pub fn unseen<'a>(&'a self, record: &'a LastKnown, now: Timestamp) -> impl Iterator<Item = &'a RunSummary> {
         let since: Timestamp = record.at.parse().unwrap_or(Timestamp::MAX);
         self.summaries().filter(move |run| {
-            run.last >= since && run.last.duration_since(now) <= CLOCK_SKEW && !record.seen_runs.contains(&run.run)
+            run.last >= since && run.last.duration_since(now) <= CLOCK_SKEW && !record.applied_runs.contains(&run.run)
         })
     }
 }
 
 /// Whether the loss is part of a state that an operator has accepted or restored since the record.
-pub fn is_accepted(accepted: &LastKnown, seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
+pub fn is_accepted(accepted: &LastKnown, current: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
     let time = |record: &LastKnown| record.at.parse::<Timestamp>().ok();
     let is_comparable = *lost != Lost::Keys || accepted.keys.is_some();
     let is_new = |other: &Lost| other.is_like(lost) || matches!(other, Lost::Cluster { .. } | Lost::Revision { .. });
     is_comparable
         && time(accepted) >= time(before)
-        && !seen.findings(accepted).iter().any(|finding| is_new(&finding.lost))
+        && !current.findings(accepted).iter().any(|finding| is_new(&finding.lost))
 }
 
-fn undoes(effects: &[Effect], seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
+fn undoes(effects: &[Effect], current: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
     effects.iter().any(|effect| match (effect, lost) {
         (Effect::ReplacesData, _) | (Effect::KeepsSurvivor { .. }, Lost::Members { .. }) => true,
         // A survivor that had lost its data as well brings nothing back.
-        (Effect::KeepsSurvivor { .. }, Lost::Revision { .. }) => seen.observed.read_revision >= before.revision,
-        (Effect::RestoresKeys { .. }, Lost::Keys) => seen.has_most_keys(before),
+        (Effect::KeepsSurvivor { .. }, Lost::Revision { .. }) => current.observed.read_revision >= before.revision,
+        (Effect::RestoresKeys { .. }, Lost::Keys) => current.has_most_keys(before),
         _ => false,
     })
 }
 
-fn causes(effects: &[Effect], seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
+fn causes(effects: &[Effect], current: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
     let explains = |effect: &Effect| match (effect, lost) {
         (Effect::ReplacesData, _) | (Effect::KeepsSurvivor { .. }, Lost::Members { .. } | Lost::Revision { .. }) => {
             true
@@ -98,7 +102,7 @@ fn causes(effects: &[Effect], seen: &CurrentState<'_>, before: &LastKnown, lost:
     };
     let removes = |effect: &Effect, member: &Member| match effect {
         Effect::RemovesMember(Some(word)) => {
-            let host = seen.cluster.host_of_member(member).map(|host| &host.name);
+            let host = current.cluster.host_of_member(member).map(|host| &host.name);
             *word == member.id.to_string() || *word == member.name || Some(word) == host
         }
         other => *other == Effect::RemovesMember(None),
@@ -114,7 +118,7 @@ fn causes(effects: &[Effect], seen: &CurrentState<'_>, before: &LastKnown, lost:
 mod tests {
     use super::*;
     use crate::cluster::member::Id;
-    use crate::cluster::observed::{MemberSeen, Observed};
+    use crate::cluster::observed::{MemberState, Observed};
     use crate::cluster::runs::summary::tests::sample;
     use crate::observe::known_runs::tests::cluster;
     use crate::observe::sample::member;
@@ -124,7 +128,7 @@ mod tests {
     }
 
     fn observed(cluster: u64, revision: u64, members: u64) -> Observed {
-        let row = |number| MemberSeen { member: Some(member(number)), ..MemberSeen::default() };
+        let row = |number| MemberState { member: Some(member(number)), ..MemberState::default() };
         let (cluster_id, read_revision) = (Some(Id(cluster)), Some(revision));
         let members = (1..=members).map(row).collect();
         Observed { cluster_id, read_revision, members, member_list_known: true, ..Observed::default() }
@@ -138,8 +142,8 @@ mod tests {
             run.changes.effects.push(effect);
             run
         });
-        let seen = CurrentState { cluster: &cluster, observed, keys: None, now: minute(at) };
-        KnownRuns::own(&cluster, runs).record_after(before, &seen, &|_, _, _| false).unwrap()
+        let current = CurrentState { cluster: &cluster, observed, keys: None, now: minute(at) };
+        KnownRuns::own(&cluster, runs).record_after(before, &current, &|_, _, _| false).unwrap()
     }
 
     fn survivor() -> Effect {
@@ -176,8 +180,8 @@ mod tests {
         let (lost, cluster, mut run) = (after(Some(&before), (20, &fallen), None), cluster(), sample(25, "some"));
         run.changes.effects.push(Effect::ReplacesData);
         run.progress.abandoned = true;
-        let seen = CurrentState { cluster: &cluster, observed: &fallen, keys: None, now: minute(30) };
-        let record = KnownRuns::own(&cluster, [run]).record_after(Some(&lost), &seen, &|_, _, _| false).unwrap();
+        let current = CurrentState { cluster: &cluster, observed: &fallen, keys: None, now: minute(30) };
+        let record = KnownRuns::own(&cluster, [run]).record_after(Some(&lost), &current, &|_, _, _| false).unwrap();
         assert_eq!(record.findings, lost.findings);
     }
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::doubt::{Difference, KnownLoss};
 use crate::cluster::observed::{Observed, Standing};
-use crate::op::StoreSeen;
+use crate::op::StoreState;
 use crate::op::comparison::{Comparison, place_of, votes};
 
 /// The results of earlier comparisons.
@@ -34,14 +34,14 @@ impl AgreedHash {
     pub fn of(found: &Comparison, observed: &Observed) -> Option<Self> {
         let verified = found.verified_among(&voters(observed));
         let [group] = verified.groups.as_slice() else { return None };
-        let StoreSeen { hash, compacted, .. } = group.store;
+        let StoreState { hash, compacted, .. } = group.store;
         verified.unknown.is_empty().then_some(Self { revision: found.revision, compacted, hash })
     }
 }
 
 /// The names of the voters in a comparison.
 pub fn voters(observed: &Observed) -> Vec<String> {
-    observed.members.iter().filter(|seen| votes(seen)).map(place_of).collect()
+    observed.members.iter().filter(|state| votes(state)).map(place_of).collect()
 }
 
 impl Hashes {
@@ -64,7 +64,7 @@ impl Hashes {
         let agreed = AgreedHash::of(found, observed).filter(|agreed| agreed.revision >= needed)?;
         self.difference = None;
         // A member that has returned with a longer history agrees with the others up to their revision, but does not follow their leader.
-        if observed.members.iter().filter(|seen| votes(seen)).all(|seen| seen.standing == Standing::Healthy) {
+        if observed.members.iter().filter(|state| votes(state)).all(|state| state.standing == Standing::Healthy) {
             self.closed_loss = None;
         }
         Some(agreed)
@@ -74,23 +74,23 @@ impl Hashes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::observed::MemberSeen;
+    use crate::cluster::observed::MemberState;
     use crate::observe::sample::member;
 
     const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
     fn at(revisions: [u64; 3]) -> Observed {
-        let row = |(number, revision)| MemberSeen {
+        let row = |(number, revision)| MemberState {
             member: Some(member(number)),
             revision: Some(revision),
-            ..MemberSeen::without_answer(&format!("e{number}"))
+            ..MemberState::without_answer(&format!("e{number}"))
         };
         Observed { members: (1..).zip(revisions).map(row).collect(), ..Observed::default() }
     }
 
     /// Each member's hash and compact revision. `None`: it did not respond.
     fn compared(revision: u64, stores: [Option<(u32, u64)>; 3]) -> Comparison {
-        let store = |(hash, compacted)| StoreSeen { hash, keys: 5, revision, compacted };
+        let store = |(hash, compacted)| StoreState { hash, keys: 5, revision, compacted };
         let named =
             (1..=3).zip(stores).map(|(number, own)| (format!("e{number}"), own.map(store).ok_or_else(String::new)));
         Comparison::of(revision, named.collect())

@@ -9,10 +9,10 @@ use crate::cluster::observed::Observed;
 use crate::cluster::runs::placement::Placement;
 use crate::cluster::runs::summary::RunSummary;
 use crate::op::CallError;
-use crate::op::host::LeftoversSeen;
+use crate::op::host::LeftoversState;
 
 /// A host name and the result of its `Leftovers` query.
-pub type LeftOnHost = (String, Result<LeftoversSeen, CallError>);
+pub type LeftOnHost = (String, Result<LeftoversState, CallError>);
 
 /// The latest summary of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ impl KnownRuns {
             !observed.member_list_known || serves || observed.on_host(host).is_some()
         };
         let runs = answers.iter().filter_map(|(host, left)| {
-            let LeftoversSeen { runs, marker, .. } = left.as_ref().ok()?;
+            let LeftoversState { runs, marker, .. } = left.as_ref().ok()?;
             let locking = || runs.iter().find(|run| marker.as_ref().is_some_and(|marker| marker.run == run.run));
             Some((host.as_str(), if counts(host) { runs.as_slice() } else { std::slice::from_ref(locking()?) }))
         });

@@ -7,7 +7,7 @@ use crate::base::clock::rfc3339;
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 
 /// A cluster with fewer keys than this can become empty in normal operation.
 const FEW_KEYS: u64 = 10;
@@ -147,7 +147,7 @@ impl CurrentState<'_> {
 
     /// Members of the record that are no longer members, if the number of voters fell.
     fn missing(&self, before: &LastKnown) -> Vec<String> {
-        let now: Vec<&Member> = self.observed.members.iter().filter_map(|seen| seen.member.as_ref()).collect();
+        let now: Vec<&Member> = self.observed.members.iter().filter_map(|state| state.member.as_ref()).collect();
         let is_voter = |member: &&Member| !member.learner;
         if now.iter().copied().filter(is_voter).count() >= before.members.iter().filter(is_voter).count() {
             return Vec::new();
@@ -163,9 +163,9 @@ impl CurrentState<'_> {
     /// The hosts that had a member but are not serving now. This includes hosts where etcd runs but has not joined the
     /// cluster.
     fn away(&self, before: &LastKnown) -> Vec<String> {
-        let serves = |seen: &&MemberSeen| seen.standing != Standing::Unreachable && seen.revision.is_some();
+        let serves = |state: &&MemberState| state.standing != Standing::Unreachable && state.revision.is_some();
         let serving = self.observed.members.iter().filter(serves);
-        let serving: Vec<&String> = serving.filter_map(|seen| seen.host.as_ref()).collect();
+        let serving: Vec<&String> = serving.filter_map(|state| state.host.as_ref()).collect();
         let homes = before.members.iter().filter_map(|member| self.cluster.host_of_member(member));
         let homes = homes.map(|host| &host.name);
         homes.filter(|host| !serving.contains(host)).cloned().collect()

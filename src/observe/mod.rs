@@ -35,9 +35,9 @@ use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
 use crate::cluster::metrics::Metrics;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::findings::Links;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::host::{HostOp, RecentLog};
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{Call, CallError, EtcdOp, Fault, HostQuery, Observation, Query, To, Unwatched};
@@ -68,7 +68,7 @@ pub const FIRST_PATIENCE: Duration = Duration::from_secs(3);
 pub struct Evidence {
     pub observed: Observed,
     /// The service state by host, for unhealthy members. Empty without shell access.
-    pub services: BTreeMap<String, Result<ServiceSeen, CallError>>,
+    pub services: BTreeMap<String, Result<ServiceState, CallError>>,
     /// The recent logs by host. They are searched only if a member runs and is not healthy.
     pub logs: BTreeMap<String, RecentLog>,
     /// The results of connection tests between members. Only the health checks fill this in.
@@ -116,8 +116,8 @@ pub struct Evidence {
 impl Evidence {
     /// The number of keys in the cluster, from the first member that counted them.
     pub fn keys(&self) -> Option<u64> {
-        let mut members = self.observed.members.iter().filter(|seen| seen.member.is_some());
-        members.find_map(|seen| Some(self.counts.get(&seen.endpoint)?.keys))
+        let mut members = self.observed.members.iter().filter(|state| state.member.is_some());
+        members.find_map(|state| Some(self.counts.get(&state.endpoint)?.keys))
     }
 
     /// The state to compare with the cluster's record.
@@ -132,8 +132,8 @@ impl Evidence {
     }
 
     /// The unit on the host of a member, if it could be read.
-    pub fn service_of(&self, seen: &MemberSeen) -> Option<&ServiceSeen> {
-        self.services.get(seen.host.as_ref()?)?.as_ref().ok()
+    pub fn service_of(&self, state: &MemberState) -> Option<&ServiceState> {
+        self.services.get(state.host.as_ref()?)?.as_ref().ok()
     }
 
     /// The unexplained losses since an earlier look.
@@ -156,7 +156,7 @@ impl Evidence {
             hosts.any(|known| known.name == *host)
         };
         let is_shown =
-            |seen: &MemberSeen| seen.standing != Standing::Unreachable || seen.host.as_ref().is_none_or(carried);
+            |state: &MemberState| state.standing != Standing::Unreachable || state.host.as_ref().is_none_or(carried);
         // All are kept if the inventory does not show which host has which member.
         if self.observed.members.iter().any(is_shown) {
             self.observed.members.retain(is_shown);
@@ -167,13 +167,13 @@ impl Evidence {
     /// Drops the rows of hosts that have no data and are not in `endpoints`. Without a member list, they are assumed to
     /// be spares rather than wiped members. Returns the number of remaining rows if any were dropped.
     fn drop_spares(&mut self, cluster: &ClusterConfig) -> Option<usize> {
-        let is_spare = |seen: &MemberSeen| {
-            let is_listed = |url: &String| cluster.host_of_url(url).map(|host| &host.name) == seen.host.as_ref();
+        let is_spare = |state: &MemberState| {
+            let is_listed = |url: &String| cluster.host_of_url(url).map(|host| &host.name) == state.host.as_ref();
             let is_empty =
-                |service: &ServiceSeen| !service.is_active() && (service.data_dir_empty || !service.data_dir_exists);
-            !cluster.endpoints.iter().any(is_listed) && self.service_of(seen).is_some_and(is_empty)
+                |service: &ServiceState| !service.is_active() && (service.data_dir_empty || !service.data_dir_exists);
+            !cluster.endpoints.iter().any(is_listed) && self.service_of(state).is_some_and(is_empty)
         };
-        let others: Vec<MemberSeen> = self.observed.members.iter().filter(|seen| !is_spare(seen)).cloned().collect();
+        let others: Vec<MemberState> = self.observed.members.iter().filter(|state| !is_spare(state)).cloned().collect();
         // Behind a load balancer, `endpoints` names no host.
         let names_hosts = cluster.endpoints.iter().all(|url| cluster.host_of_url(url).is_some());
         (names_hosts && !others.is_empty() && others.len() < self.observed.members.len()).then(|| {
@@ -186,15 +186,15 @@ impl Evidence {
     /// list.
     pub fn named(&self, cluster: &ClusterConfig) -> Observed {
         let mut observed = self.observed.clone();
-        for seen in observed.members.iter_mut().filter(|seen| seen.member.is_none()) {
+        for state in observed.members.iter_mut().filter(|state| state.member.is_none()) {
             let is_it = |member: &&Member| {
                 let on = cluster.host_of_member(member).map(|host| &host.name);
-                member.client_urls.contains(&seen.endpoint) || on.is_some() && on == seen.host.as_ref()
+                member.client_urls.contains(&state.endpoint) || on.is_some() && on == state.host.as_ref()
             };
             let mut known = self.remembered.iter().filter(is_it);
             // The host name is ambiguous if several members share a machine.
             let found = known.next().filter(|_| known.next().is_none()).cloned();
-            seen.member = found;
+            state.member = found;
         }
         observed
     }

@@ -11,7 +11,7 @@ use std::future::Future;
 use futures_util::future::{Either, join_all, select};
 use jiff::{SignedDuration, Timestamp};
 
-use crate::op::host::{HostAnswer, HostOp, PeerProof, PeerSeen};
+use crate::op::host::{HostAnswer, HostOp, PeerProof, PeerState};
 use crate::op::{self, Observation, Query};
 
 /// The maximum number of 5 s listening rounds in one test.
@@ -142,23 +142,23 @@ fn may_have_missed(all: &[Ended<'_>]) -> bool {
 }
 
 fn was_refused(answer: &Observation) -> bool {
-    answer.read().is_ok_and(PeerSeen::is_refused)
+    answer.read().is_ok_and(PeerState::is_refused)
 }
 
 /// Whether the test listener bound the port and ran until its timeout.
 fn has_listened(answer: &Observation) -> bool {
-    matches!(answer.read(), Ok(PeerSeen { proof: PeerProof::Tcp | PeerProof::Tls, trouble: None, .. }))
+    matches!(answer.read(), Ok(PeerState { proof: PeerProof::Tcp | PeerProof::Tls, trouble: None, .. }))
 }
 
 /// Infers the listener's response from the clients' responses. Returns `None` unless all of them connected.
-fn answer_of_listener(queries: &[&Query], seen: &[Observation]) -> Option<Observation> {
+fn answer_of_listener(queries: &[&Query], observations: &[Observation]) -> Option<Observation> {
     let mut proof = None;
-    for (query, answer) in queries.iter().zip(seen) {
+    for (query, answer) in queries.iter().zip(observations) {
         let Query::Host { op, .. } = query else { continue };
         if !matches!(op, HostOp::PeerReach(op::PeerReach { patient: true, .. })) {
             continue;
         }
-        let Observation::Host(HostAnswer::Peer(PeerSeen { proof: found, fault: None, trouble: None })) = answer else {
+        let Observation::Host(HostAnswer::Peer(PeerState { proof: found, fault: None, trouble: None })) = answer else {
             return None;
         };
         if proof != Some(PeerProof::Tls) {
@@ -166,7 +166,7 @@ fn answer_of_listener(queries: &[&Query], seen: &[Observation]) -> Option<Observ
         }
     }
     let proof = proof?;
-    Some(Observation::Host(HostAnswer::Peer(PeerSeen { proof, ..PeerSeen::default() })))
+    Some(Observation::Host(HostAnswer::Peer(PeerState { proof, ..PeerState::default() })))
 }
 
 #[cfg(test)]
@@ -191,10 +191,10 @@ mod tests {
     }
 
     fn peer(proof: PeerProof, trouble: Option<&str>) -> Observation {
-        Observation::Host(HostAnswer::Peer(PeerSeen {
+        Observation::Host(HostAnswer::Peer(PeerState {
             proof,
             trouble: trouble.map(str::to_owned),
-            ..PeerSeen::default()
+            ..PeerState::default()
         }))
     }
 
@@ -222,13 +222,13 @@ mod tests {
     async fn a_listener_is_waited_for_if_a_host_did_not_connect_or_there_is_none() {
         let queries = [listen(), reach("b")];
         let why = Some("no answer in time");
-        let seen =
+        let observations =
             in_parallel(&queries, Timestamp::default, |query| reported(query, why, tokio::task::yield_now())).await;
-        assert_eq!(seen, [peer(PeerProof::Tcp, Some("its own words")), peer(PeerProof::Tls, why)]);
-        let seen =
+        assert_eq!(observations, [peer(PeerProof::Tcp, Some("its own words")), peer(PeerProof::Tls, why)]);
+        let observations =
             in_parallel(&queries[..1], Timestamp::default, |query| reported(query, None, tokio::task::yield_now()))
                 .await;
-        assert_eq!(seen, [peer(PeerProof::Tcp, Some("its own words"))]);
+        assert_eq!(observations, [peer(PeerProof::Tcp, Some("its own words"))]);
     }
 
     #[tokio::test]
@@ -240,7 +240,7 @@ mod tests {
             }
         };
         let (is_listening, listeners) = (Cell::new(false), Cell::new(0));
-        let seen = in_parallel(&queries, Timestamp::default, async |query| {
+        let observations = in_parallel(&queries, Timestamp::default, async |query| {
             if !listens_without_end(query) {
                 pass(17).await;
                 return peer(PeerProof::Tcp, (!is_listening.get()).then_some("Connection refused"));
@@ -251,7 +251,7 @@ mod tests {
             is_listening.set(false);
             peer(PeerProof::Tcp, None)
         });
-        assert_eq!(seen.await, [peer(PeerProof::Tcp, None), peer(PeerProof::Tcp, None)]);
+        assert_eq!(observations.await, [peer(PeerProof::Tcp, None), peer(PeerProof::Tcp, None)]);
         assert_eq!(listeners.get(), 4);
     }
 
@@ -260,7 +260,7 @@ mod tests {
     async fn reached(listens_from: u32, is_blocked: bool) -> (Observation, u32) {
         let queries = [listen(), reach("a")];
         let (is_listening, attempts, delay) = (Cell::new(false), Cell::new(0), Cell::new(listens_from));
-        let mut seen = in_parallel(&queries, Timestamp::default, async |query| {
+        let mut observations = in_parallel(&queries, Timestamp::default, async |query| {
             if listens_without_end(query) {
                 let delay = delay.take();
                 for turn in 0..delay + 5 {
@@ -276,14 +276,14 @@ mod tests {
                 }
                 tokio::task::yield_now().await;
             }
-            Observation::Host(HostAnswer::Peer(PeerSeen {
+            Observation::Host(HostAnswer::Peer(PeerState {
                 proof: PeerProof::Tcp,
                 fault: Some(LinkFault::Refused),
-                ..PeerSeen::default()
+                ..PeerState::default()
             }))
         })
         .await;
-        (seen.remove(1), attempts.get())
+        (observations.remove(1), attempts.get())
     }
 
     #[tokio::test]
@@ -324,10 +324,10 @@ mod tests {
                 }
                 tokio::task::yield_now().await;
             }
-            Observation::Host(HostAnswer::Peer(PeerSeen {
+            Observation::Host(HostAnswer::Peer(PeerState {
                 proof: PeerProof::Tcp,
                 fault: Some(LinkFault::Refused),
-                ..PeerSeen::default()
+                ..PeerState::default()
             }))
         });
         let clock = async {
@@ -336,8 +336,8 @@ mod tests {
                 seconds.set(seconds.get() + 1);
             }
         };
-        let seen: Vec<Observation> = select(Box::pin(all), Box::pin(clock)).await.factor_first().0;
-        (!was_refused(&seen[1]), attempts.get())
+        let observations: Vec<Observation> = select(Box::pin(all), Box::pin(clock)).await.factor_first().0;
+        (!was_refused(&observations[1]), attempts.get())
     }
 
     #[tokio::test]

@@ -25,7 +25,7 @@ pub const SCHEMA: &str = "etcdops/record/v1";
 const LONG_AGO: jiff::SignedDuration = jiff::SignedDuration::from_mins(1);
 
 /// The maximum length of `applied_runs`. Older runs are excluded by their timestamp.
-const SEEN_RUNS: usize = 8;
+const MAX_APPLIED_RUNS: usize = 8;
 
 /// Decides whether a loss between the record and the current state has a known cause.
 pub type Explains<'a> = &'a dyn Fn(&CurrentState<'_>, &LastKnown, &Lost) -> bool;
@@ -58,8 +58,8 @@ pub struct LastKnown {
     #[serde(default, skip_serializing_if = "Earlier::is_empty")]
     pub earlier: Earlier,
     /// Recent runs whose result is part of this state, so that they cannot explain a later loss.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub seen_runs: Vec<RunId>,
+    #[serde(rename = "seen_runs", default, skip_serializing_if = "Vec::is_empty")]
+    pub applied_runs: Vec<RunId>,
 }
 
 impl LastKnown {
@@ -68,23 +68,24 @@ impl LastKnown {
     ///
     /// The record is unchanged if the cluster ID is unknown. A member without quorum reports only a member list, and
     /// after a data loss that list comes from its configuration.
-    pub fn after(before: Option<&Self>, seen: &CurrentState<'_>, is_explained: Explains<'_>) -> Option<Self> {
-        if !seen.observed.member_list_known {
+    pub fn after(before: Option<&Self>, current: &CurrentState<'_>, is_explained: Explains<'_>) -> Option<Self> {
+        if !current.observed.member_list_known {
             return None;
         }
         // In a split brain, it is not known yet which side will be kept.
-        if seen.observed.is_forked() {
+        if current.observed.is_forked() {
             return before.cloned();
         }
         let Some(before) = before else {
-            return Some(Self::of(seen));
+            return Some(Self::of(current));
         };
-        if before.cluster_id.is_some() && seen.observed.cluster_id.is_none() {
+        if before.cluster_id.is_some() && current.observed.cluster_id.is_none() {
             return Some(before.clone());
         }
-        let mut findings = seen.findings(before);
-        let closed = findings.extract_if(.., |finding| is_explained(seen, before, &finding.lost)).collect::<Vec<_>>();
-        let now = before.continued(seen, &closed);
+        let mut findings = current.findings(before);
+        let closed =
+            findings.extract_if(.., |finding| is_explained(current, before, &finding.lost)).collect::<Vec<_>>();
+        let now = before.continued(current, &closed);
         if !findings.is_empty() {
             // If only members are missing, the others still have the data, and its revision continues to rise.
             let has_data = findings.iter().all(|finding| matches!(finding.lost, Lost::Members { .. }));
@@ -111,25 +112,25 @@ impl LastKnown {
     }
 
     /// The record after the operator has accepted the observed state as correct.
-    pub fn accepted(before: Option<&Self>, seen: &CurrentState<'_>) -> Self {
-        let Some(before) = before else { return Self::of(seen) };
-        let mut now = before.continued(seen, &seen.findings(before));
+    pub fn accepted(before: Option<&Self>, current: &CurrentState<'_>) -> Self {
+        let Some(before) = before else { return Self::of(current) };
+        let mut now = before.continued(current, &current.findings(before));
         if let Some(difference) = &mut now.hashes.difference {
             difference.accepted = true;
             // The operator has chosen the majority over the members that are back, but knows nothing about the others.
-            let is_away = |host: &String| seen.observed.on_host(host).is_some_and(|row| row.revision.is_none());
+            let is_away = |host: &String| current.observed.on_host(host).is_some_and(|row| row.revision.is_none());
             now.hashes.closed_loss.take_if(|loss| !loss.away.iter().any(is_away));
         }
         now
     }
 
     /// Builds a record of the current state, keeping the history that still matters after the `closed` losses.
-    fn continued(&self, seen: &CurrentState<'_>, closed: &[UnexplainedLoss]) -> Self {
-        let (hashes, earlier, seen_runs) = (self.hashes.clone(), self.earlier.clone(), self.seen_runs.clone());
-        let mut now = Self { hashes, earlier, seen_runs, ..Self::of(seen) };
+    fn continued(&self, current: &CurrentState<'_>, closed: &[UnexplainedLoss]) -> Self {
+        let (hashes, earlier, applied_runs) = (self.hashes.clone(), self.earlier.clone(), self.applied_runs.clone());
+        let mut now = Self { hashes, earlier, applied_runs, ..Self::of(current) };
         // A diverged minority may be ahead. Its revision would make that of the majority look like a loss.
         if self.hashes.difference.is_some() {
-            now.revision = find_majority_revision(seen.observed).or(now.revision);
+            now.revision = find_majority_revision(current.observed).or(now.revision);
         }
         if self.cluster_id.is_some() && self.cluster_id != now.cluster_id {
             now.earlier.add(self.cluster_id, &self.members);
@@ -143,10 +144,10 @@ impl LastKnown {
     }
 
     /// Notes that the result of a run is part of this state.
-    pub fn add_seen_run(&mut self, run: &RunId) {
-        if !self.seen_runs.contains(run) {
-            self.seen_runs.push(run.clone());
-            self.seen_runs.drain(..self.seen_runs.len().saturating_sub(SEEN_RUNS));
+    pub fn mark_run_applied(&mut self, run: &RunId) {
+        if !self.applied_runs.contains(run) {
+            self.applied_runs.push(run.clone());
+            self.applied_runs.drain(..self.applied_runs.len().saturating_sub(MAX_APPLIED_RUNS));
         }
     }
 
@@ -155,8 +156,8 @@ impl LastKnown {
     pub fn superseded(&self, by: &RunSummary) -> Self {
         let mut earlier = self.earlier.clone();
         earlier.add(self.cluster_id, &self.members);
-        let (at, seen_runs) = (rfc3339(by.last), vec![by.run.clone()]);
-        Self { schema: SCHEMA.to_owned(), cluster: self.cluster.clone(), at, earlier, seen_runs, ..Self::default() }
+        let (at, applied_runs) = (rfc3339(by.last), vec![by.run.clone()]);
+        Self { schema: SCHEMA.to_owned(), cluster: self.cluster.clone(), at, earlier, applied_runs, ..Self::default() }
     }
 
     /// The number of keys without a lease, or of all keys if leases were never counted.
@@ -170,31 +171,32 @@ impl LastKnown {
     }
 
     /// The reasons to doubt that the observed voters hold the same data. A drop of the revision counts even before it is recorded.
-    pub fn doubt(&self, seen: &CurrentState<'_>) -> Doubt {
-        let findings = if seen.observed.cluster_id.is_some() { seen.findings(self) } else { self.findings.clone() };
+    pub fn doubt(&self, current: &CurrentState<'_>) -> Doubt {
+        let findings =
+            if current.observed.cluster_id.is_some() { current.findings(self) } else { self.findings.clone() };
         let open = findings.iter().find(|finding| finding.is_revision_drop()).map(UnexplainedLoss::known);
         let mut doubt = Doubt { loss: open, difference: self.hashes.difference.clone() };
         if doubt.loss.is_none() {
-            let matters = |_: &KnownLoss| doubt.open_difference().is_some() || all_voters_respond(seen.observed);
+            let matters = |_: &KnownLoss| doubt.open_difference().is_some() || all_voters_respond(current.observed);
             doubt.loss = self.hashes.closed_loss.clone().filter(matters);
         }
         doubt
     }
 
     /// Creates a record without any history.
-    pub fn of(seen: &CurrentState<'_>) -> Self {
-        let rows = &seen.observed.members;
+    pub fn of(current: &CurrentState<'_>) -> Self {
+        let rows = &current.observed.members;
         Self {
             schema: SCHEMA.to_owned(),
-            cluster: seen.cluster.name.clone(),
-            cluster_id: seen.observed.cluster_id,
-            at: rfc3339(seen.now),
-            revision: seen.observed.highest_revision().max(seen.observed.read_revision),
-            keys: seen.keys,
-            permanent_keys: seen.observed.permanent_keys.map(|keys| keys.at_least),
-            authentication: seen.observed.authentication,
+            cluster: current.cluster.name.clone(),
+            cluster_id: current.observed.cluster_id,
+            at: rfc3339(current.now),
+            revision: current.observed.highest_revision().max(current.observed.read_revision),
+            keys: current.keys,
+            permanent_keys: current.observed.permanent_keys.map(|keys| keys.at_least),
+            authentication: current.observed.authentication,
             members: rows.iter().filter_map(|row| row.member.clone()).collect(),
-            hosts: seen.cluster.hosts.iter().map(|host| host.name.clone()).collect(),
+            hosts: current.cluster.hosts.iter().map(|host| host.name.clone()).collect(),
             ..Self::default()
         }
     }
@@ -258,12 +260,13 @@ impl LastKnown {
 }
 
 fn all_voters_respond(observed: &Observed) -> bool {
-    observed.members.iter().filter(|seen| votes(seen)).all(|seen| seen.standing != Standing::Unreachable)
+    observed.members.iter().filter(|state| votes(state)).all(|state| state.standing != Standing::Unreachable)
 }
 
 /// The highest revision that a majority of the voters has reached. `None`: too few of them respond.
 fn find_majority_revision(observed: &Observed) -> Option<u64> {
-    let mut revisions: Vec<_> = observed.members.iter().filter(|seen| votes(seen)).map(|seen| seen.revision).collect();
+    let mut revisions: Vec<_> =
+        observed.members.iter().filter(|state| votes(state)).map(|state| state.revision).collect();
     revisions.sort_unstable();
     *revisions.iter().rev().nth(revisions.len() / 2)?
 }

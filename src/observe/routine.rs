@@ -40,9 +40,9 @@ pub(super) async fn suggests_difference(
     (limit, large): (Span, LargeDatabase),
 ) -> bool {
     let mut observed = evidence.observed.clone();
-    observed.members.retain(|seen| votes(seen) && seen.standing == Standing::Healthy);
+    observed.members.retain(|state| votes(state) && state.standing == Standing::Healthy);
     let is_comparable = observed.quorum_proved && observed.members.len() > 1 && observed.doubt.difference.is_none();
-    let Some(revision) = observed.members.iter().filter_map(|seen| seen.revision).min().filter(|_| is_comparable)
+    let Some(revision) = observed.members.iter().filter_map(|state| state.revision).min().filter(|_| is_comparable)
     else {
         return false;
     };
@@ -75,13 +75,13 @@ pub(super) async fn suggests_difference(
 }
 
 fn is_small(observed: &Observed) -> bool {
-    observed.members.iter().all(|seen| seen.db_size_in_use.or(seen.db_size) <= Some(SMALL))
+    observed.members.iter().all(|state| state.db_size_in_use.or(state.db_size) <= Some(SMALL))
 }
 
 /// In seconds since the epoch. `None`: the metrics were not read.
 #[expect(clippy::cast_possible_truncation, reason = "fractions of a second do not matter")]
 fn latest_start(evidence: &Evidence, observed: &Observed) -> Option<i64> {
-    let metrics = observed.members.iter().filter_map(|seen| evidence.metrics.get(&seen.endpoint));
+    let metrics = observed.members.iter().filter_map(|state| evidence.metrics.get(&state.endpoint));
     metrics.filter_map(|metrics| Some(metrics.value("process_start_time_seconds")? as i64)).max()
 }
 

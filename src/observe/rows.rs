@@ -11,7 +11,7 @@ use super::separate::SeparateCluster;
 use super::views::{compare_lists, most_reported};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{Cause, MemberSeen, OwnList, Role, Standing};
+use crate::cluster::observed::{Cause, MemberState, OwnList, Role, Standing};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op::Fault;
 use crate::op::etcd::StatusAnswer;
@@ -53,7 +53,7 @@ struct Reports<'a> {
 
 impl Reports<'_> {
     /// A row for each member, then one for each endpoint that belongs to none.
-    fn rows(&self, members: &[Member]) -> Vec<MemberSeen> {
+    fn rows(&self, members: &[Member]) -> Vec<MemberState> {
         let common = most_reported(self.endpoints, self.cluster_id).unwrap_or(members);
         let mut rows = Vec::new();
         let mut used = vec![false; self.endpoints.len()];
@@ -81,7 +81,7 @@ impl Reports<'_> {
     }
 
     /// Builds a member's row. Endpoints are matched by the member ID that they report, or else by URL.
-    fn member_row(&self, member: &Member, common: &[Member], used: &mut [bool]) -> MemberSeen {
+    fn member_row(&self, member: &Member, common: &[Member], used: &mut [bool]) -> MemberState {
         let host = self.cluster.host_of_member(member);
         let mut best: Option<&EndpointAnswers> = None;
         let mut impostor = None;
@@ -112,7 +112,7 @@ impl Reports<'_> {
             .or_else(|| Some((*UrlPolicy::of(self.cluster).to_contact(&member.client_urls).first()?).to_owned()))
             .or_else(|| host.and_then(|host| host.client_url.clone()))
             .unwrap_or_default();
-        let mut row = best.map_or_else(|| MemberSeen::without_answer(&url), fill);
+        let mut row = best.map_or_else(|| MemberState::without_answer(&url), fill);
         if row.cause.is_none() && best.is_none() {
             row.cause = Some(why_not_asked(member, impostor));
         }
@@ -156,7 +156,7 @@ impl Reports<'_> {
     }
 
     /// If a member's name and URLs match no host, assigns the host at whose endpoint the member responded.
-    fn assign_hosts_by_answers(&self, rows: &mut [MemberSeen]) {
+    fn assign_hosts_by_answers(&self, rows: &mut [MemberState]) {
         // If the inventory has fewer hosts than members, an endpoint may be a load balancer that leads to several of them.
         if self.cluster.hosts.len() < rows.len() {
             return;
@@ -180,7 +180,7 @@ impl Reports<'_> {
     }
 
     /// A row for an endpoint that is not a member, or has no known member.
-    fn stray_row(&self, endpoint: &EndpointAnswers) -> Option<MemberSeen> {
+    fn stray_row(&self, endpoint: &EndpointAnswers) -> Option<MemberState> {
         // Endpoints from the inventory or a member list that belong to no member only matter if nothing else is known.
         if !endpoint.configured && (self.member_list_known || endpoint.expected.is_some()) {
             return None;
@@ -207,7 +207,7 @@ fn belongs(status: &StatusAnswer, cluster_id: Option<Id>) -> bool {
 }
 
 /// The leader that most members report. The highest term breaks ties.
-pub(super) fn leader(rows: &[MemberSeen]) -> Option<Id> {
+pub(super) fn leader(rows: &[MemberState]) -> Option<Id> {
     let mut named: BTreeMap<Id, (usize, u64)> = BTreeMap::new();
     for row in rows.iter().filter(|row| row.member.is_some()) {
         if let Some(leader) = row.leader {
@@ -219,7 +219,7 @@ pub(super) fn leader(rows: &[MemberSeen]) -> Option<Id> {
     named.into_iter().max_by_key(|(_, weight)| *weight).map(|(id, _)| id)
 }
 
-fn set_role(row: &mut MemberSeen, leader: Option<Id>) {
+fn set_role(row: &mut MemberState, leader: Option<Id>) {
     let Some(member) = &row.member else { return };
     row.role = if !member.started() {
         Some(Role::Unstarted)
@@ -235,7 +235,7 @@ fn set_role(row: &mut MemberSeen, leader: Option<Id>) {
 }
 
 /// Marks a member whose endpoint serves another cluster.
-fn mark_as_separate(row: &mut MemberSeen, found: &SeparateCluster) {
+fn mark_as_separate(row: &mut MemberState, found: &SeparateCluster) {
     row.standing = Standing::Unhealthy;
     row.endpoint.clone_from(&found.endpoint);
     row.cause = Some(etcd_cause("etcd serves a separate cluster"));
@@ -243,8 +243,8 @@ fn mark_as_separate(row: &mut MemberSeen, found: &SeparateCluster) {
 }
 
 /// The row of a separate etcd process that has the same IDs as a member.
-fn twin_row(endpoint: &EndpointAnswers, found: &SeparateCluster) -> MemberSeen {
-    MemberSeen {
+fn twin_row(endpoint: &EndpointAnswers, found: &SeparateCluster) -> MemberState {
+    MemberState {
         host: found.host.clone(),
         standing: Standing::Unhealthy,
         cause: Some(etcd_cause("etcd serves a separate cluster with the same IDs")),

@@ -11,7 +11,7 @@ use super::record::LastKnown;
 use crate::base::files::{create_private_dir, safe_name, write_private};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::service::identity::{MemberUrls, ServiceName};
 
 const SCHEMA: &str = "etcdops/services/v1";
@@ -33,15 +33,15 @@ fn read(path: &Path) -> BTreeMap<String, ServiceName> {
 }
 
 /// Saves the service of the host's member if it is running, and adds the record to the inspection.
-pub fn remember(directory: &Path, cluster: &ClusterConfig, host: &str, seen: &mut ServiceSeen) {
-    let was_searched = !seen.identity.servers.is_empty() || seen.identity.units.is_some();
+pub fn remember(directory: &Path, cluster: &ClusterConfig, host: &str, service_state: &mut ServiceState) {
+    let was_searched = !service_state.identity.servers.is_empty() || service_state.identity.units.is_some();
     let Some(host) = cluster.host(host).filter(|_| was_searched) else { return };
     let path = path(directory, &cluster.name);
     let mut record = Record { schema: SCHEMA.to_owned(), hosts: read(&path) };
     let members = LastKnown::read(directory, &cluster.name).map(|known| known.members).unwrap_or_default();
     let is_here = |member: &&Member| cluster.host_of_member(member).is_some_and(|home| home.name == host.name);
     let members: Vec<&Member> = members.iter().filter(is_here).collect();
-    let running = seen.service_at(&host.service, &MemberUrls::of_host(cluster, host, &members));
+    let running = service_state.service_at(&host.service, &MemberUrls::of_host(cluster, host, &members));
     if let Some(service) = running.filter(|service| record.hosts.get(&host.name) != Some(service)) {
         record.hosts.insert(host.name.clone(), service);
         // A read-only state directory must not fail the command. The other hosts still show a wrong service.
@@ -49,7 +49,7 @@ pub fn remember(directory: &Path, cluster: &ClusterConfig, host: &str, seen: &mu
             let _ = write_private(&path, &text);
         }
     }
-    seen.identity.last_seen = record.hosts;
+    service_state.identity.last_seen = record.hosts;
 }
 
 #[cfg(test)]
@@ -72,11 +72,11 @@ mod tests {
                 service: Some(ServiceName::Unit((*unit).to_owned())),
                 ..Server::default()
             };
-            let mut seen = ServiceSeen::default();
-            seen.identity.servers = running.iter().map(server).collect();
-            seen.identity.units = Some(BTreeSet::new());
-            remember(directory.path(), &cluster, "etcd-1", &mut seen);
-            seen.identity.last_seen.get("etcd-1").map(|service| service.key().1.to_owned())
+            let mut service_state = ServiceState::default();
+            service_state.identity.servers = running.iter().map(server).collect();
+            service_state.identity.units = Some(BTreeSet::new());
+            remember(directory.path(), &cluster, "etcd-1", &mut service_state);
+            service_state.identity.last_seen.get("etcd-1").map(|service| service.key().1.to_owned())
         };
         assert_eq!(inspect(&[]), None);
         assert_eq!(inspect(&[("first", "0.0.0.0:2379")]).as_deref(), Some("first"));

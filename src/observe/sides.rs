@@ -4,7 +4,7 @@ use super::Evidence;
 use super::answers::EndpointAnswers;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
-use crate::cluster::observed::{Cause, CauseKind, MemberSeen, OwnList, Role, Standing};
+use crate::cluster::observed::{Cause, CauseKind, MemberState, OwnList, Role, Standing};
 use crate::cluster::side::ServingSide;
 use crate::op::comparison::place_of;
 
@@ -71,38 +71,38 @@ pub(super) fn dismiss_fork(evidence: &mut Evidence) {
 /// Picks the side whose member list matches the rows, and marks the members of all other sides as unhealthy.
 pub(super) fn mark_fork(evidence: &mut Evidence) {
     let observed = &mut evidence.observed;
-    let listed: Vec<Id> = observed.members.iter().filter_map(|seen| Some(seen.member.as_ref()?.id)).collect();
+    let listed: Vec<Id> = observed.members.iter().filter_map(|state| Some(state.member.as_ref()?.id)).collect();
     let forks: Vec<ServingSide> = observed.forks().into_iter().cloned().collect();
     let has_the_list =
         |side: &&ServingSide| side.members.len() == listed.len() && listed.iter().all(|id| side.members.contains(id));
     let Some(shown) = forks.iter().find(has_the_list).or(forks.first()) else { return };
     (observed.leader, observed.read_revision) = (Some(shown.leader), Some(shown.revision));
     join_rows(&mut observed.members);
-    for seen in &mut observed.members {
-        let Some(side) = forks.iter().find(|side| side.places.contains(&place_of(seen))) else { continue };
-        if let Some(member) = seen.member.as_ref().filter(|member| !member.learner) {
-            seen.role = Some(if member.id == side.leader { Role::Leader } else { Role::Follower });
+    for state in &mut observed.members {
+        let Some(side) = forks.iter().find(|side| side.places.contains(&place_of(state))) else { continue };
+        if let Some(member) = state.member.as_ref().filter(|member| !member.learner) {
+            state.role = Some(if member.id == side.leader { Role::Leader } else { Role::Follower });
         }
         if side == shown {
-            seen.own_list = OwnList::Same;
+            state.own_list = OwnList::Same;
         } else {
-            seen.standing = Standing::Unhealthy;
-            seen.cause = Some(Cause::new(CauseKind::Etcd, "etcd serves a separate cluster with the same ID"));
-            seen.own_list = OwnList::Other("a cluster of its own".to_owned());
+            state.standing = Standing::Unhealthy;
+            state.cause = Some(Cause::new(CauseKind::Etcd, "etcd serves a separate cluster with the same ID"));
+            state.own_list = OwnList::Other("a cluster of its own".to_owned());
         }
     }
     evidence.other_views.clear();
 }
 
 /// A host that the other side has added again responds with a new ID, so it has a second row without a member.
-fn join_rows(rows: &mut Vec<MemberSeen>) {
+fn join_rows(rows: &mut Vec<MemberState>) {
     let listed: Vec<String> =
         rows.iter().filter(|row| row.member.is_some()).filter_map(|row| row.host.clone()).collect();
     let is_second =
-        |row: &mut MemberSeen| row.member.is_none() && row.host.as_ref().is_some_and(|host| listed.contains(host));
+        |row: &mut MemberState| row.member.is_none() && row.host.as_ref().is_some_and(|host| listed.contains(host));
     for second in rows.extract_if(.., is_second).collect::<Vec<_>>() {
         if let Some(row) = rows.iter_mut().find(|row| row.host == second.host && row.revision.is_none()) {
-            *row = MemberSeen { member: row.member.take(), role: row.role, ..second };
+            *row = MemberState { member: row.member.take(), role: row.role, ..second };
         }
     }
 }

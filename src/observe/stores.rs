@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 
 use crate::base::duration::Span;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::op::comparison::place_of;
 use crate::op::etcd::COMPACTED;
-use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Reply, StoreSeen, To, Unwatched};
+use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Reply, StoreState, To, Unwatched};
 use crate::transport::Transport;
 
 /// The lowest rate at which etcd hashes a database, in bytes per second. A fast host takes 5 s for 8 GB.
@@ -19,7 +19,7 @@ const TRIES: usize = 4;
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Each member's store state or error, by host name. The endpoint is used if the inventory has no host for it.
-pub type Stores = Vec<(String, Result<StoreSeen, String>)>;
+pub type Stores = Vec<(String, Result<StoreState, String>)>;
 
 /// Hashes all members at `revision`, where 0 means the highest observed one. A fixed revision keeps the hashes
 /// comparable while clients write.
@@ -28,16 +28,17 @@ pub async fn all(observed: &Observed, revision: u64, transport: &dyn Transport, 
         0 => observed.highest_revision().unwrap_or(0),
         given => given,
     };
-    let members: Vec<&MemberSeen> = observed.members.iter().filter(|seen| seen.member.is_some()).collect();
+    let members: Vec<&MemberState> = observed.members.iter().filter(|state| state.member.is_some()).collect();
     let mut stores = Stores::new();
     for attempt in 0..TRIES {
-        stores = join_all(members.iter().map(|seen| of_member(seen, revision, transport, bound))).await;
+        stores = join_all(members.iter().map(|state| of_member(state, revision, transport, bound))).await;
         if attempt + 1 == TRIES || are_comparable(&stores) {
             break;
         }
-        let read = members.iter().zip(&mut stores).filter_map(|(seen, (_, store))| Some((seen, store.as_mut().ok()?)));
+        let read =
+            members.iter().zip(&mut stores).filter_map(|(state, (_, store))| Some((state, store.as_mut().ok()?)));
         let idle = read.filter(|(_, store)| store.revision == revision);
-        join_all(idle.map(|(seen, store)| StoreReader::new(seen, transport, bound).rehash(store))).await;
+        join_all(idle.map(|(state, store)| StoreReader::new(state, transport, bound).rehash(store))).await;
         if are_comparable(&stores) {
             break;
         }
@@ -55,21 +56,21 @@ fn are_comparable(stores: &Stores) -> bool {
 }
 
 async fn of_member(
-    seen: &MemberSeen,
+    state: &MemberState,
     revision: u64,
     transport: &dyn Transport,
     bound: Span,
-) -> (String, Result<StoreSeen, String>) {
-    let place = place_of(seen);
-    if let (Standing::Unreachable, Some(cause)) = (seen.standing, &seen.cause) {
+) -> (String, Result<StoreState, String>) {
+    let place = place_of(state);
+    if let (Standing::Unreachable, Some(cause)) = (state.standing, &state.cause) {
         return (place, Err(cause.message.clone()));
     }
-    (place, StoreReader::new(seen, transport, bound).read(revision).await.map_err(|error| error.to_string()))
+    (place, StoreReader::new(state, transport, bound).read(revision).await.map_err(|error| error.to_string()))
 }
 
 /// The time limit of a query that may read the member's whole database.
-pub fn time_limit(seen: &MemberSeen, usual: Span) -> Span {
-    Span(usual.0 + Duration::from_secs(seen.db_size.unwrap_or(0) / HASHED_A_SECOND))
+pub fn time_limit(state: &MemberState, usual: Span) -> Span {
+    Span(usual.0 + Duration::from_secs(state.db_size.unwrap_or(0) / HASHED_A_SECOND))
 }
 
 /// etcd's hash of a store.
@@ -91,7 +92,7 @@ pub struct StoreReader<'a> {
 
 impl<'a> StoreReader<'a> {
     /// The timeout is extended for the size of the member's database.
-    pub fn new(member: &'a MemberSeen, transport: &'a dyn Transport, timeout: Span) -> Self {
+    pub fn new(member: &'a MemberState, transport: &'a dyn Transport, timeout: Span) -> Self {
         Self { endpoint: &member.endpoint, transport, timeout: time_limit(member, timeout) }
     }
 
@@ -113,7 +114,7 @@ impl<'a> StoreReader<'a> {
     }
 
     /// Reads the hash and key count at revision `at`. Falls back to the hash of the next revision if `at` is compacted.
-    async fn read(&self, at: u64) -> Result<StoreSeen, CallError> {
+    async fn read(&self, at: u64) -> Result<StoreState, CallError> {
         let (hash, keys) = join(self.hash(at), self.count_keys(at)).await;
         let StoreHash { hash, revision, compacted } = match hash {
             // A restore that raises the revision also compacts it, and revoked leases or clients add the next one at once.
@@ -122,12 +123,12 @@ impl<'a> StoreReader<'a> {
             }
             result => result?,
         };
-        Ok(StoreSeen { hash, keys: keys?, revision, compacted })
+        Ok(StoreState { hash, keys: keys?, revision, compacted })
     }
 
     /// Since 3.5, etcd returns the hash that it cached before it compacted a revision, unless the member was restarted
     /// or has joined since. A query for the latest revision bypasses that cache.
-    async fn rehash(self, store: &mut StoreSeen) {
+    async fn rehash(self, store: &mut StoreState) {
         if let Some(latest) = self.query_hash(0).await.ok().filter(|latest| latest.revision == store.revision) {
             (store.hash, store.compacted) = (latest.hash, latest.compacted);
         }

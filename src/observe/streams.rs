@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::metrics::Metrics;
-use crate::cluster::observed::{MemberSeen, Standing};
+use crate::cluster::observed::{MemberState, Standing};
 use crate::observe::Evidence;
 use crate::op::SearchLog;
 use crate::op::comparison::place_of;
@@ -70,8 +70,9 @@ pub struct Logs<'a> {
 
 /// The streams between all healthy members. `evidence` must include the metrics.
 pub async fn all(evidence: &Evidence, logs: Logs<'_>, transport: &dyn Transport, limit: Span) -> Vec<Stream> {
-    let healthy = evidence.observed.members.iter().filter(|seen| seen.standing == Standing::Healthy);
-    let members: Vec<(&MemberSeen, Id)> = healthy.filter_map(|seen| Some((seen, seen.member.as_ref()?.id))).collect();
+    let healthy = evidence.observed.members.iter().filter(|state| state.standing == Standing::Healthy);
+    let members: Vec<(&MemberState, Id)> =
+        healthy.filter_map(|state| Some((state, state.member.as_ref()?.id))).collect();
     let outgoing = members.iter().map(async |&(source, own)| {
         let peers = || members.iter().filter(|(_, id)| *id != own);
         let metric = |peer: Id| is_active(evidence.metrics.get(&source.endpoint)?, source, own, peer);
@@ -90,7 +91,7 @@ pub async fn all(evidence: &Evidence, logs: Logs<'_>, transport: &dyn Transport,
     join_all(outgoing).await.concat()
 }
 
-fn is_active(metrics: &Metrics, source: &MemberSeen, own: Id, peer: Id) -> Option<bool> {
+fn is_active(metrics: &Metrics, source: &MemberState, own: Id, peer: Id) -> Option<bool> {
     let value = metrics.value(&format!("etcd_network_active_peers{{Local=\"{own}\",Remote=\"{peer}\"}}"));
     // The series appears with the first connection. Early releases of etcd 3.3 never have it.
     let would_have_it = metrics.value("etcd_server_has_leader").is_some()

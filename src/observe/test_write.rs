@@ -13,10 +13,11 @@ use crate::transport::Transport;
 /// Do not call this while a database exceeds its quota: older versions of etcd would raise NOSPACE.
 pub async fn find_failures(observed: &Observed, transport: &dyn Transport, timeout: Span) -> Vec<(String, CallError)> {
     let mut writes = Vec::new();
-    for seen in observed.members.iter().filter(|seen| votes(seen) && seen.standing == Standing::Healthy) {
-        let call = Call { to: To::Etcd { endpoint: seen.endpoint.clone(), op: EtcdOp::TestWrite }, timeout };
-        writes
-            .push(async move { transport.perform(&call, &Unwatched).await.err().map(|error| (place_of(seen), error)) });
+    for state in observed.members.iter().filter(|state| votes(state) && state.standing == Standing::Healthy) {
+        let call = Call { to: To::Etcd { endpoint: state.endpoint.clone(), op: EtcdOp::TestWrite }, timeout };
+        writes.push(
+            async move { transport.perform(&call, &Unwatched).await.err().map(|error| (place_of(state), error)) },
+        );
     }
     join_all(writes).await.into_iter().flatten().collect()
 }

@@ -14,10 +14,10 @@ pub async fn together(
     time_limit: Span,
 ) -> Vec<Observation> {
     let (distinct, places) = distinct(queries);
-    let seen =
+    let observations =
         peer_ports::in_parallel(&distinct, || transport.now(), |query| see(query, cluster, transport, time_limit))
             .await;
-    spread(seen, &places)
+    spread(observations, &places)
 }
 
 /// Returns the distinct items, and each original item's index among them.

@@ -4,32 +4,32 @@ use std::sync::LazyLock;
 
 use super::Reply;
 use super::comparison::Comparison;
-use super::copy::CopySeen;
+use super::copy::DataDirState;
 use super::error::{CallError, Fault};
 use super::etcd::EtcdAnswer;
-use super::host::inspect_control_plane::ControlPlaneSeen;
+use super::host::inspect_control_plane::ControlPlaneState;
 use super::host::{
-    AuthoritySeen, CertificatesSeen, ClockSeen, DetachedState, FilePart, LeftoversSeen, LogSeen, Marker, OldCopiesSeen,
-    OldDataSeen, PeerSeen, RecentLog, RunOutput, ShownSeen, StatSeen,
+    CaState, CertificatesState, ClockState, DetachedState, FilePart, LeftoversState, LogState, Marker, OldDataDirList,
+    OldDataState, PathState, PeerState, RecentLog, RunOutput, ServedCertificate,
 };
 use super::http::HttpAnswer;
 use super::keys::KeysCompared;
 use super::library::{LibraryAnswer, LocalTool};
-use super::query::{Observation, StoresSeen};
+use super::query::{Observation, StoreStates};
 use crate::cluster::observed::Observed;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{OffSiteCopies, Sent};
 use crate::etcd_files::summary::WriteDigest;
 use crate::etcd_files::{Shelf, StoredBackup};
 use crate::findings::Report;
-use crate::host::service::{DiskSeen, ServiceSeen};
-use crate::host::settings::ConfigSeen;
+use crate::host::service::{DiskState, ServiceState};
+use crate::host::settings::ConfigState;
 use crate::op::THIS_MACHINE;
 
 /// A type that a query can return.
 pub trait Answer {
     /// Returns `None` if the observation holds another type.
-    fn of(seen: &Observation) -> Option<&Self>;
+    fn of(observation: &Observation) -> Option<&Self>;
 }
 
 /// The error for a response of an unexpected type, which indicates a bug.
@@ -103,48 +103,48 @@ macro_rules! answers {
 }
 
 answers! {
-    Observed: Observation::Cluster(seen) => seen,
-    RunOutput: Observation::Host(HostAnswer::Ran(seen)) | Observation::Ran(seen) => seen,
-    EtcdAnswer: Observation::Etcd(seen) => seen,
-    HttpAnswer: Observation::Http(seen) => seen,
-    StoresSeen: Observation::Hashes(seen) => seen,
-    Comparison: Observation::Comparison(seen) => seen,
-    Report: Observation::Health(seen) => seen,
-    Shelf: Observation::Library(LibraryAnswer::Shelf(seen)) => seen,
-    Sent: Observation::Library(LibraryAnswer::Sent(seen)) => seen,
-    Vec<OffSiteCopies>: Observation::Library(LibraryAnswer::Copies(seen)) => seen,
-    Option<Box<StoredBackup>>: Observation::Library(LibraryAnswer::Found(seen)) => seen,
-    Option<LocalTool>: Observation::Library(LibraryAnswer::Tool(seen)) => seen,
-    KeysCompared: Observation::Library(LibraryAnswer::KeysCompared(seen)) => seen,
-    Leased: Observation::Library(LibraryAnswer::Leased(seen)) => seen,
-    Vec<WriteDigest>: Observation::Library(LibraryAnswer::RecentWrites(seen)) => seen,
-    u64: Observation::Library(LibraryAnswer::Room(seen)) => seen,
+    Observed: Observation::Cluster(observed) => observed,
+    RunOutput: Observation::Host(HostAnswer::Ran(observed)) | Observation::Ran(observed) => observed,
+    EtcdAnswer: Observation::Etcd(observed) => observed,
+    HttpAnswer: Observation::Http(observed) => observed,
+    StoreStates: Observation::Hashes(state) => state,
+    Comparison: Observation::Comparison(observed) => observed,
+    Report: Observation::Health(observed) => observed,
+    Shelf: Observation::Library(LibraryAnswer::Shelf(observed)) => observed,
+    Sent: Observation::Library(LibraryAnswer::Sent(observed)) => observed,
+    Vec<OffSiteCopies>: Observation::Library(LibraryAnswer::Copies(observed)) => observed,
+    Option<Box<StoredBackup>>: Observation::Library(LibraryAnswer::Found(observed)) => observed,
+    Option<LocalTool>: Observation::Library(LibraryAnswer::Tool(observed)) => observed,
+    KeysCompared: Observation::Library(LibraryAnswer::KeysCompared(observed)) => observed,
+    Leased: Observation::Library(LibraryAnswer::Leased(observed)) => observed,
+    Vec<WriteDigest>: Observation::Library(LibraryAnswer::RecentWrites(observed)) => observed,
+    u64: Observation::Library(LibraryAnswer::Room(observed)) => observed,
 }
 
 host_answers! {
-    Authority(AuthoritySeen),
-    Certificates(CertificatesSeen),
-    Clock(ClockSeen),
-    Config(ConfigSeen, in Box<ConfigSeen>),
-    ControlPlane(ControlPlaneSeen, in Box<ControlPlaneSeen>),
-    Copy(CopySeen, in Box<CopySeen>),
+    Authority(CaState),
+    Certificates(CertificatesState),
+    Clock(ClockState),
+    Config(ConfigState, in Box<ConfigState>),
+    ControlPlane(ControlPlaneState, in Box<ControlPlaneState>),
+    Copy(DataDirState, in Box<DataDirState>),
     Detached(DetachedState),
-    Disk(DiskSeen),
+    Disk(DiskState),
     Frozen(bool),
     Journal(Option<String>),
-    Leftovers(LeftoversSeen),
-    Log(LogSeen),
+    Leftovers(LeftoversState),
+    Log(LogState),
     Marker(Option<Marker>),
-    OldCopies(OldCopiesSeen),
-    OldData(OldDataSeen),
+    OldCopies(OldDataDirList),
+    OldData(OldDataState),
     Part(FilePart),
-    Peer(PeerSeen),
+    Peer(PeerState),
     RecentLog(RecentLog),
     Sample(super::host::sample::HostSample, in Box<super::host::sample::HostSample>),
-    Service(ServiceSeen, in Box<ServiceSeen>),
+    Service(ServiceState, in Box<ServiceState>),
     ServiceRecords(Vec<String>),
-    ShownCertificates(Vec<ShownSeen>),
-    Stat(StatSeen),
+    ShownCertificates(Vec<ServedCertificate>),
+    Stat(PathState),
     UpgradeBackups(Vec<super::host::upgrade_backups::UpgradeBackup>),
 }
 

@@ -2,20 +2,20 @@
 
 use std::cmp::Reverse;
 
-use super::{StoreSeen, StoresSeen};
-use crate::cluster::observed::MemberSeen;
+use super::{StoreState, StoreStates};
+use crate::cluster::observed::MemberState;
 
 /// The alarm that etcd raises when the hashes of two members differ.
 pub const CORRUPT: &str = "CORRUPT";
 
 /// A member's name in a comparison: its host, or its endpoint if the inventory has no host for it.
-pub fn place_of(seen: &MemberSeen) -> String {
-    seen.host.clone().unwrap_or_else(|| seen.endpoint.clone())
+pub fn place_of(state: &MemberState) -> String {
+    state.host.clone().unwrap_or_else(|| state.endpoint.clone())
 }
 
 /// Whether the member's data counts toward a majority. A member that has never started has none.
-pub fn votes(seen: &MemberSeen) -> bool {
-    seen.member.as_ref().is_some_and(|member| member.started() && !member.learner)
+pub fn votes(state: &MemberState) -> bool {
+    state.member.as_ref().is_some_and(|member| member.started() && !member.learner)
 }
 
 /// A group of members with identical data.
@@ -23,7 +23,7 @@ pub fn votes(seen: &MemberSeen) -> bool {
 pub struct EqualMembers {
     /// Hosts; endpoints if the inventory has no host for them.
     pub places: Vec<String>,
-    pub store: StoreSeen,
+    pub store: StoreState,
 }
 
 /// The members, grouped by their data at one revision.
@@ -42,7 +42,7 @@ pub struct Comparison {
 
 impl Comparison {
     /// Groups the members by their content.
-    pub fn of(revision: u64, stores: StoresSeen) -> Self {
+    pub fn of(revision: u64, stores: StoreStates) -> Self {
         let mut found = Self { revision, ..Self::default() };
         let mut known = Vec::new();
         for (place, store) in stores {
@@ -55,7 +55,7 @@ impl Comparison {
         let compactions: Vec<u64> = known.iter().map(|(_, store)| store.compacted).collect();
         known.sort_by_key(|(_, store)| Reverse(compactions.iter().filter(|at| **at == store.compacted).count()));
         for (place, store) in known {
-            let fits = |other: &StoreSeen| {
+            let fits = |other: &StoreState| {
                 other.keys == store.keys && (other.hash == store.hash || other.compacted != store.compacted)
             };
             let Some(group) = found.groups.iter_mut().find(|group| fits(&group.store)) else {

@@ -17,7 +17,7 @@ use crate::etcd_files::wal::WalSpan;
 
 /// The content of a host's data directory. Read without changing it; while etcd runs it may be a moment old.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct CopySeen {
+pub struct DataDirState {
     pub data_dir: Option<String>,
     /// The WAL directory, if it is outside the data directory.
     pub wal_dir: Option<String>,
@@ -183,7 +183,7 @@ pub enum MemberRole {
     Unknown,
 }
 
-impl CopySeen {
+impl DataDirState {
     /// A database outside a data directory, for [`Self::relation_to`].
     pub fn of_database(cluster: Option<Id>, revision: u64, recent_writes: Vec<WriteDigest>) -> Self {
         Self { there: true, sound_database: true, cluster, revision, recent_writes, ..Self::default() }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::keys::{KeySeen, KeyWrite};
+use super::keys::{KeyState, KeyWrite};
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
@@ -284,7 +284,7 @@ pub enum EtcdAnswer {
     },
     Leased(LeasedCount),
     Keys {
-        keys: Vec<KeySeen>,
+        keys: Vec<KeyState>,
         /// More keys follow.
         more: bool,
         /// The member's present revision.

@@ -82,29 +82,29 @@ pub mod write_marker;
 use crate::base::frame::Frame;
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
-use crate::host::service::{Intent, ServiceSeen, manager};
+use crate::host::service::{Intent, ServiceState, manager};
 
 use self::script::{Script, Values};
 use super::Answer;
 pub use super::answer::HostAnswer;
 pub use crate::cluster::runs::marker::{self, Life, Marker};
-pub use crate::host::service::LeftoversSeen;
+pub use crate::host::service::LeftoversState;
 
-pub use certificates::{CertificateSeen, CertificatesSeen};
-pub use clock::ClockSeen;
+pub use certificates::{CertificateState, CertificatesState};
+pub use clock::ClockState;
 pub use command::{Command, RunOutput};
 pub use detached::DetachedState;
-pub use find_authority::{AuthorityKey, AuthoritySeen};
-pub use log::LogSeen;
-pub use old_copies::{OldCopiesSeen, OldCopy};
-pub use old_data::OldDataSeen;
-pub use peer::{PeerProof, PeerSeen};
+pub use find_authority::{AuthorityKey, CaState};
+pub use log::LogState;
+pub use old_copies::{OldCopy, OldDataDirList};
+pub use old_data::OldDataState;
+pub use peer::{PeerProof, PeerState};
 pub use read_part::FilePart;
 pub use reboot::BOOT_ID;
 pub use renew_certificates::{Issuer, Renewed};
 pub use search_log::RecentLog;
-pub use shown_certificates::{ShownSeen, certificate_mismatch};
-pub use stat::StatSeen;
+pub use shown_certificates::{ServedCertificate, certificate_mismatch};
+pub use stat::PathState;
 pub use tag::Tag;
 pub use write_file::FileState;
 
@@ -124,7 +124,7 @@ pub trait Op: Sync {
     }
 
     /// The variables of the script that depend on the service. An error refuses the operation.
-    fn values(&self, _host: &Host, _seen: &ServiceSeen) -> Result<Values, String> {
+    fn values(&self, _host: &Host, _service: &ServiceState) -> Result<Values, String> {
         Ok(Values::new())
     }
 
@@ -169,13 +169,13 @@ pub struct HostPrompt<'a> {
     /// The file that keeps etcd from starting.
     pub fence: &'a str,
     /// The service, if it was inspected.
-    pub seen: Option<&'a ServiceSeen>,
+    pub service: Option<&'a ServiceState>,
 }
 
 impl HostPrompt<'_> {
     /// The commands for `intent` under the host's service manager.
-    fn service(&self, intent: Intent<'_>) -> Option<Vec<String>> {
-        manager(self.host).typed(self.host, self.fence, intent, self.seen)
+    fn service_commands(&self, intent: Intent<'_>) -> Option<Vec<String>> {
+        manager(self.host).typed(self.host, self.fence, intent, self.service)
     }
 }
 

@@ -8,7 +8,7 @@ use crate::etcd_files::keys::Selection;
 
 /// A key as read from a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeySeen {
+pub struct KeyState {
     pub key: Vec<u8>,
     /// The revision of its last change.
     pub modified: u64,
@@ -29,7 +29,7 @@ pub struct KeyContent {
 pub struct KeyWrite {
     pub key: Vec<u8>,
     /// The expected mod revision, or 0 if the key did not exist.
-    pub seen: u64,
+    pub expected_revision: u64,
     /// `None` deletes the key.
     pub value: Option<Secret<Vec<u8>>>,
     /// The write is refused if the key is attached to a lease.

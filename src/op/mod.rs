@@ -14,7 +14,7 @@ mod observations;
 pub mod query;
 
 pub use answer::{Answer, answer_in};
-pub use copy::{CopySeen, MemberRole};
+pub use copy::{DataDirState, MemberRole};
 pub use error::{ALLOW_FORWARDING, CallError, FIND_OUT, Fault, THIS_MACHINE};
 pub use etcd::{EtcdAnswer, EtcdOp};
 pub use host::all::*;
@@ -22,7 +22,7 @@ pub use host::{HostAnswer, HostOp, HostQuery, Op, Tag};
 pub use http::{HttpAnswer, HttpRequest};
 pub use library::{LibraryAnswer, LibraryOp};
 pub use observations::{Answered, Observations};
-pub use query::{Observation, Query, StoreSeen, StoresSeen};
+pub use query::{Observation, Query, StoreState, StoreStates};
 
 use crate::base::duration::Span;
 

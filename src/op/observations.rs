@@ -7,27 +7,27 @@
 use std::cell::{Cell, RefCell};
 use std::sync::LazyLock;
 
-use super::host::{RunOutput, StatSeen};
+use super::host::{PathState, RunOutput};
 use super::library::LocalTool;
 use super::{
     Answer, CallError, Fault, HostQuery, HttpAnswer, HttpRequest, InspectService, LibraryOp, Observation, Query, Stat,
-    StoresSeen, THIS_MACHINE,
+    StoreStates, THIS_MACHINE,
 };
 use crate::cluster::observed::Observed;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::{Shelf, StoredBackup};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 /// A borrowed response or error.
 pub type Answered<'a, T> = Result<&'a T, &'a CallError>;
 
-static NOT_SEEN_YET: LazyLock<CallError> =
+static NOT_QUERIED_YET: LazyLock<CallError> =
     LazyLock::new(|| CallError::new(Fault::Missing, "read the response", THIS_MACHINE, "not queried yet"));
 
 /// The executed queries and their results.
 #[derive(Debug, Default)]
 pub struct Observations {
-    seen: Vec<(Query, Observation)>,
+    results: Vec<(Query, Observation)>,
     missing: RefCell<Vec<Query>>,
     /// The number of cache misses, including repeated ones.
     misses: Cell<usize>,
@@ -37,7 +37,7 @@ pub struct Observations {
 impl Observations {
     /// Returns the result of a query. If it has not run yet, records it as missing and returns an error.
     pub fn read<T: Answer>(&self, query: &Query) -> Answered<'_, T> {
-        self.outcome(query).unwrap_or(Err(&NOT_SEEN_YET))
+        self.outcome(query).unwrap_or(Err(&NOT_QUERIED_YET))
     }
 
     pub fn ask<Q: HostQuery>(&self, host: &str, query: Q) -> Answered<'_, Q::Answer> {
@@ -59,16 +59,16 @@ impl Observations {
     }
 
     /// The unit and process of a host.
-    pub fn service(&self, host: &str) -> Answered<'_, ServiceSeen> {
+    pub fn service(&self, host: &str) -> Answered<'_, ServiceState> {
         self.ask(host, InspectService)
     }
 
-    pub fn stat(&self, host: &str, path: &str) -> Answered<'_, StatSeen> {
+    pub fn stat(&self, host: &str, path: &str) -> Answered<'_, PathState> {
         self.ask(host, Stat { path: path.to_owned() })
     }
 
     /// The summary of every member's store at one revision (0: the latest that one of them reports).
-    pub fn stores(&self, revision: u64) -> Answered<'_, StoresSeen> {
+    pub fn stores(&self, revision: u64) -> Answered<'_, StoreStates> {
         self.read(&Query::Hashes { revision })
     }
 
@@ -129,7 +129,7 @@ impl Observations {
     }
 
     fn find(&self, query: &Query) -> Option<&Observation> {
-        self.seen.iter().find(|(made, _)| made == query).map(|(_, observation)| observation)
+        self.results.iter().find(|(made, _)| made == query).map(|(_, observation)| observation)
     }
 }
 
@@ -155,8 +155,8 @@ impl Observations {
 
     /// Adds an observation, replacing any earlier result of the same query.
     pub fn add(&mut self, query: Query, observation: Observation) {
-        self.seen.retain(|(made, _)| *made != query);
-        self.seen.push((query, observation));
+        self.results.retain(|(made, _)| *made != query);
+        self.results.push((query, observation));
     }
 
     pub fn has(&self, query: &Query) -> bool {
@@ -168,17 +168,17 @@ impl Observations {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.seen.is_empty()
+        self.results.is_empty()
     }
 
     pub fn all(&self) -> impl Iterator<Item = &(Query, Observation)> {
-        self.seen.iter()
+        self.results.iter()
     }
 }
 
 impl FromIterator<(Query, Observation)> for Observations {
-    fn from_iter<I: IntoIterator<Item = (Query, Observation)>>(seen: I) -> Self {
-        Self { seen: seen.into_iter().collect(), ..Self::default() }
+    fn from_iter<I: IntoIterator<Item = (Query, Observation)>>(observed: I) -> Self {
+        Self { results: observed.into_iter().collect(), ..Self::default() }
     }
 }
 
@@ -188,33 +188,33 @@ mod tests {
     use crate::op::HostAnswer;
 
     fn file(size: u64) -> Observation {
-        Observation::Host(HostAnswer::Stat(StatSeen { size, ..StatSeen::default() }))
+        Observation::Host(HostAnswer::Stat(PathState { size, ..PathState::default() }))
     }
 
     #[test]
     fn each_question_gets_its_own_answer_in_any_order() {
         let silent = CallError::new(Fault::Timeout, "look at the service", "a", "no answer in time");
-        let seen: Observations = [
+        let observations: Observations = [
             (Query::service("a"), Observation::Failed(silent.clone())),
             (Query::stat("b", "/x"), file(2)),
             (Query::stat("a", "/x"), file(1)),
         ]
         .into_iter()
         .collect();
-        assert_eq!(["a", "b"].map(|host| seen.stat(host, "/x").unwrap().size), [1, 2]);
-        assert_eq!(seen.service("a"), Err(&silent));
-        assert_eq!(seen.take_missing(), []);
+        assert_eq!(["a", "b"].map(|host| observations.stat(host, "/x").unwrap().size), [1, 2]);
+        assert_eq!(observations.service("a"), Err(&silent));
+        assert_eq!(observations.take_missing(), []);
     }
 
     #[test]
     fn evaluation_waits_for_missing_queries() {
-        let mut seen = Observations::default();
-        let exists = |seen: &Observations| seen.stat("a", "/x").is_ok();
-        assert_eq!(seen.decide(exists), None);
-        assert_eq!(seen.decide(exists), None, "also if that look is noted already");
-        assert_eq!(seen.peek::<StatSeen>(&Query::stat("b", "/x")), None);
-        assert_eq!(seen.take_missing(), [Query::stat("a", "/x")]);
-        seen.add(Query::stat("a", "/x"), file(1));
-        assert_eq!(seen.decide(exists), Some(true));
+        let mut observations = Observations::default();
+        let exists = |observations: &Observations| observations.stat("a", "/x").is_ok();
+        assert_eq!(observations.decide(exists), None);
+        assert_eq!(observations.decide(exists), None, "also if that look is noted already");
+        assert_eq!(observations.peek::<PathState>(&Query::stat("b", "/x")), None);
+        assert_eq!(observations.take_missing(), [Query::stat("a", "/x")]);
+        observations.add(Query::stat("a", "/x"), file(1));
+        assert_eq!(observations.decide(exists), Some(true));
     }
 }

@@ -53,7 +53,7 @@ pub enum Observation {
     Host(HostAnswer),
     Http(HttpAnswer),
     /// Each member's store state or error, by host or endpoint.
-    Hashes(StoresSeen),
+    Hashes(StoreStates),
     Comparison(Comparison),
     Health(Report),
     Library(LibraryAnswer),
@@ -83,11 +83,11 @@ impl Query {
 }
 
 /// The store of each member, by host or endpoint.
-pub type StoresSeen = Vec<(String, Result<StoreSeen, String>)>;
+pub type StoreStates = Vec<(String, Result<StoreState, String>)>;
 
 /// A summary of a member's own store, at the queried revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct StoreSeen {
+pub struct StoreState {
     /// etcd's hash of keys and values.
     pub hash: u32,
     pub keys: u64,

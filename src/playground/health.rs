@@ -6,7 +6,7 @@ use super::layout::{cluster_config, host_dir};
 use super::process::{RecordedProcess, read_pid_file};
 use super::state::{PlayHost, PlaygroundState};
 use crate::base::duration::Span;
-use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::connect::RealTransport;
 use crate::observe::{Depth, observe};
 use crate::transport::Transport;
@@ -48,7 +48,7 @@ pub fn answers(root: &Path, state: &PlaygroundState, observed: &Observed) -> Vec
             _ if !has_member(root, host, observed, runs) => MemberAnswer::NoMember,
             _ if !runs => MemberAnswer::NoProcess,
             None => MemberAnswer::Ill("it is unknown".to_owned()),
-            Some(seen) => judge(seen),
+            Some(state) => judge(state),
         }
     };
     state.hosts.iter().map(|host| (host.name.clone(), answer(host))).collect()
@@ -57,27 +57,27 @@ pub fn answers(root: &Path, state: &PlaygroundState, observed: &Observed) -> Vec
 /// Whether the cluster has a member on this host. The host's directory decides if there is no member list, or if another process responds at the
 /// host's port while its own does not run.
 pub(super) fn has_member(root: &Path, host: &PlayHost, observed: &Observed, runs: bool) -> bool {
-    let seen = observed.on_host(&host.name);
-    if !runs && seen.is_some_and(|seen| seen.cluster_id.is_some()) {
+    let state = observed.on_host(&host.name);
+    if !runs && state.is_some_and(|state| state.cluster_id.is_some()) {
         return had_member(root, host);
     }
-    seen.is_some_and(|seen| seen.member.is_some()) || !observed.member_list_known && had_member(root, host)
+    state.is_some_and(|state| state.member.is_some()) || !observed.member_list_known && had_member(root, host)
 }
 
 fn had_member(root: &Path, host: &PlayHost) -> bool {
     !host.spare || host_dir(root, &host.name).join("data/member").exists()
 }
 
-fn judge(seen: &MemberSeen) -> MemberAnswer {
-    match (seen.standing, seen.role) {
+fn judge(state: &MemberState) -> MemberAnswer {
+    match (state.standing, state.role) {
         (Standing::Healthy, Some(role)) => MemberAnswer::Healthy {
             role,
-            version: seen.version.map_or_else(|| "?".to_owned(), |version| version.to_string()),
+            version: state.version.map_or_else(|| "?".to_owned(), |version| version.to_string()),
         },
-        _ => MemberAnswer::Ill(match (&seen.cause, &seen.alarms) {
+        _ => MemberAnswer::Ill(match (&state.cause, &state.alarms) {
             (Some(cause), _) => cause.message.clone(),
             (None, Some(alarms)) if !alarms.is_empty() => format!("alarm {}", alarms.join(", ")),
-            _ if seen.leader.is_none() => "it knows no leader".to_owned(),
+            _ if state.leader.is_none() => "it knows no leader".to_owned(),
             _ => "it does not take part yet".to_owned(),
         }),
     }
@@ -94,7 +94,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let created = "2026-11-20T13:00:00Z".parse().unwrap();
         let state = PlaygroundState::new("/x/etcd".into(), Version::new(3, 5, 0), created, &[1, 2, 3, 4], 1);
-        let stranger = |host: &str| MemberSeen {
+        let stranger = |host: &str| MemberState {
             host: Some(host.to_owned()),
             member: Some(Member {
                 id: Id(1),
@@ -104,7 +104,7 @@ mod tests {
                 learner: false,
             }),
             cluster_id: Some(Id(2)),
-            ..MemberSeen::without_answer("http://127.0.0.1:1")
+            ..MemberState::without_answer("http://127.0.0.1:1")
         };
         let observed = Observed {
             member_list_known: true,

@@ -64,8 +64,8 @@ pub enum PlaygroundError {
     Start { host: String, source: CallError },
     #[error("etcd on {host} exited during startup{}", last_words(log))]
     Died { host: String, log: Vec<String> },
-    #[error("the playground is not healthy after {}: {seen}", Span(*waited))]
-    NotHealthy { waited: std::time::Duration, seen: String },
+    #[error("the playground is not healthy after {}: {status}", Span(*waited))]
+    NotHealthy { waited: std::time::Duration, status: String },
     #[error("{host} does not end: process {pid} still runs; nothing was removed")]
     WillNotEnd { host: String, pid: u32 },
     #[error("process {pid}, which is none of the recorded ones, still works in {}; nothing was removed", path.display())]

@@ -198,7 +198,7 @@ async fn wait_until_healthy(
             return Ok(());
         }
         if Instant::now() >= end {
-            return Err(PlaygroundError::NotHealthy { waited: patience, seen: ill.join("; ") });
+            return Err(PlaygroundError::NotHealthy { waited: patience, status: ill.join("; ") });
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

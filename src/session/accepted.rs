@@ -25,13 +25,13 @@ impl<'a> Intended<'a> {
         Self { settings, accepted: OnceCell::new() }
     }
 
-    pub(crate) fn covers(&self, seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
+    pub(crate) fn covers(&self, current: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
         // Without an inventory a cluster is named after its address, which may belong to another cluster the next time.
         if !self.settings.knows_hosts {
             return true;
         }
         let accepted = self.accepted.get_or_init(|| read(&self.settings.cluster));
-        accepted.as_ref().is_some_and(|accepted| is_accepted(accepted, seen, before, lost))
+        accepted.as_ref().is_some_and(|accepted| is_accepted(accepted, current, before, lost))
     }
 }
 

@@ -31,14 +31,14 @@ pub(super) async fn record(
 ) -> CaughtUp {
     let cluster = &settings.cluster;
     let mut evidence = observe_with_evidence(cluster, transport, cluster.call_timeout, Depth::Brief).await;
-    let (observed, seen) = (&evidence.observed, evidence.current_state(cluster, context.now()));
+    let (observed, current) = (&evidence.observed, evidence.current_state(cluster, context.now()));
     let is_outdated = last_record(&cluster.name)
-        .is_some_and(|before| !observed.is_identified() || !seen.findings(&before).is_empty());
+        .is_some_and(|before| !observed.is_identified() || !current.findings(&before).is_empty());
     let (mut is_changed, mut placement) = (false, Placement::default());
     let is_unclear = !observed.quorum_proved || !spare_hosts_serving(cluster, observed).is_empty();
     if (is_outdated || is_unclear) && settings.knows_hosts {
         let runs = shared_runs::known(context, (cluster, observed), dead, transport).await;
-        is_changed = remembered::catch_up(context, settings, &seen, &runs);
+        is_changed = remembered::catch_up(context, settings, &current, &runs);
         placement = runs.placement();
         let footprint = Footprint { cluster, known: &last_known(&cluster.name) };
         let has_new_hosts =

@@ -6,7 +6,7 @@ use super::settings::Settings;
 use super::{Context, Exit, Failure};
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
-use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::observe::{Depth, observe};
 use crate::transport::Transport;
 use crate::ui::prompt::Prompt;
@@ -50,7 +50,7 @@ pub(crate) async fn member(
     options: &ActOptions,
     observed: &Observed,
     question: &str,
-    wanted: impl Fn(&MemberSeen) -> bool,
+    wanted: impl Fn(&MemberState) -> bool,
 ) -> Result<String, Failure> {
     if !observed.member_list_known {
         return Err(unlisted());
@@ -86,8 +86,9 @@ pub(crate) async fn hosts(context: &Context, options: &ActOptions, verb: &str) -
     let state = |name: &str| observed.on_host(name).map_or_else(|| "no member".to_owned(), standing);
     let mut shown: Vec<(String, String)> = names.iter().map(|name| (name.clone(), state(name))).collect();
     // First the hosts on which the command has an effect.
-    let is_healthy =
-        |row: &(String, String)| observed.on_host(&row.0).is_some_and(|seen| seen.standing == Standing::Healthy);
+    let is_healthy = |row: &(String, String)| {
+        observed.on_host(&row.0).is_some_and(|row_state| row_state.standing == Standing::Healthy)
+    };
     shown.sort_by_key(|row| is_healthy(row) == (verb == "start"));
     if shown.len() > 1 {
         shown.push(("all".to_owned(), "one at a time".to_owned()));
@@ -114,31 +115,33 @@ pub(crate) async fn runbook(context: &Context, options: &ActOptions, given: Opti
 }
 
 /// The ID, name and state of each member. Unhealthy members come first, so that one of them is the default.
-fn rows(observed: &Observed, wanted: impl Fn(&MemberSeen) -> bool) -> Vec<(Id, (String, String))> {
-    let mut members: Vec<&MemberSeen> =
-        observed.members.iter().filter(|seen| seen.member.is_some() && wanted(seen)).collect();
-    members.sort_by_key(|seen| seen.standing == Standing::Healthy);
+fn rows(observed: &Observed, wanted: impl Fn(&MemberState) -> bool) -> Vec<(Id, (String, String))> {
+    let mut members: Vec<&MemberState> =
+        observed.members.iter().filter(|row_state| row_state.member.is_some() && wanted(row_state)).collect();
+    members.sort_by_key(|row_state| row_state.standing == Standing::Healthy);
     members
         .iter()
-        .filter_map(|seen| Some((seen.member.as_ref()?.id, (word(observed, seen)?, standing(seen)))))
+        .filter_map(|row_state| {
+            Some((row_state.member.as_ref()?.id, (word(observed, row_state)?, standing(row_state))))
+        })
         .collect()
 }
 
 /// The member's host or name, or its ID if that would be ambiguous.
-fn word(observed: &Observed, seen: &MemberSeen) -> Option<String> {
-    let member = seen.member.as_ref()?;
-    let word = seen.host.as_ref().unwrap_or(&member.name);
+fn word(observed: &Observed, row_state: &MemberState) -> Option<String> {
+    let member = row_state.member.as_ref()?;
+    let word = row_state.host.as_ref().unwrap_or(&member.name);
     let alone = matches!(member_lookup::find(&observed.members, word), Ok(Some(_)));
     Some(if alone { word.clone() } else { member.id.to_string() })
 }
 
-fn standing(seen: &MemberSeen) -> String {
-    let state = match seen.standing {
+fn standing(row_state: &MemberState) -> String {
+    let state = match row_state.standing {
         Standing::Healthy => "healthy",
         Standing::Unhealthy => "unhealthy",
         Standing::Unreachable => "unreachable",
     };
-    match seen.role {
+    match row_state.role {
         Some(Role::Leader) => format!("{state}, leader"),
         Some(Role::Learner) => format!("{state}, learner"),
         Some(Role::Unstarted) => "never started".to_owned(),

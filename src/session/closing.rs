@@ -119,7 +119,7 @@ pub async fn observe_after(plan: &Plan, transport: &dyn Transport) -> Observed {
     let mut retries = if plan.calls().any(|(_, call)| call.starts_member()) { SETTLE_SECONDS } else { 0 };
     loop {
         let observed = observe(&plan.cluster, transport, BRIEF, Depth::Brief).await;
-        let is_settling = observed.members.iter().all(|seen| seen.standing != Standing::Unreachable);
+        let is_settling = observed.members.iter().all(|state| state.standing != Standing::Unreachable);
         if retries == 0 || !is_settling || summary::is_healthy(&observed) {
             return observed;
         }
@@ -135,15 +135,16 @@ async fn hidden_risk(
     observed: &Observed,
     transport: &dyn Transport,
 ) -> Option<String> {
-    let seen = CurrentState { cluster: &plan.cluster, observed, keys: None, now: context.now() };
-    let before = super::remembered::last_record(&plan.cluster.name).filter(|before| !seen.findings(before).is_empty());
+    let current = CurrentState { cluster: &plan.cluster, observed, keys: None, now: context.now() };
+    let before =
+        super::remembered::last_record(&plan.cluster.name).filter(|before| !current.findings(before).is_empty());
     let runs = before.as_ref().map(|_| OwnRuns::read(context).of(&plan.cluster));
     let intended = Intended::new(settings);
     let request = Request {
         dead: &plan.dead,
         before: before.as_ref(),
         runs: runs.as_ref(),
-        is_explained: &|seen, before, lost| intended.covers(seen, before, lost),
+        is_explained: &|current, before, lost| intended.covers(current, before, lost),
         ..Request::new(ON_HOSTS, Depth::Brief)
     };
     let found = examine(&plan.cluster, transport, request).await;
@@ -158,8 +159,8 @@ fn warn_if_unhealthy(ui: &Ui, observed: &Observed, health: Option<&str>) {
     if summary::is_healthy(observed) {
         return;
     }
-    let unhealthy = observed.members.iter().filter(|seen| seen.standing != Standing::Healthy);
-    let names = unhealthy.filter_map(|seen| Some(seen.member.as_ref()?.name.as_str()));
+    let unhealthy = observed.members.iter().filter(|state| state.standing != Standing::Healthy);
+    let names = unhealthy.filter_map(|state| Some(state.member.as_ref()?.name.as_str()));
     let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
     let members = match names.as_slice() {
         [] => None,
@@ -205,17 +206,17 @@ fn service(cluster: &str, observed: &Observed) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::observed::{MemberSeen, Role};
+    use crate::cluster::observed::{MemberState, Role};
     use crate::observe::sample;
     use crate::ui::OutputOptions;
     use crate::ui::screen::Screen;
 
     fn observed(up: &[bool]) -> Observed {
-        let members = up.iter().zip(1..).map(|(up, id)| MemberSeen {
+        let members = up.iter().zip(1..).map(|(up, id)| MemberState {
             member: Some(sample::member(id)),
             standing: if *up { Standing::Healthy } else { Standing::Unreachable },
             role: Some(Role::Follower),
-            ..MemberSeen::without_answer("")
+            ..MemberState::without_answer("")
         });
         Observed { members: members.collect(), member_list_known: true, ..Observed::default() }
     }

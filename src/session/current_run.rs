@@ -89,9 +89,9 @@ async fn is_left(stored: &Stored, left: &Left<'_>, cluster: &ClusterConfig, tran
         return true;
     };
     let context = stored.plan.context(left.step, left.proof);
-    let queries = Observations::wanted(|seen| action.probe(&context, None, seen));
-    let seen = join_all(queries.iter().map(|query| observe::see(query, cluster, transport, BRIEF))).await;
-    match action.probe(&context, None, &queries.into_iter().zip(seen).collect()) {
+    let queries = Observations::wanted(|observations| action.probe(&context, None, observations));
+    let observations = join_all(queries.iter().map(|query| observe::see(query, cluster, transport, BRIEF))).await;
+    match action.probe(&context, None, &queries.into_iter().zip(observations).collect()) {
         Ok(_) => !left.proof_is_end,
         Err(Undone::NotYet(_) | Undone::Conflict(_)) => left.proof_is_end,
         Err(Undone::Unknown(_)) => true,

@@ -94,23 +94,23 @@ pub(crate) async fn after(
         }
         return Ok(None);
     }
-    let (seen, left) = tokio::join!(
+    let (observed, left) = tokio::join!(
         observe(cluster, transport, cluster.call_timeout, Depth::Brief),
         shared_runs::ask(cluster, &plan.dead, transport)
     );
     let Some(file) = &settings.file else {
         return if write { by_hand("the inventory", write, "there is no inventory file") } else { Ok(None) };
     };
-    if !seen.member_list_known {
+    if !observed.member_list_known {
         return by_hand(file, write, "no member returned the member list");
     }
     let text = match std::fs::read_to_string(file) {
         Ok(text) => text,
         Err(error) => return by_hand(file, write, &format!("failed to read it: {error}")),
     };
-    let after = seen.model();
+    let after = observed.model();
     let written = edit::read_cluster(&text, &cluster.name).unwrap_or_default();
-    let runs = shared_runs::OwnRuns::read(context).of(cluster).with_answers(cluster, &seen, &left);
+    let runs = shared_runs::OwnRuns::read(context).of(cluster).with_answers(cluster, &observed, &left);
     let mut unfenced: Vec<String> = unfenced::recorded(&runs).iter().map(|open| open.entry.host.clone()).collect();
     unfenced.retain(|host| after.on_host(host).is_none());
     let change = InventoryChange {
@@ -242,8 +242,8 @@ fn edited(text: &str, cluster: &str, change: &InventoryChange) -> Result<String,
 async fn lost_hosts(plan: &Plan, after: &Model, unfenced: &[String], transport: &dyn Transport) -> Vec<String> {
     let idle = plan.dead.iter().filter(|host| after.on_host(host).is_none() && !unfenced.contains(host));
     let asked = idle.map(async |host| {
-        let seen = see(&Query::service(host), &plan.cluster, transport, BRIEF).await;
-        matches!(seen, Observation::Failed(_)).then(|| host.clone())
+        let observation = see(&Query::service(host), &plan.cluster, transport, BRIEF).await;
+        matches!(observation, Observation::Failed(_)).then(|| host.clone())
     });
     join_all(asked).await.into_iter().flatten().collect()
 }

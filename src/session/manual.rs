@@ -6,7 +6,7 @@ use crate::cluster::host::Host;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::engine::plan::types::{CALL_BOUND, Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::etcd::EtcdOp;
 use crate::op::{Call, To};
 use crate::procedures::health::next_start::ask as ask_for_units;
@@ -14,7 +14,7 @@ use crate::step::Risk;
 use crate::transport::Transport;
 
 /// The service state by host name.
-pub(crate) type Units = BTreeMap<String, ServiceSeen>;
+pub(crate) type Units = BTreeMap<String, ServiceState>;
 
 /// Inspects the services whose settings the plan overrides. The manual commands depend on where those settings are
 /// defined.

@@ -169,8 +169,8 @@ pub(crate) fn put_first(health: &mut Health, evidence: &Evidence, runs: &[Marked
 
 /// Whether the host has a member, and responds neither to etcd requests nor to SSH.
 fn is_missing(evidence: &Evidence, host: &str) -> bool {
-    let seen = evidence.observed.on_host(host);
-    seen.is_some_and(|seen| seen.member.is_some() && seen.standing == Standing::Unreachable)
+    let state = evidence.observed.on_host(host);
+    state.is_some_and(|state| state.member.is_some() && state.standing == Standing::Unreachable)
         && matches!(evidence.services.get(host), Some(Err(error)) if error.is_unreachable())
 }
 

@@ -13,7 +13,7 @@ use crate::cluster::observed::{Observed, Remembered};
 use crate::cluster::runs::placement::Placement;
 use crate::host::misplaced::{Homes, IDENTITY, Misplaced, Wrong};
 use crate::host::service::identity::ServiceName;
-use crate::host::service::{Absence, ServiceSeen};
+use crate::host::service::{Absence, ServiceState};
 use crate::procedures::health::next_start::ask as ask_for_units;
 use crate::transport::Transport;
 
@@ -109,13 +109,13 @@ pub(crate) async fn unknown_services(
             unknown.push(UnknownService::of(&found, cluster));
         }
     }
-    let has_others = !are_named && units.values().any(|seen| seen.exists);
-    let is_missing = |seen: &ServiceSeen| match seen.absence() {
+    let has_others = !are_named && units.values().any(|service| service.exists);
+    let is_missing = |service: &ServiceState| match service.absence() {
         // kubelet keeps the pod's log for a while.
         Some(Absence::ManifestMissing) => false,
         // A spare or rebuilt host has nothing to read.
         Some(_) => !has_others,
-        None => !seen.exists && seen.masked.is_none(),
+        None => !service.exists && service.masked.is_none(),
     };
     for host in hosts {
         let is_listed = unknown.iter().any(|one| one.host == host.name);

@@ -23,22 +23,22 @@ pub(crate) fn remember(context: &Context, settings: &Settings, observed: &Observ
     if observed.sides.iter().any(|side| Some(side.cluster_id) != observed.cluster_id && side.revision > 1) {
         return;
     }
-    let seen = CurrentState { cluster: &settings.cluster, observed, keys: None, now: context.now() };
-    let has_losses = last_record(&settings.cluster.name).is_some_and(|before| !seen.findings(&before).is_empty());
+    let current = CurrentState { cluster: &settings.cluster, observed, keys: None, now: context.now() };
+    let has_losses = last_record(&settings.cluster.name).is_some_and(|before| !current.findings(&before).is_empty());
     let runs = if has_losses { OwnRuns::read(context).of(&settings.cluster) } else { KnownRuns::default() };
-    let _ = compare(context, settings, &seen, &runs);
+    let _ = compare(context, settings, &current, &runs);
 }
 
 /// Saves the observations. Returns the record if something is lost that no run explains.
 pub(crate) fn compare(
     context: &Context,
     settings: &Settings,
-    seen: &CurrentState<'_>,
+    current: &CurrentState<'_>,
     runs: &KnownRuns,
 ) -> Option<LastKnown> {
     let before = last_record(&settings.cluster.name);
-    let record = after(settings, before.as_ref(), seen, runs)?;
-    if !runs.placement().has_replaced(seen.observed) {
+    let record = after(settings, before.as_ref(), current, runs)?;
+    if !runs.placement().has_replaced(current.observed) {
         save(context, before.as_ref(), &record);
     }
     (!record.findings.is_empty()).then_some(record)
@@ -47,22 +47,22 @@ pub(crate) fn compare(
 fn after(
     settings: &Settings,
     before: Option<&LastKnown>,
-    seen: &CurrentState<'_>,
+    current: &CurrentState<'_>,
     runs: &KnownRuns,
 ) -> Option<LastKnown> {
     let intended = Intended::new(settings);
-    runs.record_after(before, seen, &|seen, before, lost| intended.covers(seen, before, lost))
+    runs.record_after(before, current, &|current, before, lost| intended.covers(current, before, lost))
 }
 
 /// Replaces a last known state that runs have made obsolete, and returns whether it did. It records no new loss.
-pub(crate) fn catch_up(context: &Context, settings: &Settings, seen: &CurrentState<'_>, runs: &KnownRuns) -> bool {
+pub(crate) fn catch_up(context: &Context, settings: &Settings, current: &CurrentState<'_>, runs: &KnownRuns) -> bool {
     let Some(before) = last_record(&settings.cluster.name) else { return false };
-    let record = if seen.observed.is_identified() {
-        let is_explained = |record: &LastKnown| record.findings.is_empty() && !seen.findings(&before).is_empty();
-        after(settings, Some(&before), seen, runs).filter(is_explained)
+    let record = if current.observed.is_identified() {
+        let is_explained = |record: &LastKnown| record.findings.is_empty() && !current.findings(&before).is_empty();
+        after(settings, Some(&before), current, runs).filter(is_explained)
     } else {
         let is_of_others = |run: &RunSummary| runs.find(&run.run).is_some_and(|known| known.from.is_some());
-        let mut unseen = runs.unseen(&before, seen.now);
+        let mut unseen = runs.unseen(&before, current.now);
         let recovery = unseen.find(|run| run.is_done() && run.rewrites_history() && is_of_others(run));
         recovery.map(|run| before.superseded(run))
     };
@@ -92,9 +92,9 @@ pub(super) async fn after_run(context: &Context, plan: &Plan, observed: &Observe
         return;
     }
     let restored = if rewrites { note_restore(context, plan, observed) } else { None };
-    let (seen, before) =
+    let (current, before) =
         (CurrentState { cluster, observed, keys: None, now: context.now() }, last_record(&cluster.name));
-    let record = OwnRuns::read(context).of(cluster).record_after(before.as_ref(), &seen, &|_, _, _| false);
+    let record = OwnRuns::read(context).of(cluster).record_after(before.as_ref(), &current, &|_, _, _| false);
     let Some(mut record) = record else { return };
     if rewrites && record.findings.is_empty() && observed.read_revision.is_some() {
         accepted::share(context, cluster, &record);

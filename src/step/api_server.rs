@@ -4,7 +4,7 @@ use crate::base::counted::and_list;
 use crate::base::quote::join;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::{Address, parse_url};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::{Observations, Query};
 
 /// The port of etcd's client URLs if nothing names another.
@@ -21,8 +21,8 @@ pub struct ApiServer {
 
 impl ApiServer {
     /// The API server on this host. `None`: there is none, it uses another etcd cluster, or the host was not inspected.
-    pub fn on(cluster: &ClusterConfig, name: &str, seen: &Observations) -> Option<Self> {
-        let service = |host: &Host| seen.peek::<ServiceSeen>(&Query::service(&host.name));
+    pub fn on(cluster: &ClusterConfig, name: &str, observations: &Observations) -> Option<Self> {
+        let service = |host: &Host| observations.peek::<ServiceState>(&Query::service(&host.name));
         let own = cluster.host(name)?;
         let addresses: Vec<Address> =
             service(own)?.api_server_endpoints.iter().filter_map(|url| parse_url(url)).collect();
@@ -69,7 +69,7 @@ pub fn replace_nodes(departed: &[String]) -> Vec<(String, String)> {
 }
 
 /// The addresses at which clients reach etcd on this host.
-fn client_addresses(host: &Host, service: Option<&ServiceSeen>) -> Vec<Address> {
+fn client_addresses(host: &Host, service: Option<&ServiceState>) -> Vec<Address> {
     let settings = ["listen-client-urls", "advertise-client-urls"].into_iter().filter_map(|key| service?.setting(key));
     settings.flat_map(|urls| urls.split(',')).chain(host.client_url.as_deref()).filter_map(parse_url).collect()
 }
@@ -88,9 +88,10 @@ mod tests {
             ..ClusterConfig::default()
         };
         let api_server_endpoints = endpoints.split(',').map(str::to_owned).collect();
-        let service = ServiceSeen { api_server_endpoints, ..ServiceSeen::default() };
-        let seen: Observations = [(Query::service("a"), Observation::Host(service.into()))].into_iter().collect();
-        let found = ApiServer::on(&cluster, "a", &seen)?;
+        let service = ServiceState { api_server_endpoints, ..ServiceState::default() };
+        let observations: Observations =
+            [(Query::service("a"), Observation::Host(service.into()))].into_iter().collect();
+        let found = ApiServer::on(&cluster, "a", &observations)?;
         Some((found.uses_only_local_member(), found.is_served_by(&["b".to_owned()])))
     }
 

@@ -9,12 +9,12 @@ mod schemes;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
-use crate::cluster::observed::{MemberSeen, Symptom};
+use crate::cluster::observed::{MemberState, Symptom};
 use crate::findings::Check;
 use crate::host::service::signs::{
     self, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs, start, then_start,
 };
-use crate::host::service::{Absence, DirectoryObstacle, ServiceSeen};
+use crate::host::service::{Absence, DirectoryObstacle, ServiceState};
 use crate::host::settings::next_start::SharedPort;
 
 pub use self::case::{Case, Party};
@@ -43,7 +43,7 @@ const GENERIC_LINES: &[&str] = &[
 ];
 
 /// Finds the newest log line that matches a known pattern and is still relevant.
-fn known_sign(service: &ServiceSeen) -> Option<(&'static Sign, &str)> {
+fn known_sign(service: &ServiceState) -> Option<(&'static Sign, &str)> {
     let is_starting = service.active == "activating";
     let is_alive = service.is_active() && service.main_pid.is_some() && !service.has_just_crashed();
     // If systemd could not run etcd, the lines in etcd's own log file are those of an earlier start.
@@ -68,12 +68,12 @@ fn known_sign(service: &ServiceSeen) -> Option<(&'static Sign, &str)> {
 }
 
 /// Whether the log shows a known fault that still allows recovery from this host.
-pub fn logs_recoverable_fault(service: &ServiceSeen) -> bool {
+pub fn logs_recoverable_fault(service: &ServiceState) -> bool {
     known_sign(service).is_some_and(|(sign, _)| !sign.rules_out_host)
 }
 
 /// Builds the explanation for a log line that matched `sign`.
-fn from_sign(sign: &Sign, line: &str, service: &ServiceSeen, is_new: bool) -> Explanation {
+fn from_sign(sign: &Sign, line: &str, service: &ServiceState, is_new: bool) -> Explanation {
     let (text, hint) = match sign.reason {
         // The host has a member with a new ID, but etcd runs with the old ID from its data directory or from initial-cluster.
         Reason::Removed if !is_new => {
@@ -86,7 +86,7 @@ fn from_sign(sign: &Sign, line: &str, service: &ServiceSeen, is_new: bool) -> Ex
 }
 
 /// What a sign means on this host, and the remedy.
-fn meaning(sign: &Sign, service: &ServiceSeen) -> (String, Hint) {
+fn meaning(sign: &Sign, service: &ServiceState) -> (String, Hint) {
     let own = SharedPort::find(|key| service.config.value(key)).filter(|_| sign.words == [PORT_IN_USE]);
     match own {
         Some(shared) => {
@@ -98,7 +98,7 @@ fn meaning(sign: &Sign, service: &ServiceSeen) -> (String, Hint) {
 }
 
 /// The sender of SIGKILL, if it ended etcd: systemd after a timeout, the kernel for lack of memory, or an unknown one.
-pub fn killed(service: &ServiceSeen) -> Option<&'static str> {
+pub fn killed(service: &ServiceState) -> Option<&'static str> {
     let logged = |words: &str| service.last_log.iter().any(|line| line.contains(words));
     if service.exit_status != Some(137) {
         return None;
@@ -115,7 +115,7 @@ pub fn killed(service: &ServiceSeen) -> Option<&'static str> {
 }
 
 /// The cause if SIGKILL has ended etcd under a memory limit, or repeatedly. systemd does not log an OOM kill in a container.
-fn find_oom_kill(service: &ServiceSeen) -> Option<Explanation> {
+fn find_oom_kill(service: &ServiceState) -> Option<Explanation> {
     let logged = |words: &str| service.last_finished_log().iter().any(|line| line.contains(words));
     let was_killed = service.exit_status == Some(137) || service.has_just_crashed() && logged("status=137/");
     if !was_killed || STOPPING.into_iter().chain([STOP_TIMED_OUT, START_TIMED_OUT]).any(logged) {
@@ -134,12 +134,12 @@ fn find_oom_kill(service: &ServiceSeen) -> Option<Explanation> {
 }
 
 /// Describes etcd's exit status, its last log message, and the cause if known.
-pub fn how_it_ended(service: &ServiceSeen, host: &str) -> String {
+pub fn how_it_ended(service: &ServiceState, host: &str) -> String {
     ending(service).replace(HOST, &quote(host))
 }
 
 /// Like [`describe_exit`], with `{host}` as a placeholder.
-fn ending(service: &ServiceSeen) -> String {
+fn ending(service: &ServiceState) -> String {
     let mut status = service.exit_status.map_or_else(String::new, |status| format!(" with status {status}"));
     if service.hit_start_limit() {
         status.push_str(" and hit systemd's start limit");
@@ -164,17 +164,17 @@ fn ending(service: &ServiceSeen) -> String {
 }
 
 /// Whether etcd is running and its port accepts connections, but it does not respond.
-pub fn hangs(seen: &MemberSeen, service: &ServiceSeen) -> bool {
-    seen.symptom() == Some(Symptom::Silent) && service.active == "active" && service.main_pid.is_some()
+pub fn hangs(state: &MemberState, service: &ServiceState) -> bool {
+    state.symptom() == Some(Symptom::Silent) && service.active == "active" && service.main_pid.is_some()
 }
 
 /// The cause that the files on the host or the log of the last start show.
-pub fn specific_cause(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
+pub fn specific_cause(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     found_on_disk(service, is_new).or_else(|| logged_cause(service, is_new)).or_else(|| find_oom_kill(service))
 }
 
 /// The cause that the log of the last start shows.
-fn logged_cause(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
+fn logged_cause(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     known_sign(service).map(|(sign, line)| from_sign(sign, line, service, is_new))
 }
 
@@ -184,7 +184,7 @@ pub fn for_member(hint: &Hint, host: &str, member: &str) -> Hint {
 }
 
 /// Replaces `{data}` and `{user}`.
-fn filled(hint: &Hint, service: &ServiceSeen) -> Hint {
+fn filled(hint: &Hint, service: &ServiceState) -> Hint {
     let data = service.data_dir.as_deref().unwrap_or("/var/lib/etcd");
     let user = service.user.as_deref().unwrap_or("root");
     hint.fill("{data}", &[data]).fill_text("{user}", user)
@@ -196,7 +196,7 @@ fn because(reason: Reason, text: impl Into<String>, hint: impl Into<Hint>) -> Ex
 
 /// Why the member on this host does not work. `is_new`: the host has never had a member. `None`: etcd is running, and its last log lines have
 /// no known sign.
-pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
+pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     if service.fenced {
         let hint = if is_new {
             etcdops("add-member").arg(SINGLE_HOST).into()
@@ -249,7 +249,7 @@ pub fn explain(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
 }
 
 /// A cause that the files on the host show more exactly than etcd's log does.
-fn found_on_disk(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
+fn found_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     if service.main_pid.is_some() || service.is_active() && !service.is_restarting() {
         return None;
     }
@@ -277,7 +277,7 @@ fn found_on_disk(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
 }
 
 /// The cause if a member's volume or its whole data directory is gone. The log only has a missing path or a denied `mkdir`.
-fn without_directory(service: &ServiceSeen, is_new: bool) -> Option<Explanation> {
+fn without_directory(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     let directory = missing_data_dir(service, is_new).filter(|_| !is_new)?;
     if let Some(obstacle @ DirectoryObstacle::NotMounted { .. }) = &service.directories.obstacle {
         let remedy = obstacle.remedy(service.user.as_deref().unwrap_or("root"));
@@ -290,7 +290,7 @@ fn without_directory(service: &ServiceSeen, is_new: bool) -> Option<Explanation>
 }
 
 /// The explanation for an inactive unit without a known sign in its log.
-fn stopped(service: &ServiceSeen, is_new: bool) -> Explanation {
+fn stopped(service: &ServiceState, is_new: bool) -> Explanation {
     if service.active == "deactivating" {
         let hint = Hint::when("Check again in a few seconds", etcdops("health"));
         return because(Reason::Stopped, "etcd is stopping or restarting", hint);
@@ -314,12 +314,12 @@ fn stopped(service: &ServiceSeen, is_new: bool) -> Explanation {
 }
 
 /// etcd is set to join an existing cluster.
-pub fn is_to_join(service: &ServiceSeen) -> bool {
+pub fn is_to_join(service: &ServiceState) -> bool {
     service.setting("initial-cluster-state") == Some("existing")
 }
 
 /// The data directory, if it lacks the database or the WAL, and etcd is not a new member (`is_new`) that is set to join.
-pub fn missing_data_dir(service: &ServiceSeen, is_new: bool) -> Option<&str> {
+pub fn missing_data_dir(service: &ServiceState, is_new: bool) -> Option<&str> {
     let joins = is_new && is_to_join(service);
     service.data_dir.as_deref().filter(|_| service.missing_data().is_some() && !joins)
 }

@@ -2,10 +2,10 @@
 
 use super::StepContext;
 use crate::base::clock::rfc3339;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::service::log_level::to_set;
 use crate::op;
-use crate::op::host::LogSeen;
+use crate::op::host::LogState;
 use crate::op::{Answered, Observations};
 
 /// The log line of etcd 2.3 to 3.4 after the level is set.
@@ -20,8 +20,8 @@ const START_TOLERANCE: i64 = 1;
 const FIRST_LINES_WITHIN: i64 = 10;
 
 /// The newest log lines about a change of the level.
-pub(crate) fn log<'s>(context: &StepContext<'_>, seen: &'s Observations) -> Answered<'s, LogSeen> {
-    seen.ask(context.host_name(), query())
+pub(crate) fn log<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Answered<'s, LogState> {
+    observations.ask(context.host_name(), query())
 }
 
 /// The query for log lines about level changes.
@@ -38,7 +38,7 @@ pub(crate) enum Level {
 }
 
 /// The level that was last set since this process started, or else the unit's level.
-pub(crate) fn current(service: &ServiceSeen, log: &LogSeen) -> Level {
+pub(crate) fn current(service: &ServiceState, log: &LogState) -> Level {
     let since = i64::try_from(service.started_at.unwrap_or(0)).unwrap_or(0);
     let newest = log.lines.iter().rev().find_map(|line| {
         let at = line.split(' ').next()?.parse::<jiff::Timestamp>().ok();

@@ -9,7 +9,7 @@ use crate::base::quote::quote;
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
-use crate::cluster::observed::{MemberSeen, Observed};
+use crate::cluster::observed::{MemberState, Observed};
 use crate::etcd_files::{Agreement, Shelf};
 use crate::op::comparison::{CORRUPT, Comparison, place_of, votes};
 use crate::op::{Observations, Query};
@@ -49,27 +49,27 @@ pub struct Majority {
 
 /// Whether any member reports a CORRUPT alarm.
 pub fn has_alarm(observed: &Observed) -> bool {
-    observed.members.iter().filter_map(|seen| seen.alarms.as_ref()).flatten().any(|alarm| alarm == CORRUPT)
+    observed.members.iter().filter_map(|state| state.alarms.as_ref()).flatten().any(|alarm| alarm == CORRUPT)
 }
 
 impl Majority {
     /// Compares the current voters. `None`: their data is not in doubt, or they all agree and there is no alarm.
-    pub fn of(seen: &Observations) -> Option<Self> {
-        Self::among(seen, |_| true)
+    pub fn of(observations: &Observations) -> Option<Self> {
+        Self::among(observations, |_| true)
     }
 
     /// Compares the current voters that are still members at this point of a plan.
-    pub fn in_model(seen: &Observations, model: &Model) -> Option<Self> {
-        Self::among(seen, |id| model.members.iter().any(|member| member.id == Some(id)))
+    pub fn in_model(observations: &Observations, model: &Model) -> Option<Self> {
+        Self::among(observations, |id| model.members.iter().any(|member| member.id == Some(id)))
     }
 
-    fn among(seen: &Observations, counts: impl Fn(Id) -> bool) -> Option<Self> {
-        let observed = seen.cluster().ok().filter(|observed| has_alarm(observed) || observed.doubt.exists())?;
+    fn among(observations: &Observations, counts: impl Fn(Id) -> bool) -> Option<Self> {
+        let observed = observations.cluster().ok().filter(|observed| has_alarm(observed) || observed.doubt.exists())?;
         let rows = observed.members.iter().filter(|row| votes(row));
         let rows = rows.filter_map(|row| Some((row.member.as_ref()?.id, row)));
-        let rows: Vec<(Id, &MemberSeen)> = rows.filter(|(id, _)| counts(*id)).collect();
+        let rows: Vec<(Id, &MemberState)> = rows.filter(|(id, _)| counts(*id)).collect();
         let places: Vec<String> = rows.iter().map(|(_, row)| place_of(row)).collect();
-        let comparison = seen.read::<Comparison>(&Query::Comparison).cloned().unwrap_or_default();
+        let comparison = observations.read::<Comparison>(&Query::Comparison).cloned().unwrap_or_default();
         let comparison = comparison.verified_among(&places);
         let voters = rows.iter().zip(&places).map(|((id, row), place)| Voter {
             id: *id,
@@ -78,7 +78,7 @@ impl Majority {
         });
         let voters = voters.collect();
         let unsaved =
-            observed.doubt.loss.as_ref().map(|loss| unsaved(observed, &comparison, loss, seen.library().ok()));
+            observed.doubt.loss.as_ref().map(|loss| unsaved(observed, &comparison, loss, observations.library().ok()));
         let majority = Self { voters, comparison, has_alarm: has_alarm(observed), unsaved };
         (majority.has_alarm || majority.is_disputed()).then_some(majority)
     }
@@ -261,8 +261,8 @@ fn agreement(comparison: &Comparison, place: &String) -> Agreement {
 }
 
 /// The member's host, or its name if that is unique, or its ID.
-fn command_name(observed: &Observed, row: &MemberSeen, id: Id) -> String {
-    let names = || observed.members.iter().filter_map(|seen| Some(&seen.member.as_ref()?.name));
+fn command_name(observed: &Observed, row: &MemberState, id: Id) -> String {
+    let names = || observed.members.iter().filter_map(|state| Some(&state.member.as_ref()?.name));
     let name = row.member.as_ref().map(|member| &member.name);
     let unique = name.filter(|name| names().filter(|other| other == name).count() == 1);
     row.host.as_ref().or(unique).cloned().unwrap_or_else(|| id.to_string())

@@ -8,7 +8,7 @@ use crate::base::quote::quote;
 use crate::cluster::inventory::address::address;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
-use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::op::{Call, CallError, EtcdOp, Observations, To};
 
 /// How long a change may still take effect after its response was lost. This exceeds etcd's proposal timeout of 5 s
@@ -19,20 +19,20 @@ pub(crate) const PROPOSAL_TIMEOUT: Span = Span::seconds(8);
 const NO_LIST: &str = "no member returns the member list. If the cluster is lost: etcdops recover";
 
 /// The cluster, if a member has reported the member list.
-pub fn list(seen: &Observations) -> Result<&Observed, String> {
-    let observed = seen.cluster()?;
+pub fn list(observations: &Observations) -> Result<&Observed, String> {
+    let observed = observations.cluster()?;
     observed.member_list_known.then_some(observed).ok_or_else(|| NO_LIST.to_owned())
 }
 
-pub(crate) fn is_healthy_voter(seen: &MemberSeen) -> bool {
-    seen.standing == Standing::Healthy && matches!(seen.role, Some(Role::Leader | Role::Follower))
+pub(crate) fn is_healthy_voter(state: &MemberState) -> bool {
+    state.standing == Standing::Healthy && matches!(state.role, Some(Role::Leader | Role::Follower))
 }
 
 /// A call to the leader, or to any healthy voter if no leader is known.
-pub(crate) fn through_leader(context: &StepContext<'_>, seen: &Observations, op: EtcdOp) -> Option<Call> {
-    let observed = seen.cluster().ok()?;
+pub(crate) fn through_leader(context: &StepContext<'_>, observations: &Observations, op: EtcdOp) -> Option<Call> {
+    let observed = observations.cluster().ok()?;
     let leader = observed.leader.and_then(|leader| observed.by_id(leader));
-    let healthy = |seen: &&MemberSeen| is_healthy_voter(seen);
+    let healthy = |state: &&MemberState| is_healthy_voter(state);
     let through = leader.filter(healthy).or_else(|| observed.members.iter().find(healthy))?;
     Some(context.call(To::Etcd { endpoint: through.endpoint.clone(), op }))
 }
@@ -180,7 +180,7 @@ pub(crate) mod tests {
     use crate::base::id::RunId;
     use crate::cluster::host::{ClusterConfig, Host};
     use crate::cluster::member::{Id, Member};
-    use crate::cluster::observed::{MemberSeen, Observed, OwnList, Role, Standing};
+    use crate::cluster::observed::{MemberState, Observed, OwnList, Role, Standing};
     use crate::cluster::version::Version;
     use crate::op::{Call, Observation, Observations, Query};
     use crate::step::{Action, Probe, StepContext};
@@ -215,7 +215,7 @@ pub(crate) mod tests {
     /// Runs an action against canned responses, given in the order of its probe's queries.
     pub(crate) trait WithAnswers: Action {
         fn asks(&self, context: &StepContext<'_>) -> Vec<Query> {
-            Observations::wanted(|seen| self.probe(context, None, seen))
+            Observations::wanted(|observations| self.probe(context, None, observations))
         }
 
         fn probed(&self, context: &StepContext<'_>, before: Option<&Value>, answers: &[Observation]) -> Probe {
@@ -237,9 +237,9 @@ pub(crate) mod tests {
     }
 
     /// A healthy member `number` on host `etcd-NUMBER`; without a name it has not started.
-    pub(crate) fn member(number: u64, name: &str, learner: bool) -> MemberSeen {
+    pub(crate) fn member(number: u64, name: &str, learner: bool) -> MemberState {
         let started = !name.is_empty();
-        MemberSeen {
+        MemberState {
             member: Some(Member {
                 id: Id(number),
                 name: name.to_owned(),
@@ -259,19 +259,19 @@ pub(crate) mod tests {
             leader: Some(Id(1)),
             raft_term: started.then_some(2),
             own_list: if started { OwnList::Same } else { OwnList::Unknown },
-            ..MemberSeen::without_answer(&format!("http://etcd-{number}:2379"))
+            ..MemberState::without_answer(&format!("http://etcd-{number}:2379"))
         }
     }
 
-    pub(crate) fn three() -> Vec<MemberSeen> {
+    pub(crate) fn three() -> Vec<MemberState> {
         (1..=3).map(|number| member(number, &format!("etcd-{number}"), false)).collect()
     }
 
-    pub(crate) fn observed(members: Vec<MemberSeen>) -> Observed {
+    pub(crate) fn observed(members: Vec<MemberState>) -> Observed {
         Observed { leader: Some(Id(1)), quorum_proved: true, member_list_known: true, members, ..Observed::default() }
     }
 
-    pub(crate) fn seen(members: Vec<MemberSeen>) -> Vec<Observation> {
+    pub(crate) fn cluster_observations(members: Vec<MemberState>) -> Vec<Observation> {
         vec![Observation::Cluster(Box::new(observed(members)))]
     }
 

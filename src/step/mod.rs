@@ -28,7 +28,7 @@ use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::etcd_files::shelf::Upcoming;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::{Call, CallError, Observations, Reply, To};
 
 pub use deferred::Deferred;
@@ -173,7 +173,7 @@ pub trait Action: Send + Sync {
         None
     }
     /// Why this hold is unnecessary given the service's state. It is then neither applied nor reverted on that host.
-    fn already_holds(&self, _service: &ServiceSeen) -> Option<&'static str> {
+    fn already_holds(&self, _service: &ServiceState) -> Option<&'static str> {
         None
     }
     /// A note about later consequences for this cluster, shown once in the plan.
@@ -186,7 +186,7 @@ pub trait Action: Send + Sync {
         &self,
         _context: &StepContext<'_>,
         _upcoming: &Upcoming,
-        _seen: &Observations,
+        _observations: &Observations,
     ) -> Option<NamedDeletions> {
         None
     }
@@ -195,24 +195,29 @@ pub trait Action: Send + Sync {
         Ok(())
     }
     /// Refuses a change that could lose data while the members' data is in doubt. Every plan checks this, whatever its runbook requires.
-    fn check_majority(&self, _context: &StepContext<'_>, _model: &Model, _seen: &Observations) -> Result<(), DataRisk> {
+    fn check_majority(
+        &self,
+        _context: &StepContext<'_>,
+        _model: &Model,
+        _observations: &Observations,
+    ) -> Result<(), DataRisk> {
         Ok(())
     }
     /// Checks whether the goal is already reached. Like `capture_before` and `next_call`, it makes all queries through
     /// `observations`. `before` is the result of `capture_before`, once a call has been started.
-    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe;
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe;
     /// Data to record before the first call, which the probe needs later to recognize its effect (such as an InvocationID).
-    fn before(&self, _context: &StepContext<'_>, _seen: &Observations) -> Value {
+    fn before(&self, _context: &StepContext<'_>, _observations: &Observations) -> Value {
         Value::Null
     }
     /// Returns the next call, or `None` to only probe again. The probe runs after each call. A different call may
     /// follow (stop, then fence), but the same call is not repeated.
-    fn call(&self, _context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, _context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         None
     }
     /// The host has accepted an earlier call and is still completing it. Meanwhile only the probe is repeated: no call is made, and an error
     /// that the earlier call reported does not fail the step.
-    fn is_under_way(&self, _context: &StepContext<'_>, _seen: &Observations) -> bool {
+    fn is_under_way(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {
         false
     }
     /// The calls that `--manual` prints. No observations are available.
@@ -262,11 +267,16 @@ pub trait Action: Send + Sync {
     }
     /// Describes what a failed call left behind and the command that removes it. The observations are from the probe
     /// after the call.
-    fn left_behind(&self, _context: &StepContext<'_>, _error: &CallError, _seen: &Observations) -> Option<String> {
+    fn left_behind(
+        &self,
+        _context: &StepContext<'_>,
+        _error: &CallError,
+        _observations: &Observations,
+    ) -> Option<String> {
         None
     }
     /// A command to suggest if the probe cannot determine the state. `None` selects the default hint.
-    fn instead(&self, _seen: &Observations) -> Option<String> {
+    fn instead(&self, _observations: &Observations) -> Option<String> {
         None
     }
     /// For a temporary error caused by a recent member start, how long after that start it clears.

@@ -3,45 +3,45 @@
 use crate::base::duration::Span;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::{self, Ambiguous};
-use crate::cluster::observed::{MemberSeen, Observed};
-use crate::host::service::ServiceSeen;
+use crate::cluster::observed::{MemberState, Observed};
+use crate::host::service::ServiceState;
 use crate::op::host::{DetachedState, HostOp};
 use crate::op::{self, Answered, Call, Observations, Tag, To};
 
 use super::{StepContext, Undone};
 
 /// Returns the service on the step's host, or a conflict if its unit is missing.
-pub(crate) fn unit<'s>(context: &StepContext<'_>, seen: &'s Observations) -> Result<&'s ServiceSeen, Undone> {
-    let service = seen.service(context.host_name())?;
+pub(crate) fn unit<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Result<&'s ServiceState, Undone> {
+    let service = observations.service(context.host_name())?;
     service.lacks_unit().map_or(Ok(service), |why| Err(Undone::Conflict(why)))
 }
 
 /// The members in the member list.
 pub fn members(observed: &Observed) -> impl Iterator<Item = &Member> {
-    observed.members.iter().filter_map(|seen| seen.member.as_ref())
+    observed.members.iter().filter_map(|state| state.member.as_ref())
 }
 
 /// The state of the last call on the step's host. `None`: no call was started.
-pub fn last_call<'s>(context: &StepContext<'_>, seen: &'s Observations) -> Option<Answered<'s, DetachedState>> {
+pub fn last_call<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Option<Answered<'s, DetachedState>> {
     let host = context.host.filter(|_| context.attempts > 0)?;
     let tag = Tag::of(context.run, context.step, Some(&host.name), context.last_attempt);
-    Some(seen.ask(&host.name, op::Detached { tag }))
+    Some(observations.ask(&host.name, op::Detached { tag }))
 }
 
 /// Whether the last call on the step's host has ended successfully.
-pub fn last_call_succeeded(context: &StepContext<'_>, seen: &Observations) -> bool {
-    matches!(last_call(context, seen), Some(Ok(DetachedState::Ended(ran))) if ran.code == 0)
+pub fn last_call_succeeded(context: &StepContext<'_>, observations: &Observations) -> bool {
+    matches!(last_call(context, observations), Some(Ok(DetachedState::Ended(ran))) if ran.code == 0)
 }
 
 /// Finds a member by hex ID, host or name. A host match takes precedence.
-pub fn member<'a>(observed: &'a Observed, word: &str) -> Result<Option<&'a MemberSeen>, Ambiguous> {
+pub fn member<'a>(observed: &'a Observed, word: &str) -> Result<Option<&'a MemberState>, Ambiguous> {
     member_lookup::find_at(&observed.members, word)
 }
 
 /// The member that is to be changed, by hex ID, name or host. The name must be unique.
 pub fn member_to_change<'a>(observed: &'a Observed, word: &str) -> Result<Option<&'a Member>, Ambiguous> {
     let found = member_lookup::find(&observed.members, word)?;
-    Ok(found.and_then(|seen| seen.member.as_ref()))
+    Ok(found.and_then(|state| state.member.as_ref()))
 }
 
 /// A call on the step's host.
@@ -55,10 +55,10 @@ pub fn slow_on_host(context: &StepContext<'_>, op: impl Into<HostOp>, at_least: 
 }
 
 /// The member's host, name or endpoint, followed by the cause if it is unhealthy.
-pub fn name(seen: &MemberSeen) -> String {
-    let name = seen.host.clone().or_else(|| seen.member.as_ref().map(|member| member.name.clone()));
-    let name = name.filter(|name| !name.is_empty()).unwrap_or_else(|| seen.endpoint.clone());
-    match &seen.cause {
+pub fn name(state: &MemberState) -> String {
+    let name = state.host.clone().or_else(|| state.member.as_ref().map(|member| member.name.clone()));
+    let name = name.filter(|name| !name.is_empty()).unwrap_or_else(|| state.endpoint.clone());
+    match &state.cause {
         Some(cause) => format!("{name} ({})", cause.message),
         None => name,
     }

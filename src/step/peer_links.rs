@@ -7,23 +7,23 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
-use crate::cluster::observed::{CauseKind, MemberSeen, Observed, Standing};
+use crate::cluster::observed::{CauseKind, MemberState, Observed, Standing};
 use crate::findings::{Gap, Outcome};
-use crate::host::service::{LinkFault, PeerLinkSeen, PeerReply, ServiceSeen};
+use crate::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
 use crate::host::settings::called::FOR_PEERS;
 
 /// The name of a member in `Links` and in messages.
-pub fn name(seen: &MemberSeen) -> &str {
-    seen.host.as_deref().unwrap_or(&seen.endpoint)
+pub fn name(state: &MemberState) -> &str {
+    state.host.as_deref().unwrap_or(&state.endpoint)
 }
 
 /// The started members of this cluster that respond at all. Testing any other member would only time out.
-pub fn live(observed: &Observed) -> impl Iterator<Item = &MemberSeen> {
-    observed.members.iter().filter(move |seen| {
-        let rejects_tls = seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Tls);
-        let responds = seen.standing != Standing::Unreachable || seen.version.is_some() || rejects_tls;
-        let is_foreign = seen.cluster_id.zip(observed.cluster_id).is_some_and(|(own, cluster)| own != cluster);
-        responds && !is_foreign && seen.member.as_ref().is_some_and(Member::started)
+pub fn live(observed: &Observed) -> impl Iterator<Item = &MemberState> {
+    observed.members.iter().filter(move |state| {
+        let rejects_tls = state.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Tls);
+        let responds = state.standing != Standing::Unreachable || state.version.is_some() || rejects_tls;
+        let is_foreign = state.cluster_id.zip(observed.cluster_id).is_some_and(|(own, cluster)| own != cluster);
+        responds && !is_foreign && state.member.as_ref().is_some_and(Member::started)
     })
 }
 
@@ -37,8 +37,8 @@ pub fn urls_from(cluster: &ClusterConfig, members: &[Member], host: &str) -> Vec
     others.flat_map(|member| member.peer_urls.clone()).collect()
 }
 
-pub fn peer_urls(seen: &MemberSeen) -> &[String] {
-    seen.member.as_ref().map_or(&[], |member| &member.peer_urls)
+pub fn peer_urls(state: &MemberState) -> &[String] {
+    state.member.as_ref().map_or(&[], |member| &member.peer_urls)
 }
 
 pub fn is_loopback(url: &str) -> bool {
@@ -46,7 +46,7 @@ pub fn is_loopback(url: &str) -> bool {
 }
 
 /// The peer URL in a host's settings, unless it is a loopback URL.
-pub fn configured_url(service: &ServiceSeen) -> Option<&str> {
+pub fn configured_url(service: &ServiceState) -> Option<&str> {
     let mut urls =
         service.setting("initial-advertise-peer-urls")?.split(',').map(|url| url.trim().trim_end_matches('/'));
     urls.find(|url| parse_url(url).is_some_and(|place| !place.is_loopback()))
@@ -67,16 +67,16 @@ pub struct Broken {
 #[derive(Clone, Copy)]
 pub struct Tested<'a> {
     pub observed: &'a Observed,
-    pub hosts: &'a [(String, ServiceSeen)],
+    pub hosts: &'a [(String, ServiceState)],
 }
 
 impl<'a> Tested<'a> {
-    pub fn service(&self, host: &str) -> Option<&'a ServiceSeen> {
+    pub fn service(&self, host: &str) -> Option<&'a ServiceState> {
         self.hosts.iter().find(|(name, _)| name == host).map(|(_, service)| service)
     }
 
     /// Whether `from` can connect to `to`. etcd tries all peer URLs of a member, so one is enough.
-    pub fn link(&self, from: &MemberSeen, to: &MemberSeen) -> Outcome<Broken> {
+    pub fn link(&self, from: &MemberState, to: &MemberState) -> Outcome<Broken> {
         let Some(host) = &from.host else {
             return Outcome::NotChecked(Gap::Unavailable(format!("{} is not in the inventory", name(from))));
         };
@@ -101,7 +101,7 @@ impl<'a> Tested<'a> {
         gap.map_or(result, Outcome::NotChecked)
     }
 
-    fn judge(&self, from: &str, to: &MemberSeen, link: &PeerLinkSeen) -> Outcome<LinkFault> {
+    fn judge(&self, from: &str, to: &MemberState, link: &PeerLinkState) -> Outcome<LinkFault> {
         let fault = match &link.reply {
             PeerReply::Untestable(why) => return Outcome::NotChecked(Gap::Unavailable(why.clone())),
             PeerReply::Unknown(output) => return Outcome::NotChecked(Gap::Failed(output.clone())),
@@ -133,7 +133,7 @@ impl<'a> Tested<'a> {
     }
 
     /// The fault if the destination has no listener with the scheme and port of its peer URL.
-    fn listens_elsewhere(&self, to: &MemberSeen, url: &str) -> Option<LinkFault> {
+    fn listens_elsewhere(&self, to: &MemberState, url: &str) -> Option<LinkFault> {
         // A container may publish its port under another number.
         let service = self.service(to.host.as_deref()?).filter(|service| service.config.container.is_none())?;
         let (listens, wanted) = (service.setting(FOR_PEERS)?, parse_url(url)?);
@@ -143,10 +143,10 @@ impl<'a> Tested<'a> {
     }
 
     /// The fault if another member listens at the address that the URL resolves to, and the destination does not.
-    fn other_member(&self, from: &str, to: &MemberSeen, link: &PeerLinkSeen) -> Option<LinkFault> {
+    fn other_member(&self, from: &str, to: &MemberState, link: &PeerLinkState) -> Option<LinkFault> {
         let (address, port) = (link.address?, parse_url(&link.url)?.port);
         let source = self.service(from)?;
-        let listens = |service: &ServiceSeen| {
+        let listens = |service: &ServiceState| {
             let same_machine = service.ground.addresses == source.ground.addresses;
             let is_local = |own: &Vec<IpAddr>| address.is_loopback() || own.contains(&address);
             let has_address = service.ground.addresses.as_ref().is_some_and(is_local);

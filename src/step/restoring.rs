@@ -3,7 +3,7 @@
 use super::StepContext;
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::host::Restore;
 
 /// The names and peer URLs of the members, in the order of the text.
@@ -33,7 +33,7 @@ pub(crate) fn parse_initial_cluster(initial_cluster: &str) -> Result<Vec<(String
 }
 
 /// The tool that restores on this host, and its version.
-pub fn tool(service: &ServiceSeen, host: &str) -> Result<(&'static str, Version), String> {
+pub fn tool(service: &ServiceState, host: &str) -> Result<(&'static str, Version), String> {
     if let Some(version) = service.tools.get("etcdutl") {
         return Ok(("etcdutl", *version));
     }

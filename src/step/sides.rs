@@ -4,7 +4,7 @@ use jiff::SignedDuration;
 
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::member::Id;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::etcd_files::{Agreement, Manifest, Shelf, StoredBackup};
 use crate::op::comparison::{Comparison, place_of};
 
@@ -25,16 +25,16 @@ impl Side {
     /// Returns all sides, largest first. A host that was away during the loss is a separate side until its data is
     /// verified to match a group.
     pub fn all(observed: &Observed, compared: &Comparison, loss: &KnownLoss) -> Vec<Self> {
-        let row = |place: &String| observed.members.iter().find(|seen| place_of(seen) == *place);
+        let row = |place: &String| observed.members.iter().find(|state| place_of(state) == *place);
         // A member with a longer history agrees with the others up to their revision, but does not follow their leader.
-        let is_serving = |place: &String| row(place).is_some_and(|seen| seen.standing == Standing::Healthy);
+        let is_serving = |place: &String| row(place).is_some_and(|state| state.standing == Standing::Healthy);
         let is_placed =
             |place: &String| is_serving(place) && compared.groups.iter().any(|group| group.places.contains(place));
         let apart: Vec<&String> = loss.away.iter().filter(|host| !is_placed(host)).collect();
         let mut groups: Vec<Vec<String>> = compared.groups.iter().map(|group| group.places.clone()).collect();
         if groups.is_empty() {
             groups.push(
-                observed.members.iter().filter(|seen| seen.standing == Standing::Healthy).map(place_of).collect(),
+                observed.members.iter().filter(|state| state.standing == Standing::Healthy).map(place_of).collect(),
             );
         }
         for group in &mut groups {
@@ -42,7 +42,7 @@ impl Side {
         }
         groups.retain(|group| !group.is_empty());
         groups.extend(apart.into_iter().map(|host| vec![host.clone()]));
-        let is_voter = |seen: &&MemberSeen| seen.member.as_ref().is_some_and(|member| !member.learner);
+        let is_voter = |state: &&MemberState| state.member.as_ref().is_some_and(|member| !member.learner);
         let voters = observed.members.iter().filter(is_voter).count();
         let side = |places: Vec<String>| Self {
             ids: places.iter().filter_map(|place| Some(row(place)?.member.as_ref()?.id)).collect(),

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
     use crate::base::secret::{Secret, keep};
     use crate::op::Fault;
-    use crate::op::host::{LogSeen, RunOutput};
+    use crate::op::host::{LogState, RunOutput};
     use crate::op::http::HttpAnswer;
 
     #[derive(Default)]
@@ -71,7 +71,7 @@ mod tests {
             Ok(Reply::Ran(ran())),
             Ok(Reply::Host(HostAnswer::Ran(ran()))),
             Ok(Reply::Host(HostAnswer::Detached(ended))),
-            Ok(Reply::Host(HostAnswer::Log(LogSeen { lines: vec![said()], ..LogSeen::default() }))),
+            Ok(Reply::Host(HostAnswer::Log(LogState { lines: vec![said()], ..LogState::default() }))),
             Ok(Reply::Http(HttpAnswer { status: 200, body: said() })),
             Err(CallError::new(Fault::Refused, said(), "h", said())),
         ];

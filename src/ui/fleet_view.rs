@@ -82,7 +82,7 @@ fn cells(row: &ClusterRow) -> Vec<Cell> {
         _ => Tone::Good,
     };
     let quorum = health.quorum;
-    let versions = row.observed.members.iter().filter_map(|seen| seen.version);
+    let versions = row.observed.members.iter().filter_map(|state| state.version);
     let version = versions.min().map_or_else(String::new, |version| version.to_string());
     vec![
         Cell::toned(&row.cluster, Tone::Strong),

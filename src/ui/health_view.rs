@@ -16,7 +16,7 @@ use crate::base::clock;
 use crate::base::hint::Hint;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::metrics::milliseconds;
-use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::findings::problem::{Problem, Severity};
 use crate::procedures::health::notes::Note;
 use crate::procedures::health::problems::{and_list, name};
@@ -26,44 +26,46 @@ use crate::procedures::health::{risk, summary, unchecked};
 /// From this width on, the table shows all columns.
 const WIDE: usize = 140;
 
-fn status(seen: &MemberSeen) -> Cell {
-    match seen.standing {
+fn status(state: &MemberState) -> Cell {
+    match state.standing {
         Standing::Healthy => Cell::toned("healthy", Tone::Good),
-        Standing::Unhealthy if seen.raft_term.is_some() && seen.leader.is_none() => Cell::toned("no leader", Tone::Bad),
+        Standing::Unhealthy if state.raft_term.is_some() && state.leader.is_none() => {
+            Cell::toned("no leader", Tone::Bad)
+        }
         Standing::Unhealthy => Cell::toned("unhealthy", Tone::Bad),
         Standing::Unreachable => Cell::toned("unreachable", Tone::Bad),
     }
 }
 
-fn role(seen: &MemberSeen) -> Cell {
-    seen.role.map_or_else(|| "-".to_owned(), |role| role.to_string()).into()
+fn role(state: &MemberState) -> Cell {
+    state.role.map_or_else(|| "-".to_owned(), |role| role.to_string()).into()
 }
 
 /// In whole milliseconds, rounded up, so that a response never appears to take no time.
-fn latency(seen: &MemberSeen) -> Cell {
-    shown(seen.latency_ms.map(|took| format!("{:.0} ms", took.ceil().max(1.0)))).into()
+fn latency(state: &MemberState) -> Cell {
+    shown(state.latency_ms.map(|took| format!("{:.0} ms", took.ceil().max(1.0)))).into()
 }
 
-fn id(seen: &MemberSeen) -> String {
-    shown(seen.member.as_ref().map(|member| member.id))
+fn id(state: &MemberState) -> String {
+    shown(state.member.as_ref().map(|member| member.id))
 }
 
 fn shown<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(String::new, |value| value.to_string())
 }
 
-fn member_name(seen: &MemberSeen) -> Cell {
-    let name = match &seen.member {
+fn member_name(state: &MemberState) -> Cell {
+    let name = match &state.member {
         Some(member) if !member.started() => member.id.to_string(),
-        _ => name(seen),
+        _ => name(state),
     };
-    if seen.role == Some(Role::Leader) { Cell::toned(name, Tone::Strong) } else { Cell::new(name) }
+    if state.role == Some(Role::Leader) { Cell::toned(name, Tone::Strong) } else { Cell::new(name) }
 }
 
 /// A column of the table, with what it shows of a member.
 struct MemberColumn {
     column: Column,
-    cell: fn(&MemberSeen) -> Cell,
+    cell: fn(&MemberState) -> Cell,
     /// Shown only if there is space.
     wide: bool,
     /// Shown only with `-v`.
@@ -76,21 +78,21 @@ fn columns() -> Vec<MemberColumn> {
     let detail = |shown| MemberColumn { detail: true, ..shown };
     vec![
         column(Column::Name("MEMBER"), member_name),
-        wide(column(Column::Name("ID"), |seen| id(seen).into())),
+        wide(column(Column::Name("ID"), |state| id(state).into())),
         column(Column::Name("ROLE"), role),
         column(Column::Name("STATUS"), status),
-        column(Column::Name("VERSION"), |seen| shown(seen.version).into()),
-        column(Column::Number("DB SIZE"), |seen| shown(seen.db_size.map(text::bytes)).into()),
-        wide(column(Column::Number("IN USE"), |seen| shown(seen.db_size_in_use.map(text::bytes)).into())),
-        column(Column::Number("REVISION"), |seen| shown(seen.revision).into()),
-        detail(column(Column::Number("TERM"), |seen| shown(seen.raft_term).into())),
-        detail(column(Column::Number("INDEX"), |seen| shown(seen.raft_index).into())),
-        column(Column::Number("FSYNC"), |seen| shown(seen.fsync_ms.map(milliseconds)).into()),
+        column(Column::Name("VERSION"), |state| shown(state.version).into()),
+        column(Column::Number("DB SIZE"), |state| shown(state.db_size.map(text::bytes)).into()),
+        wide(column(Column::Number("IN USE"), |state| shown(state.db_size_in_use.map(text::bytes)).into())),
+        column(Column::Number("REVISION"), |state| shown(state.revision).into()),
+        detail(column(Column::Number("TERM"), |state| shown(state.raft_term).into())),
+        detail(column(Column::Number("INDEX"), |state| shown(state.raft_index).into())),
+        column(Column::Number("FSYNC"), |state| shown(state.fsync_ms.map(milliseconds)).into()),
         column(Column::Number("LATENCY"), latency),
-        column(Column::Name("ALARMS"), |seen| {
-            Cell::toned(shown(seen.alarms.as_ref().map(|alarms| alarms.join(","))), Tone::Bad)
+        column(Column::Name("ALARMS"), |state| {
+            Cell::toned(shown(state.alarms.as_ref().map(|alarms| alarms.join(","))), Tone::Bad)
         }),
-        wide(column(Column::Name("ENDPOINT"), |seen| seen.endpoint.as_str().into())),
+        wide(column(Column::Name("ENDPOINT"), |state| state.endpoint.as_str().into())),
     ]
 }
 
@@ -100,8 +102,8 @@ fn health_table(observed: &Observed, ui: &Ui) -> String {
     let mut shown = columns();
     shown.retain(|one| (is_wide || !one.wide) && (verbose || !one.detail));
     let mut table = Table::new(shown.iter().map(|one| one.column).collect::<Vec<_>>());
-    for seen in &observed.members {
-        table.row(shown.iter().map(|one| (one.cell)(seen)));
+    for state in &observed.members {
+        table.row(shown.iter().map(|one| (one.cell)(state)));
     }
     table.fitted(room, &["FSYNC"]).render(ui.paint(), room)
 }
@@ -232,37 +234,44 @@ pub fn alarms_text(ui: &Ui, none_active: bool, problems: &[Problem]) -> String {
 pub fn members_text(ui: &Ui, observed: &Observed) -> String {
     let identity = ["MEMBER", "ID", "HOST", "ROLE", "STATUS", "VERSION"].map(Column::Name);
     let urls = ["PEER URLS", "CLIENT URLS"].map(Column::Name);
-    let render = |columns: Vec<Column>, cells: &dyn Fn(&MemberSeen) -> Vec<Cell>, room: Option<usize>| {
+    let render = |columns: Vec<Column>, cells: &dyn Fn(&MemberState) -> Vec<Cell>, room: Option<usize>| {
         let mut table = Table::new(columns);
-        for seen in &observed.members {
-            table.row(cells(seen));
+        for state in &observed.members {
+            table.row(cells(state));
         }
         table.render(ui.paint(), room)
     };
     let whole = render(
         [&identity[..], &urls[..]].concat(),
-        &|seen: &MemberSeen| [identity_cells(seen), url_cells(seen)].concat(),
+        &|state: &MemberState| [identity_cells(state), url_cells(state)].concat(),
         None,
     );
     let room = ui.screen.data_columns;
     if room.is_none_or(|room| whole.lines().all(|line| text::width(line) <= room)) {
         return whole;
     }
-    let named_urls = |seen: &MemberSeen| [vec![member_name(seen)], url_cells(seen)].concat();
+    let named_urls = |state: &MemberState| [vec![member_name(state)], url_cells(state)].concat();
     let second = render([&identity[..1], &urls[..]].concat(), &named_urls, room);
     format!("{}\n\n{second}", render(identity.to_vec(), &identity_cells, room))
 }
 
-fn identity_cells(seen: &MemberSeen) -> Vec<Cell> {
-    let host = seen.host.clone().filter(|host| seen.member.as_ref().is_none_or(|member| member.name != *host));
-    let version = shown(seen.version);
-    vec![member_name(seen), id(seen).into(), host.unwrap_or_default().into(), role(seen), status(seen), version.into()]
+fn identity_cells(state: &MemberState) -> Vec<Cell> {
+    let host = state.host.clone().filter(|host| state.member.as_ref().is_none_or(|member| member.name != *host));
+    let version = shown(state.version);
+    vec![
+        member_name(state),
+        id(state).into(),
+        host.unwrap_or_default().into(),
+        role(state),
+        status(state),
+        version.into(),
+    ]
 }
 
-fn url_cells(seen: &MemberSeen) -> Vec<Cell> {
-    match &seen.member {
+fn url_cells(state: &MemberState) -> Vec<Cell> {
+    match &state.member {
         Some(member) => vec![member.peer_urls.join(",").into(), member.client_urls.join(",").into()],
-        None => vec![Cell::default(), seen.endpoint.as_str().into()],
+        None => vec![Cell::default(), state.endpoint.as_str().into()],
     }
 }
 
@@ -291,11 +300,11 @@ pub fn nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health
         format!("healthy={};{}:;{}:;0;{}", quorum.healthy, quorum.voters, quorum.needed, quorum.voters),
         format!("problems={};;;0", health.problems().len()),
     ];
-    let latencies = observed.members.iter().filter_map(|seen| seen.latency_ms);
+    let latencies = observed.members.iter().filter_map(|state| state.latency_ms);
     if let Some(took) = latencies.reduce(f64::max) {
         data.push(format!("latency={took:.3}ms;;;0"));
     }
-    if let Some(size) = observed.members.iter().filter_map(|seen| seen.db_size).max() {
+    if let Some(size) = observed.members.iter().filter_map(|state| state.db_size).max() {
         data.push(format!("db_size={size}B;;;0"));
     }
     format!("ETCD {word} - {} | {}", text::harmless(&text), data.join(" "))

@@ -19,14 +19,14 @@ use crate::base::hint::etcdops;
 use crate::base::printable::is_hidden;
 use crate::base::yaml::{SourceFile, render};
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{Cause, CauseKind, MemberSeen, Observed};
+use crate::cluster::observed::{Cause, CauseKind, MemberState, Observed};
 use crate::engine::event::Renderer;
 use crate::engine::run::consent::{Question, QuestionKind};
 use crate::engine::runbook::catalogue::{Catalogue, RunbookOrigin};
 use crate::engine::runbook::parse::parse;
 use crate::etcd_files::manifest::tests::sample as kept;
 use crate::findings::problem::{Code, Problem, Severity};
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 use crate::op::{CallError, Fault};
 use crate::procedures::backup::retention::BackupDecision;
 use crate::procedures::health::verdict::{ClusterVerdict, Health, Quorum};
@@ -85,12 +85,12 @@ fn observed() -> Observed {
         client_urls: vec![format!("https://{NAME}:2379")],
         learner: false,
     };
-    let seen = |number| MemberSeen {
+    let seen = |number| MemberState {
         member: Some(member(number)),
         host: Some(NAME.to_owned()),
         alarms: Some(vec![NAME.to_owned()]),
         cause: Some(Cause::new(CauseKind::Etcd, NAME)),
-        ..MemberSeen::without_answer(&format!("https://{NAME}:2379"))
+        ..MemberState::without_answer(&format!("https://{NAME}:2379"))
     };
     Observed { leader: Some(Id(1)), members: vec![seen(1), seen(2)], ..Observed::default() }
 }
@@ -147,8 +147,12 @@ fn read_only_views() {
 #[test]
 fn backups_and_recovery() {
     let fate = BackupDecision { name: NAME.to_owned(), keep: true, why: NAME.to_owned() };
-    let copy =
-        CopySeen { there: true, damage: vec![NAME.to_owned()], alarms: vec![NAME.to_owned()], ..CopySeen::default() };
+    let copy = DataDirState {
+        there: true,
+        damage: vec![NAME.to_owned()],
+        alarms: vec![NAME.to_owned()],
+        ..DataDirState::default()
+    };
     let error = CallError::new(Fault::Refused, "read", NAME, NAME);
     let found =
         Findings { copies: vec![(NAME.to_owned(), Ok(copy)), (NAME.to_owned(), Err(error))], ..Findings::default() };

@@ -9,11 +9,11 @@ pub use self::menu::{Listing, checking, menu_rows, nothing_to_recover, question,
 use super::Ui;
 use crate::cluster::host::ClusterConfig;
 use crate::op::CallError;
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 use crate::procedures::health::verdict::{ClusterVerdict, Quorum};
 use crate::procedures::recovery::planner::{Choices, Findings};
 
-fn state(copy: &CopySeen) -> &'static str {
+fn state(copy: &DataDirState) -> &'static str {
     if !copy.there {
         "empty"
     } else if copy.intact() {
@@ -23,10 +23,10 @@ fn state(copy: &CopySeen) -> &'static str {
     }
 }
 
-fn copy_document((host, copy): &(String, Result<CopySeen, CallError>)) -> Value {
+fn copy_document((host, copy): &(String, Result<DataDirState, CallError>)) -> Value {
     let read = copy.as_ref().ok();
     let data = read.filter(|copy| copy.there);
-    let lines = |pick: fn(&CopySeen) -> &Vec<String>| read.map_or(&[][..], |copy| pick(copy).as_slice());
+    let lines = |pick: fn(&DataDirState) -> &Vec<String>| read.map_or(&[][..], |copy| pick(copy).as_slice());
     json!({
         "host": host,
         "state": read.map_or("unreachable", state),
@@ -41,7 +41,7 @@ fn copy_document((host, copy): &(String, Result<CopySeen, CallError>)) -> Value 
         "consistent_index": data.map(|copy| copy.consistent_index),
         "last_term": data.map(|copy| copy.last_term),
         "last_index": data.map(|copy| copy.last_index),
-        "uncommitted": data.map(CopySeen::uncommitted),
+        "uncommitted": data.map(DataDirState::uncommitted),
         "revision": data.map(|copy| copy.revision),
         "db_size": data.map(|copy| copy.db_size),
         "v2_data": data.map(|copy| copy.v2_data),

@@ -16,8 +16,9 @@ const SECRETS: [(&str, &str); 4] = [
 /// A world in which `ssh` keeps its words and its environment, and connects to nothing.
 fn with_ssh() -> (Cli, PathBuf) {
     let mut cli = Cli::new();
-    let seen = cli.folder("tmp").join("seen");
-    let ssh = cli.write("bin/ssh", &format!("#!/bin/sh\n{{ echo \"$@\"; env; }} >>'{}'\nexit 255\n", seen.display()));
+    let observed = cli.folder("tmp").join("seen");
+    let ssh =
+        cli.write("bin/ssh", &format!("#!/bin/sh\n{{ echo \"$@\"; env; }} >>'{}'\nexit 255\n", observed.display()));
     std::fs::set_permissions(&ssh, std::fs::Permissions::from_mode(0o755)).unwrap();
     let path = format!("{}:/usr/bin:/bin", ssh.parent().unwrap().display());
     cli.set("PATH", &path);
@@ -25,12 +26,12 @@ fn with_ssh() -> (Cli, PathBuf) {
         cli.set(name, value);
     }
     cli.set("AWS_SECRET_ACCESS_KEY", "for-the-proxy-command");
-    (cli, seen)
+    (cli, observed)
 }
 
 #[test]
 fn ssh_does_not_inherit_passwords_and_is_started_only_if_allowed() {
-    let (cli, seen) = with_ssh();
+    let (cli, observed) = with_ssh();
     let port = Port::take();
     let endpoint = format!("http://127.0.0.1:{}", port.number);
     let query = |more: &[&str]| {
@@ -38,19 +39,19 @@ fn ssh_does_not_inherit_passwords_and_is_started_only_if_allowed() {
         cli.run(words.iter().chain(more)).code(12)
     };
     let alone = query(&["--no-ssh"]);
-    assert!(!seen.exists(), "ssh was started");
+    assert!(!observed.exists(), "ssh was started");
     assert!(!alone.stdout.contains("ssh"), "{}", alone.stdout);
 
     let _ = query(&[]);
-    let seen = std::fs::read_to_string(seen).unwrap();
-    assert!(seen.contains("StrictHostKeyChecking=yes") && seen.contains("\nPATH="), "{seen}");
-    assert!(!seen.contains("hunter2"), "{seen}");
-    assert!(seen.contains("AWS_SECRET_ACCESS_KEY=for-the-proxy-command"), "a ProxyCommand may need it");
+    let observed = std::fs::read_to_string(observed).unwrap();
+    assert!(observed.contains("StrictHostKeyChecking=yes") && observed.contains("\nPATH="), "{observed}");
+    assert!(!observed.contains("hunter2"), "{observed}");
+    assert!(observed.contains("AWS_SECRET_ACCESS_KEY=for-the-proxy-command"), "a ProxyCommand may need it");
 }
 
 #[test]
 fn no_command_starts_ssh_with_no_ssh() {
-    let (cli, seen) = with_ssh();
+    let (cli, observed) = with_ssh();
     let port = Port::take();
     let cluster = format!("{{endpoints: ['http://127.0.0.1:{}'], api: ssh}}", port.number);
     cli.write("etcdops.yaml", &format!("clusters:\n  c: {cluster}\n"));
@@ -60,13 +61,13 @@ fn no_command_starts_ssh_with_no_ssh() {
     let reading = [("", 12), ("health --all", 12), ("members", 12), ("alarms", 12), ("top", 3), ("config check", 2)];
     for (command, code) in reading {
         let ran = run(command, &["--no-ssh"]).code(code);
-        assert!(!seen.exists() && !ran.stderr.contains("cannot use --no-ssh"), "`{command}`: {ran:?}");
+        assert!(!observed.exists() && !ran.stderr.contains("cannot use --no-ssh"), "`{command}`: {ran:?}");
         let _ = run(command, &[]);
-        assert!(std::fs::remove_file(&seen).is_ok(), "`{command}` starts ssh without the flag");
+        assert!(std::fs::remove_file(&observed).is_ok(), "`{command}` starts ssh without the flag");
     }
     let _ = run("runs list", &["--no-ssh"]).code(0);
     for command in ["logs", "certs", "backup --yes", "alarms disarm --yes", "restart --plan", "resume"] {
         let _ = run(command, &["--no-ssh"]).code(2).says(&["cannot use --no-ssh"]);
     }
-    assert!(!seen.exists());
+    assert!(!observed.exists());
 }

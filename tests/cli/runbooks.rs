@@ -152,10 +152,10 @@ fn no_runbook_repeats_a_block_of_another() {
     const BLOCK: usize = 7;
     let all: Vec<(&str, Vec<&str>)> =
         EMBEDDED.iter().chain(PARTS).map(|(name, text)| (*name, statements(text))).collect();
-    let mut seen = std::collections::BTreeMap::new();
+    let mut observed = std::collections::BTreeMap::new();
     for (name, lines) in &all {
         for block in lines.windows(BLOCK) {
-            let first = *seen.entry(block).or_insert(name);
+            let first = *observed.entry(block).or_insert(name);
             assert_eq!(first, name, "make a file in runbooks/parts of:\n{}", block.join("\n"));
         }
     }

@@ -132,7 +132,7 @@ fn an_etcd_that_ends_at_its_start_is_told_at_once_and_started_at_resume() {
     // Noticed at once, or only during the wait: both messages contain the cause.
     let (at_once, later) = ("etcd exited after it started", "etcd on etcd-3 is inactive");
     let told = "another process is using an etcd port. Log: discovery failed: listen tcp";
-    assert!([at_once, later].iter().any(|seen| shown.contains(&format!("{seen}: {told}"))), "{shown}");
+    assert!([at_once, later].iter().any(|observed| shown.contains(&format!("{observed}: {told}"))), "{shown}");
     let _ = failed.says(&["etcdops resume"]);
     drop(guest);
     let _ = world.0.run(["resume", "--yes"]).code(0);

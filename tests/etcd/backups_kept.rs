@@ -135,8 +135,8 @@ fn health_warns_of_an_old_backup_wherever_it_is_kept() {
         let cli = Cli::new();
         inventory(&cli, &etcds, store);
         let health = || {
-            let seen = cli.run(["health"]).code(0);
-            format!("{}{}", seen.stdout, seen.stderr)
+            let observed = cli.run(["health"]).code(0);
+            format!("{}{}", observed.stdout, observed.stderr)
         };
         assert_eq!(health().contains("warning:"), store != "{}", "{store}: {}", health());
         assert_eq!(health().contains("note: This machine has no backup"), store == "{}", "{store}: {}", health());

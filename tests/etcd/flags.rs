@@ -7,7 +7,7 @@ use std::process::Command;
 use etcdops::cluster::version::Version;
 use etcdops::host::settings::flag_check::FlagReport;
 use etcdops::host::settings::writer::WantedSettings;
-use etcdops::host::settings::{ConfigSeen, Setting, SettingFrom, file_keys, renamed};
+use etcdops::host::settings::{ConfigState, Setting, SettingFrom, file_keys, renamed};
 use etcdops::op::host::check_flags;
 
 use crate::support::etcd::{USUAL, programs};
@@ -72,7 +72,7 @@ fn changes(flag: &str, to: Version) -> WantedSettings {
     let flag = flag.trim_start_matches('-');
     let (key, value) = flag.split_once('=').unwrap_or((flag, "true"));
     let setting = Setting { value: value.to_owned(), from: SettingFrom::Flag };
-    let config = ConfigSeen { settings: [(key.to_owned(), setting)].into(), ..ConfigSeen::default() };
+    let config = ConfigState { settings: [(key.to_owned(), setting)].into(), ..ConfigState::default() };
     renamed::for_version(&config, to).unwrap()
 }
 

@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{ClusterConfig, TlsFiles};
-use etcdops::cluster::observed::{CauseKind, MemberSeen, Observed, Role, Standing};
+use etcdops::cluster::observed::{CauseKind, MemberState, Observed, Role, Standing};
 use etcdops::connect::RealTransport;
 use etcdops::observe::{Depth, Evidence, observe_with_evidence};
 use etcdops::op::{Call, EtcdAnswer, EtcdOp, Reply, To, Unwatched};
@@ -72,7 +72,7 @@ pub async fn until(cluster: &ClusterConfig, what: &str, wanted: impl Fn(&Observe
 pub fn all_healthy(observed: &Observed) -> bool {
     observed.quorum_proved
         && observed.leader.is_some()
-        && observed.members.iter().all(|seen| seen.standing == Standing::Healthy)
+        && observed.members.iter().all(|state| state.standing == Standing::Healthy)
 }
 
 fn judged(evidence: &Evidence, cluster: &ClusterConfig) -> Health {
@@ -80,13 +80,13 @@ fn judged(evidence: &Evidence, cluster: &ClusterConfig) -> Health {
     verdict(evidence, cluster, around)
 }
 
-fn row<'a>(evidence: &'a Evidence, name: &str) -> &'a MemberSeen {
-    let named = |seen: &&MemberSeen| seen.member.as_ref().is_some_and(|member| member.name == name);
+fn row<'a>(evidence: &'a Evidence, name: &str) -> &'a MemberState {
+    let named = |state: &&MemberState| state.member.as_ref().is_some_and(|member| member.name == name);
     evidence.observed.members.iter().find(named).unwrap()
 }
 
-fn cause(seen: &MemberSeen) -> (CauseKind, &str) {
-    let cause = seen.cause.as_ref().unwrap();
+fn cause(state: &MemberState) -> (CauseKind, &str) {
+    let cause = state.cause.as_ref().unwrap();
     (cause.kind, &cause.message)
 }
 
@@ -104,11 +104,11 @@ async fn three_healthy_members_with_tls_are_seen_whole() {
     assert_eq!(health.verdict, ClusterVerdict::Healthy, "{health:#?}");
     assert_eq!(health.problems(), [], "nothing to say");
     assert_eq!(health.quorum.tolerates, 1);
-    for seen in &evidence.observed.members {
-        assert_eq!(seen.version, Some(USUAL.parse().unwrap()));
-        assert!(seen.certificate_not_after.is_some());
-        assert_eq!(seen.db_quota, None, "3.5 does not report it");
-        assert_eq!(seen.alarms, Some(Vec::new()));
+    for state in &evidence.observed.members {
+        assert_eq!(state.version, Some(USUAL.parse().unwrap()));
+        assert!(state.certificate_not_after.is_some());
+        assert_eq!(state.db_quota, None, "3.5 does not report it");
+        assert_eq!(state.alarms, Some(Vec::new()));
     }
 }
 
@@ -118,8 +118,8 @@ async fn the_oldest_version_tells_less_and_that_is_null() {
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     let evidence = query(&cluster, Span::seconds(10)).await;
-    let seen = row(&evidence, "e1");
-    assert_eq!((seen.alarms.clone(), seen.db_size_in_use, seen.raft_applied_index), (None, None, None));
+    let state = row(&evidence, "e1");
+    assert_eq!((state.alarms.clone(), state.db_size_in_use, state.raft_applied_index), (None, None, None));
     assert_eq!(evidence.v2_data, Some(false));
     etcds_put_old(&etcds);
     assert_eq!(query(&cluster, Span::seconds(10)).await.v2_data, Some(true));
@@ -150,13 +150,13 @@ async fn a_frozen_member_costs_the_bound_and_is_a_row() {
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     etcds.freeze(1);
-    until(&cluster, "the others go on", |seen| seen.quorum_proved).await;
+    until(&cluster, "the others go on", |observed| observed.quorum_proved).await;
     let evidence = query(&cluster, Span::seconds(3)).await;
     let health = judged(&evidence, &cluster);
     assert_eq!(health.verdict, ClusterVerdict::Degraded, "{health:#?}");
-    let seen = row(&evidence, "e2");
-    assert_eq!(seen.standing, Standing::Unreachable);
-    assert_eq!(cause(seen).0, CauseKind::Timeout);
+    let state = row(&evidence, "e2");
+    assert_eq!(state.standing, Standing::Unreachable);
+    assert_eq!(cause(state).0, CauseKind::Timeout);
     assert!(evidence.mute.is_empty(), "a frozen process does not wait for quorum");
     etcds.thaw(1);
 }
@@ -170,14 +170,14 @@ async fn an_unstarted_member_and_a_learner_are_rows() {
     let peer = etcds.peer_url(index);
     etcds.control(0, &["member", "add", "e2", "--learner", "--peer-urls", &peer]);
     let evidence = query(&cluster, Span::seconds(5)).await;
-    let unstarted = evidence.observed.members.iter().find(|seen| seen.role == Some(Role::Unstarted));
+    let unstarted = evidence.observed.members.iter().find(|state| state.role == Some(Role::Unstarted));
     assert!(cause(unstarted.unwrap()).1.contains("never started"));
     assert_eq!(judged(&evidence, &cluster).quorum.voters, 1, "a learner is no voter");
 
     etcds.start_again(index);
     cluster.endpoints.truncate(1);
     let observed = until(&cluster, "the learner answers", all_healthy).await;
-    let roles: Vec<_> = observed.members.iter().map(|seen| seen.role).collect();
+    let roles: Vec<_> = observed.members.iter().map(|state| state.role).collect();
     assert_eq!(roles, [Some(Role::Leader), Some(Role::Learner)]);
 }
 
@@ -260,11 +260,11 @@ async fn the_commands_print_documents_and_their_exit_codes() {
     run(&["members", "-o", "json"]).code(0).shows(&["etcdops/members/v1", "peer_urls"]);
 
     etcds.kill(2);
-    until(&cluster, "two go on", |seen| seen.quorum_proved && seen.leader.is_some()).await;
+    until(&cluster, "two go on", |observed| observed.quorum_proved && observed.leader.is_some()).await;
     run(&["health"]).code(10).shows(&["degraded: 2 of 3", "e3 is unreachable", "connection refused"]);
     run(&["health", "-o", "nagios"]).code(1).shows(&["ETCD WARNING - "]);
     etcds.kill(1);
-    until(&cluster, "no leader", |seen| seen.leader.is_none()).await;
+    until(&cluster, "no leader", |observed| observed.leader.is_none()).await;
     run(&["health"]).code(11).shows(&["has no quorum: 1 of 3 members up, 2 needed", "Quorum is lost", " recover"]);
     run(&["health", "-o", "nagios"]).code(2).shows(&["ETCD CRITICAL - "]);
     run(&["members"]).code(0).shows(&["e1", "e2", "e3"]);

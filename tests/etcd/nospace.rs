@@ -64,8 +64,8 @@ impl World {
 
     /// Exit code, and the kinds of all alarms.
     fn health(&self) -> (i32, bool) {
-        let seen = self.0.run(["health", "-o", "json"]);
-        (seen.code, seen.stdout.contains("NOSPACE"))
+        let observed = self.0.run(["health", "-o", "json"]);
+        (observed.code, observed.stdout.contains("NOSPACE"))
     }
 }
 

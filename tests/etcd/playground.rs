@@ -115,8 +115,8 @@ fn a_killed_member_is_shown_and_started_again_with_its_data() {
     play.kill(2);
     // Until the others have elected a leader there is no quorum to prove.
     wait_for("two of three have a leader", || play.run(&["playground", "status"]).code == 10);
-    let seen = play.run(&["playground", "status"]).code(10).says(&["etcdops playground up"]);
-    let row = seen.stdout.lines().find(|line| line.starts_with("etcd-2")).unwrap();
+    let observed = play.run(&["playground", "status"]).code(10).says(&["etcdops playground up"]);
+    let row = observed.stdout.lines().find(|line| line.starts_with("etcd-2")).unwrap();
     assert!(row.contains("dead") && row.contains("not running"), "{row}");
     let others = [play.pid(1), play.pid(3)];
     let _ = play.run(&["playground", "up"]).code(0).shows(&["up again: started etcd-2"]);

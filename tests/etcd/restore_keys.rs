@@ -109,8 +109,8 @@ fn extra_keys_go_only_if_asked_for_and_keys_of_a_lease_are_left_out() {
     let _ = run(&[]);
     assert_eq!(value(&etcds, "/app/extra"), "1");
     let _ = run(&["--delete-extra"]);
-    let seen = ["/app/extra", "/app/lock", "/app/new-lock"].map(|key| value(&etcds, key));
-    assert_eq!(seen, ["", "", "held"]);
+    let observed = ["/app/extra", "/app/lock", "/app/new-lock"].map(|key| value(&etcds, key));
+    assert_eq!(observed, ["", "", "held"]);
     let _ = run(&["--leased"]);
     assert_eq!(value(&etcds, "/app/lock"), "held");
     let _ = cli.run(["restore-keys", "--from", "before"]).code(2).says(&["no keys selected"]);
@@ -190,10 +190,15 @@ async fn a_write_is_refused_for_a_leased_key_whose_revision_is_unchanged() {
         let etcds = serving(version, &[]);
         etcds.control(0, &["put", "--lease", &grant_lease(&etcds), "lock", "held"]);
         let mut client = Client::connect([etcds.url(0)], None).await.unwrap();
-        let seen = client.get("lock", None).await.unwrap().kvs()[0].mod_revision().unsigned_abs();
+        let expected_revision = client.get("lock", None).await.unwrap().kvs()[0].mod_revision().unsigned_abs();
         let transport = transport(&cluster_of(&etcds), None);
         for (unless_leased, expected) in [(true, "held"), (false, "")] {
-            let op = EtcdOp::WriteKeys(vec![KeyWrite { key: b"lock".to_vec(), seen, value: None, unless_leased }]);
+            let op = EtcdOp::WriteKeys(vec![KeyWrite {
+                key: b"lock".to_vec(),
+                expected_revision,
+                value: None,
+                unless_leased,
+            }]);
             let call = Call { to: To::Etcd { endpoint: etcds.url(0), op }, timeout: Span::seconds(30) };
             transport.perform(&call, &Unwatched).await.unwrap();
             assert_eq!(value(&etcds, "lock"), expected, "{version}");

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use etcdops::cluster::host::{Become, ClusterConfig, Host, Service, ServiceKind, Shell};
 use etcdops::cluster::member::Id;
-use etcdops::op::copy::{CopySeen, MemberRole};
+use etcdops::op::copy::{DataDirState, MemberRole};
 use etcdops::op::host::HostAnswer;
 use etcdops::op::{self, Unwatched};
 use etcdops::transport::host::Hosts;
@@ -42,7 +42,7 @@ fn hosts_of(cluster: &Etcds) -> Hosts {
     Hosts::new(Arc::new(config), None)
 }
 
-async fn read(hosts: &Hosts, name: &str) -> CopySeen {
+async fn read(hosts: &Hosts, name: &str) -> DataDirState {
     let bound = Duration::from_secs(60);
     match hosts.perform(name, &op::ReadCopy.into(), None, bound, &Unwatched).await.unwrap() {
         HostAnswer::Copy(copy) => *copy,

@@ -99,10 +99,10 @@ fn three_full_disks_are_one_problem_and_lose_nothing() {
         lab.exec("etcd-1", write);
         HOSTS.iter().all(&ended)
     });
-    let seen = lab.etcdops(&["health", "-o", "json", "--timeout", "20s"]);
-    let seen: Value = serde_json::from_str(&seen.stdout).unwrap();
-    assert_eq!(seen["problems"].as_array().unwrap().len(), 1, "{seen:#}");
-    let advice = Advice::first(&seen).unwrap();
+    let observed = lab.etcdops(&["health", "-o", "json", "--timeout", "20s"]);
+    let observed: Value = serde_json::from_str(&observed.stdout).unwrap();
+    assert_eq!(observed["problems"].as_array().unwrap().len(), 1, "{observed:#}");
+    let advice = Advice::first(&observed).unwrap();
     assert!(advice.hint.starts_with("Free disk space on etcd-1, etcd-2, etcd-3, then run: "), "{advice:#?}");
     for host in HOSTS {
         lab.unfill(host);

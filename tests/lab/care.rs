@@ -19,18 +19,18 @@ fn a_full_database_gets_room_as_hinted_without_ssh() {
         "v=$(head -c 1000000 /dev/zero | tr '\\0' x); export ETCDCTL_API=3
         for i in $(seq 40); do printf %s \"$v\" | etcdctl put big >/dev/null 2>&1 || exit 0; done; exit 1",
     );
-    let seen = through_etcd_alone(&lab, &["health"]);
-    assert_eq!(seen.code, Some(10), "{seen:#?}");
-    let flat = seen.stdout.split_whitespace().collect::<Vec<_>>().join(" ").replace("\\ ", "");
+    let observed = through_etcd_alone(&lab, &["health"]);
+    assert_eq!(observed.code, Some(10), "{observed:#?}");
+    let flat = observed.stdout.split_whitespace().collect::<Vec<_>>().join(" ").replace("\\ ", "");
     let hint = format!("Run: etcdops --endpoints {ENDPOINTS} defrag --compact");
     assert!(flat.contains(&hint), "no `{hint}` in {flat}");
 
     let done = through_etcd_alone(&lab, &["defrag", "--compact", "--yes"]);
     assert_eq!(done.code, Some(0), "{done:#?}");
-    let seen = through_etcd_alone(&lab, &["health", "--try-write", "-o", "json"]).good();
-    let seen: serde_json::Value = serde_json::from_str(&seen).unwrap();
-    assert_eq!(seen["writes"]["accepted"], true, "{seen:#}");
-    for member in seen["members"].as_array().unwrap() {
+    let observed = through_etcd_alone(&lab, &["health", "--try-write", "-o", "json"]).good();
+    let observed: serde_json::Value = serde_json::from_str(&observed).unwrap();
+    assert_eq!(observed["writes"]["accepted"], true, "{observed:#}");
+    for member in observed["members"].as_array().unwrap() {
         assert!(member["db_size"].as_u64().unwrap() < 4 << 20, "{member:#}");
     }
     lab.etcdctl(&["put", "a", "b"]);

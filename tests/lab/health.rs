@@ -23,9 +23,9 @@ fn a_cluster_that_began_again_without_its_data_is_missed_until_it_is_back() {
     let flat = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     // The second look knows it as well as the first.
     for _ in 0..2 {
-        let seen = health();
-        assert_eq!(seen.code, Some(10), "{}", seen.stdout);
-        let text = flat(&seen.stdout);
+        let observed = health();
+        assert_eq!(observed.code, Some(10), "{}", observed.stdout);
+        let text = flat(&observed.stdout);
         for part in [
             "lab has lost data: 2 of 3",
             "was at revision 101",

@@ -56,8 +56,8 @@ fn an_upgrade_to_3_6_waits_for_a_raft_snapshot_and_a_downgrade_is_allowed() {
     v2("-XPUT http://127.0.0.1:2379/v2/keys/a -d value=x");
     v2("-XDELETE http://127.0.0.1:2379/v2/keys/a");
     let health = || {
-        let seen = lab.etcdops(&["health", "--timeout", "30s"]);
-        seen.stdout.split_whitespace().collect::<Vec<_>>().join(" ")
+        let observed = lab.etcdops(&["health", "--timeout", "30s"]);
+        observed.stdout.split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let warning = "etcd 3.6 would not start on etcd-1. The WAL has v2 API requests (";
     let told = health();

@@ -47,8 +47,8 @@ fn data_that_was_moved_away_comes_back_beside_its_separate_log() {
         let states = HOSTS.map(|host| lab.try_exec(host, "systemctl is-active etcd").stdout);
         states.iter().all(|state| state == "failed\n")
     });
-    let seen = lab.etcdops(&["recover", "--plan", "--timeout", "30s"]);
-    let text = flat(&seen.stdout);
+    let observed = lab.etcdops(&["recover", "--plan", "--timeout", "30s"]);
+    let text = flat(&observed.stdout);
     for part in
         ["/var/lib/etcd/default.1 on etcd-1 (matches the WAL)", "/var/lib/etcd-before on etcd-3", "loses: nothing"]
     {
@@ -86,8 +86,8 @@ fn two_disks_that_were_rolled_back_do_not_outvote_the_third() {
     let refused = lab.etcdops(&["recover", "--start", "--yes", "--timeout", "30s"]);
     assert_eq!(refused.code, Some(3), "{refused:#?}");
     assert!(flat(&refused.stderr).contains("etcd-2 and etcd-3 lack entries"), "{refused:#?}");
-    let seen = lab.etcdops(&["recover", "--plan", "--timeout", "30s"]);
-    let text = flat(&seen.stdout);
+    let observed = lab.etcdops(&["recover", "--plan", "--timeout", "30s"]);
+    let text = flat(&observed.stdout);
     assert!(text.contains("(recommended)") && text.contains("etcdops recover --from-survivor etcd-1"), "{text}");
     let done = lab.etcdops(&["recover", "--from-survivor", "etcd-1", "--yes", "--timeout", "30s"]);
     assert_eq!(done.code, Some(0), "{done:#?}");

@@ -74,8 +74,8 @@ fn cargo_finds_one_package_in_the_repository() {
     let listed =
         Command::new("git").args(["ls-files", "*Cargo.toml"]).current_dir(env!("CARGO_MANIFEST_DIR")).output().unwrap();
     let listed = String::from_utf8(listed.stdout).unwrap();
-    let seen: Vec<&str> = listed.lines().filter(|path| !path.contains("/.")).collect();
-    assert_eq!(seen, ["Cargo.toml"]);
+    let observed: Vec<&str> = listed.lines().filter(|path| !path.contains("/.")).collect();
+    assert_eq!(observed, ["Cargo.toml"]);
 }
 
 /// As `docs/guide/setup.md` describes it, from this checkout's last commit. It is compiled once more: minutes.

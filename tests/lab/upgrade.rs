@@ -17,9 +17,9 @@ pub(super) fn programs() -> String {
 }
 
 fn versions(lab: &Lab) -> Vec<String> {
-    let seen = lab.etcdops(&["members", "-o", "json"]).good();
-    let seen: serde_json::Value = serde_json::from_str(&seen).unwrap();
-    let members = seen["members"].as_array().unwrap();
+    let observed = lab.etcdops(&["members", "-o", "json"]).good();
+    let observed: serde_json::Value = serde_json::from_str(&observed).unwrap();
+    let members = observed["members"].as_array().unwrap();
     let version = |member: &serde_json::Value| member["version"].as_str().unwrap_or("none").to_owned();
     members.iter().map(version).collect()
 }

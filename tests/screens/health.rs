@@ -46,9 +46,9 @@ impl Prod {
     fn examine(&self) -> (Evidence, Health) {
         let examination = examine(&self.cluster, &self.world, Request::new(TIMEOUT, Depth::Thorough));
         let Examined { mut evidence, health, .. } = self.world.drive(examination).unwrap();
-        for seen in &mut evidence.observed.members {
-            seen.latency_ms = seen.latency_ms.map(|_| 2.4);
-            seen.fsync_ms = seen.latency_ms.map(|_| 1.2);
+        for state in &mut evidence.observed.members {
+            state.latency_ms = state.latency_ms.map(|_| 2.4);
+            state.fsync_ms = state.latency_ms.map(|_| 1.2);
         }
         (evidence, health)
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use etcdops::op::host::{CertificateSeen, CertificatesSeen, OldCopy};
+use etcdops::op::host::{CertificateState, CertificatesState, OldCopy};
 use etcdops::procedures::certs::listing::Overview;
 use etcdops::procedures::maintenance::old_copies::CopyDecision;
 use etcdops::ui::screen::Screen;
@@ -136,17 +136,17 @@ fn backups() {
 fn certificates() {
     let directory = tempfile::tempdir().unwrap();
     let ca = Authority::new(directory.path(), "prod-ca");
-    let seen = [("etcd-1", (2027, 1, 8)), ("etcd-2", (2027, 11, 1))].map(|(host, until)| {
+    let states = [("etcd-1", (2027, 1, 8)), ("etcd-2", (2027, 11, 1))].map(|(host, until)| {
         ca.issue_until(directory.path(), host, &[host], host, until);
-        let file = CertificateSeen {
+        let file = CertificateState {
             setting: "cert-file".to_owned(),
             path: "/etc/etcd/server.crt".to_owned(),
             pem: fs::read_to_string(directory.path().join(format!("{host}.pem"))).unwrap(),
-            ..CertificateSeen::default()
+            ..CertificateState::default()
         };
-        (host.to_owned(), Ok(CertificatesSeen { files: vec![file], ..CertificatesSeen::default() }))
+        (host.to_owned(), Ok(CertificatesState { files: vec![file], ..CertificatesState::default() }))
     });
-    let (overview, month) = (Overview::of(&seen), SignedDuration::from_hours(30 * 24));
+    let (overview, month) = (Overview::of(&states), SignedDuration::from_hours(30 * 24));
     let mut text = certs_view::table(&overview, now(), now() + month, false).render(ui().paint(), Some(80));
     for due in overview.due(now(), month) {
         write!(text, "\nwarning: {}\nhint: {}", due.text, due.hint).unwrap();

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::world::{Mishap, When, World};
 use etcdops::base::duration::Span;
 use etcdops::cluster::version::Version;
-use etcdops::host::service::ServiceSeen;
+use etcdops::host::service::ServiceState;
 use etcdops::op::etcd::StatusAnswer;
 use etcdops::op::host::FileState;
 use etcdops::op::{
@@ -58,9 +58,9 @@ fn status(world: &World, host: &str) -> StatusAnswer {
     }
 }
 
-fn service(world: &World, host: &str) -> ServiceSeen {
+fn service(world: &World, host: &str) -> ServiceState {
     match on(world, host, op::InspectService.into()).unwrap() {
-        HostAnswer::Service(seen) => *seen,
+        HostAnswer::Service(service) => *service,
         other => panic!("{other:?}"),
     }
 }

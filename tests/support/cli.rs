@@ -104,7 +104,7 @@ impl Cli {
         let _lock = starts_playground.then(|| self.prepare_playground());
         let output = program.output().unwrap();
         self.reserve_ports();
-        self.seen(&output)
+        self.capture(&output)
     }
 
     /// Returns the lock to hold during `playground up`. Two playgrounds that start at the same moment can choose the same block of ports.
@@ -130,7 +130,7 @@ impl Cli {
         self.reserved.set(TcpListener::bind((Ipv4Addr::LOCALHOST, own - own % BLOCK + BLOCK - 1)).ok()?).ok()
     }
 
-    fn seen(&self, output: &Output) -> Ran {
+    fn capture(&self, output: &Output) -> Ran {
         let text =
             |bytes: &[u8]| String::from_utf8_lossy(bytes).replace(self.root.path().to_string_lossy().as_ref(), "$ROOT");
         Ran { code: output.status.code().unwrap_or(-1), stdout: text(&output.stdout), stderr: text(&output.stderr) }

@@ -8,7 +8,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use super::World;
 use super::state::{SimHost, State, time_at};
 use etcdops::cluster::certificate::{Authority, Certificate, Terms, all, pem};
-use etcdops::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, Issuer, ShownSeen};
+use etcdops::op::host::{AuthorityKey, CaState, CertificateState, Issuer, ServedCertificate};
 use etcdops::op::{self, Fault};
 
 /// etcd's own certificate, for clients and for peers.
@@ -47,7 +47,7 @@ fn first_name(text: &str) -> Option<String> {
 }
 
 impl SimHost {
-    fn file(&self, setting: &str) -> Option<&CertificateSeen> {
+    fn file(&self, setting: &str) -> Option<&CertificateState> {
         self.certificates.iter().find(|file| file.setting == setting)
     }
 
@@ -67,12 +67,12 @@ impl SimHost {
         }
     }
 
-    pub(super) fn shown_certificates(&self) -> Vec<ShownSeen> {
+    pub(super) fn shown_certificates(&self) -> Vec<ServedCertificate> {
         let ports = [("cert-file", 2379), ("peer-cert-file", 2380)];
         let shown = ports.into_iter().filter_map(|(setting, port)| {
             let file = self.file(setting)?;
             let certificate = Certificate::first(&file.pem).filter(|_| self.process.is_some());
-            Some(ShownSeen {
+            Some(ServedCertificate {
                 setting: setting.to_owned(),
                 url: format!("https://{}:{port}", self.name),
                 fingerprint: certificate.map(|certificate| certificate.fingerprint),
@@ -84,14 +84,14 @@ impl SimHost {
 }
 
 /// The CA whose key is at this place.
-pub(super) fn find_authority(wanted: &AuthorityKey) -> Result<AuthoritySeen, (Fault, String)> {
+pub(super) fn find_authority(wanted: &AuthorityKey) -> Result<CaState, (Fault, String)> {
     let key = wanted.key.as_deref().unwrap_or(FIRST_KEY);
     let known = AUTHORITIES.iter().find(|known| key == format!("{}.key", known.name));
     let known = known.ok_or_else(|| (Fault::Missing, format!("{key}: No such file or directory")))?;
     if wanted.certificate.as_ref().is_some_and(|wanted| all(wanted) != all(&known.pem)) {
         return Err((Fault::Refused, format!("{key}: it is not the key of the wanted authority")));
     }
-    Ok(AuthoritySeen { pem: known.pem.clone(), key: key.to_owned() })
+    Ok(CaState { pem: known.pem.clone(), key: key.to_owned() })
 }
 
 impl State {
@@ -140,7 +140,7 @@ impl State {
         let made = known.authority().and_then(|authority| authority.issue(&target.name, terms));
         let made = made.map_err(|why| (Fault::Refused, why))?;
         target.certificates = ["peer-cert-file", "peer-trusted-ca-file", "cert-file", "trusted-ca-file"]
-            .map(|setting| CertificateSeen {
+            .map(|setting| CertificateState {
                 setting: setting.to_owned(),
                 path: if setting.ends_with("ca-file") {
                     op::MakeCertificates::AUTHORITY
@@ -148,7 +148,7 @@ impl State {
                     op::MakeCertificates::CERTIFICATE
                 }
                 .to_owned(),
-                ..CertificateSeen::default()
+                ..CertificateState::default()
             })
             .into();
         target.certificates_written(op::MakeCertificates::CERTIFICATE, &made.certificate);
@@ -193,10 +193,10 @@ impl World {
             pem(&[authority.renew(old.der(), terms).expect("a certificate for simulated worlds")])
         };
         for host in &mut state.hosts {
-            let file = |setting: &str, path: &str| CertificateSeen {
+            let file = |setting: &str, path: &str| CertificateState {
                 setting: setting.to_owned(),
                 path: path.to_owned(),
-                ..CertificateSeen::default()
+                ..CertificateState::default()
             };
             host.certificates = vec![
                 file("peer-cert-file", OWN),
@@ -220,11 +220,11 @@ impl World {
         let mut state = self.state();
         for host in &mut state.hosts {
             let made = rcgen::generate_simple_self_signed([host.name.clone()]);
-            host.certificates = vec![CertificateSeen {
+            host.certificates = vec![CertificateState {
                 setting: "peer-auto-tls".to_owned(),
                 path: format!("{}/fixtures/peer/cert.pem", super::build::DATA_DIR),
                 pem: made.expect("a certificate for simulated worlds").cert.pem(),
-                ..CertificateSeen::default()
+                ..CertificateState::default()
             }];
         }
     }

@@ -3,7 +3,7 @@
 use super::World;
 use super::build::client_url;
 use super::state::{Later, State};
-use etcdops::op::host::inspect_control_plane::{ControlPlaneSeen, Readiness};
+use etcdops::op::host::inspect_control_plane::{ControlPlaneState, Readiness};
 use etcdops::op::host::stop_control_plane::IDLE_MINUTES;
 use etcdops::op::host::{HostOp, Marker};
 
@@ -36,8 +36,8 @@ impl State {
         target.control_plane.iter().map(|_| client_url(&target.name)).collect()
     }
 
-    pub(super) fn inspect_control_plane(&self, host: usize, readyz: bool) -> ControlPlaneSeen {
-        let Some(plane) = &self.hosts[host].control_plane else { return ControlPlaneSeen::default() };
+    pub(super) fn inspect_control_plane(&self, host: usize, readyz: bool) -> ControlPlaneState {
+        let Some(plane) = &self.hosts[host].control_plane else { return ControlPlaneState::default() };
         let held_by = if let Pods::Held(run) = &plane.pods { Some(run.clone()) } else { None };
         let running = matches!(plane.pods, Pods::Running | Pods::Stale);
         let has_etcd = self.hosts[host].process.as_ref().is_some_and(|process| process.leader.is_some());
@@ -46,7 +46,7 @@ impl State {
             (true, false) => Readiness::NotReady("the API server fails the readiness check etcd".to_owned()),
             (false, _) => Readiness::NotReady("kubelet has not started the API server yet".to_owned()),
         };
-        ControlPlaneSeen {
+        ControlPlaneState {
             enabled: held_by.is_none(),
             held_by,
             started_by: plane.started_by.clone(),

@@ -5,7 +5,7 @@ use super::data::{Change, Entry};
 use super::state::State;
 use etcdops::cluster::member::Id;
 use etcdops::etcd_files::summary::WriteDigest;
-use etcdops::op::copy::{CopySeen, MemberRole, SetAsideData};
+use etcdops::op::copy::{DataDirState, MemberRole, SetAsideData};
 
 impl World {
     /// The WAL is damaged on disk. A running etcd continues, but cannot start again.
@@ -49,68 +49,68 @@ impl State {
         found
     }
 
-    pub(super) fn read_copy(&self, host: usize) -> CopySeen {
+    pub(super) fn read_copy(&self, host: usize) -> DataDirState {
         let service = self.inspect(host);
         let target = &self.hosts[host];
-        let mut seen = CopySeen {
+        let mut state = DataDirState {
             running: target.process.is_some(),
             unit: service.exists,
             wal_dir: service.wal_dir,
             fenced: service.fenced,
             version: service.version,
-            ..CopySeen::default()
+            ..DataDirState::default()
         };
         let path = service.data_dir.or_else(|| Some(super::build::DATA_DIR.to_owned()));
         let place = path.as_ref().and_then(|path| target.files.get(path)?.copy);
-        seen.data_dir = path;
+        state.data_dir = path;
         let Some(place) = place else {
-            seen.beside = self.beside(host, seen.data_dir.as_deref().unwrap_or_default());
-            return seen;
+            state.beside = self.beside(host, state.data_dir.as_deref().unwrap_or_default());
+            return state;
         };
         let copy = &self.copies[place];
         let applied = &copy.applied;
         let own = applied.members.get(&copy.member);
-        seen.there = true;
-        seen.member = Some(Id(copy.member));
-        seen.cluster = Some(Id(copy.cluster));
-        seen.term = copy.term;
-        seen.commit = copy.log_commit() as u64;
-        seen.consistent_index = applied.index as u64;
-        seen.last_term = copy.last_term();
-        seen.last_index = copy.entries.len() as u64;
-        seen.revision = applied.revision();
+        state.there = true;
+        state.member = Some(Id(copy.member));
+        state.cluster = Some(Id(copy.cluster));
+        state.term = copy.term;
+        state.commit = copy.log_commit() as u64;
+        state.consistent_index = applied.index as u64;
+        state.last_term = copy.last_term();
+        state.last_index = copy.entries.len() as u64;
+        state.revision = applied.revision();
         let is_write =
             |entry: &&Entry| matches!(entry.change, Change::Write(_) | Change::Delete(_) | Change::Restore(_));
-        seen.unapplied = copy.entries.iter().skip(applied.index).filter(is_write).count() as u64;
-        seen.voters = applied.voters().map(|member| member.id).collect();
-        seen.members = applied.members.values().cloned().collect();
-        seen.db_size = 20 << 10;
-        seen.sound_database = true;
-        seen.removed = applied.removed.iter().copied().map(Id).collect();
-        seen.recent_writes = digests(&applied.writes);
-        seen.restored = copy.entries.iter().take_while(|entry| entry.term == 1).any(|entry| is_write(&entry));
+        state.unapplied = copy.entries.iter().skip(applied.index).filter(is_write).count() as u64;
+        state.voters = applied.voters().map(|member| member.id).collect();
+        state.members = applied.members.values().cloned().collect();
+        state.db_size = 20 << 10;
+        state.sound_database = true;
+        state.removed = applied.removed.iter().copied().map(Id).collect();
+        state.recent_writes = digests(&applied.writes);
+        state.restored = copy.entries.iter().take_while(|entry| entry.term == 1).any(|entry| is_write(&entry));
         if self.damaged.contains(&place) {
-            seen.damage.push("member/wal: crc mismatch".to_owned());
+            state.damage.push("member/wal: crc mismatch".to_owned());
         }
-        seen.v2_data = self.v2_data;
-        seen.kubernetes = self.kubernetes;
-        seen.leased = self.leased.clone();
-        seen.wal_end.request = copy.last_request();
-        seen.alarms = self.alarm_names();
-        seen.wrongly_removed = copy.forgot.then_some(Id(copy.member)).into_iter().collect();
-        seen.part = match own {
+        state.v2_data = self.v2_data;
+        state.kubernetes = self.kubernetes;
+        state.leased = self.leased.clone();
+        state.wal_end.request = copy.last_request();
+        state.alarms = self.alarm_names();
+        state.wrongly_removed = copy.forgot.then_some(Id(copy.member)).into_iter().collect();
+        state.part = match own {
             Some(member) if member.learner => MemberRole::Learner,
             Some(_) => MemberRole::Voter,
             None if applied.removed.contains(&copy.member) => MemberRole::Removed,
             None => MemberRole::Unknown,
         };
         // As on a real host, old data is also reported next to data that has never served.
-        if seen.intact() && !seen.has_served() {
-            let mut old = self.beside(host, seen.data_dir.as_deref().unwrap_or_default());
-            old.retain(|old| old.cluster != seen.cluster || old.revision > seen.reaches());
-            seen.beside = old;
+        if state.intact() && !state.has_served() {
+            let mut old = self.beside(host, state.data_dir.as_deref().unwrap_or_default());
+            old.retain(|old| old.cluster != state.cluster || old.revision > state.reaches());
+            state.beside = old;
         }
-        seen
+        state
     }
 }
 

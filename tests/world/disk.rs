@@ -3,9 +3,9 @@
 use super::build::DATA_DIR;
 use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
-use etcdops::host::service::DiskSeen;
+use etcdops::host::service::DiskState;
 use etcdops::op::Fault;
-use etcdops::op::host::{BOOT_ID, FileState, HostAnswer, Restore, StatSeen};
+use etcdops::op::host::{BOOT_ID, FileState, HostAnswer, PathState, Restore};
 
 /// Bytes that a data directory weighs.
 const DATA_BYTES: u64 = 20 << 20;
@@ -17,20 +17,20 @@ pub(super) const STATE_ROOT: &str = "/var/lib/etcdops";
 pub(super) type Trouble = (Fault, String);
 
 impl SimHost {
-    pub(super) fn stat(&self, path: &str) -> StatSeen {
+    pub(super) fn stat(&self, path: &str) -> PathState {
         if path == BOOT_ID {
-            return StatSeen {
+            return PathState {
                 kind: Some("file".to_owned()),
                 content: Some(format!("boot-{}\n", self.boots)),
-                ..StatSeen::default()
+                ..PathState::default()
             };
         }
         let Some(entry) = self.files.get(path) else {
-            return self.database(path).map_or_else(StatSeen::default, |copy| StatSeen {
+            return self.database(path).map_or_else(PathState::default, |copy| PathState {
                 kind: Some("file".to_owned()),
                 size: DATA_BYTES,
                 sha256: Some(sha256_hex(format!("database {copy}").as_bytes())),
-                ..StatSeen::default()
+                ..PathState::default()
             });
         };
         let inside = format!("{path}/");
@@ -41,7 +41,7 @@ impl SimHost {
         } else {
             entry.content.len() as u64
         };
-        StatSeen {
+        PathState {
             kind: Some(if entry.dir { "dir" } else { "file" }.to_owned()),
             size,
             mode: entry.mode.clone(),
@@ -86,9 +86,9 @@ impl SimHost {
         HostAnswer::Disk(self.disk(path))
     }
 
-    pub(super) fn disk(&self, path: &str) -> DiskSeen {
+    pub(super) fn disk(&self, path: &str) -> DiskState {
         let own = self.disks.iter().find(|(folder, _)| path.starts_with(folder.as_str()));
-        DiskSeen {
+        DiskState {
             free: own.map_or(self.disk_free, |(_, free)| *free),
             total: self.disk_total,
             device: Some(own.map_or_else(|| "/".to_owned(), |(folder, _)| folder.clone())),

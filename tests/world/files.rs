@@ -6,14 +6,14 @@ use std::sync::{Arc, OnceLock};
 
 use super::shared::Shared;
 use super::state::FileEntry;
-use etcdops::host::settings::ConfigSeen;
+use etcdops::host::settings::ConfigState;
 
 /// By path.
 #[derive(Clone, Debug)]
 pub(super) struct Files {
     entries: Shared<BTreeMap<String, FileEntry>>,
     /// The unit's present view of them, after the first request.
-    read: OnceLock<Arc<ConfigSeen>>,
+    read: OnceLock<Arc<ConfigState>>,
 }
 
 impl Files {
@@ -26,7 +26,7 @@ impl Files {
         self.read.take();
     }
 
-    pub(super) fn read(&self, read: impl FnOnce() -> ConfigSeen) -> &Arc<ConfigSeen> {
+    pub(super) fn read(&self, read: impl FnOnce() -> ConfigState) -> &Arc<ConfigState> {
         self.read.get_or_init(|| Arc::new(read()))
     }
 }

@@ -6,8 +6,8 @@ use super::state::{Job, Later, State};
 use etcdops::host::service::LinkFault;
 use etcdops::op::host::sample::HostSample;
 use etcdops::op::host::{
-    CertificatesSeen, ClockSeen, Command, DetachedState, FilePart, HostAnswer, HostOp, LeftoversSeen, PeerProof,
-    PeerSeen, RunOutput,
+    CertificatesState, ClockState, Command, DetachedState, FilePart, HostAnswer, HostOp, LeftoversState, PeerProof,
+    PeerState, RunOutput,
 };
 use etcdops::op::{self, CallError, Fault, Tag};
 
@@ -118,9 +118,9 @@ impl State {
         let target = &self.hosts[host];
         Ok(match op {
             HostOp::InspectService(_) => {
-                let mut seen = self.inspect(host);
-                seen.ground.v2_before_upgrade = None;
-                seen.into()
+                let mut service = self.inspect(host);
+                service.ground.v2_before_upgrade = None;
+                service.into()
             }
             HostOp::InspectControlPlane(op) => self.inspect_control_plane(host, op.readyz).into(),
             HostOp::InspectForUpgrade(_) => self.inspect(host).into(),
@@ -129,15 +129,15 @@ impl State {
             HostOp::ReadConfig(_) => HostAnswer::Config(Box::new(self.read_config(host))),
             HostOp::Stat(op::Stat { path }) => HostAnswer::Stat(target.stat(path)),
             HostOp::Disk(op::Disk { path }) => target.space(path),
-            HostOp::Clock(_) => HostAnswer::Clock(ClockSeen {
+            HostOp::Clock(_) => HostAnswer::Clock(ClockState {
                 round_trip_ms: 1.0,
                 #[expect(clippy::cast_precision_loss, reason = "a difference of clocks")]
                 offset_ms: target.skew as f64,
             }),
-            HostOp::Certificates(_) => HostAnswer::Certificates(CertificatesSeen {
+            HostOp::Certificates(_) => HostAnswer::Certificates(CertificatesState {
                 now: self.host_time(host),
                 files: target.certificates.clone(),
-                ..CertificatesSeen::default()
+                ..CertificatesState::default()
             }),
             HostOp::ShownCertificates(_) => HostAnswer::ShownCertificates(target.shown_certificates()),
             HostOp::FindAuthority(op::FindAuthority(key)) => HostAnswer::Authority(find_authority(key)?),
@@ -154,7 +154,7 @@ impl State {
             HostOp::SearchEvents(search) => self.recent_log(host, search.within).into(),
             HostOp::Sample(_) => HostSample { seconds: 1.0, lists_connections: true, ..HostSample::default() }.into(),
             HostOp::Detached(op::Detached { tag }) => HostAnswer::Detached(self.detached(host, tag)),
-            HostOp::PeerListen(_) => HostAnswer::Peer(PeerSeen { proof: PeerProof::Tcp, ..PeerSeen::default() }),
+            HostOp::PeerListen(_) => HostAnswer::Peer(PeerState { proof: PeerProof::Tcp, ..PeerState::default() }),
             HostOp::PeerReach(op::PeerReach { address, port, patient, .. }) => {
                 HostAnswer::Peer(self.reach_peer(host, address, *port, *patient))
             }
@@ -180,9 +180,9 @@ impl State {
         })
     }
 
-    pub(super) fn leftovers(&self, host: usize) -> LeftoversSeen {
+    pub(super) fn leftovers(&self, host: usize) -> LeftoversState {
         let target = &self.hosts[host];
-        LeftoversSeen {
+        LeftoversState {
             fenced: target.unit.fenced,
             departed: target.unit.fenced && !target.unit.enabled,
             frozen: target.agent.then_some(target.frozen),
@@ -190,13 +190,13 @@ impl State {
             overrides: target.overrides.keys().cloned().collect(),
             marker: target.marker.clone(),
             runs: target.summaries.values().map(|summary| (**summary).clone()).collect(),
-            ..LeftoversSeen::default()
+            ..LeftoversState::default()
         }
     }
 
     /// Whether one host's etcd would reach the peer port of another.
-    fn reach_peer(&self, host: usize, address: &str, port: u16, patient: bool) -> PeerSeen {
-        let failed = |fault| PeerSeen { fault: Some(fault), ..PeerSeen::default() };
+    fn reach_peer(&self, host: usize, address: &str, port: u16, patient: bool) -> PeerState {
+        let failed = |fault| PeerState { fault: Some(fault), ..PeerState::default() };
         // With its domain, the name of a host leads there, too.
         let name = address.split('.').next().unwrap_or_default();
         let Some(other) = self.find(name) else {
@@ -213,7 +213,7 @@ impl State {
         if !patient && !process.is_some_and(|process| process.serves_peers(&url)) {
             return failed(LinkFault::Refused);
         }
-        PeerSeen { proof: PeerProof::Tcp, ..PeerSeen::default() }
+        PeerState { proof: PeerProof::Tcp, ..PeerState::default() }
     }
 
     /// An author's command succeeds and does nothing, but for the test of a path between two hosts.

@@ -3,7 +3,7 @@
 use super::disk::Trouble;
 use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
-use etcdops::op::host::{HostOp, OldDataSeen};
+use etcdops::op::host::{HostOp, OldDataState};
 use etcdops::op::{self, Fault};
 
 /// Bytes of what is packed of a data directory.
@@ -25,17 +25,17 @@ impl State {
         format!("sha256:{}", sha256_hex(text.as_bytes()))
     }
 
-    pub(super) fn old_data(&self, host: usize, data_dir: &str) -> OldDataSeen {
+    pub(super) fn old_data(&self, host: usize, data_dir: &str) -> OldDataState {
         let entry = self.hosts[host].files.get(data_dir.trim_end_matches('/'));
         match entry {
-            Some(entry) if entry.content == LINK => OldDataSeen {
+            Some(entry) if entry.content == LINK => OldDataState {
                 refused: Some(format!("{data_dir}/member/wal is a symbolic link")),
-                ..OldDataSeen::default()
+                ..OldDataState::default()
             },
             Some(entry) if entry.copy.is_some() => {
-                OldDataSeen { holds: true, packed: PACKED, data_used: PACKED, log_used: 0, refused: None }
+                OldDataState { holds: true, packed: PACKED, data_used: PACKED, log_used: 0, refused: None }
             }
-            _ => OldDataSeen::default(),
+            _ => OldDataState::default(),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use etcdops::cluster::inventory::address::parse_url;
 use etcdops::cluster::member::Id;
-use etcdops::host::service::{LinkFault, PeerLinkSeen, PeerReply, ServiceSeen};
+use etcdops::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
 use etcdops::op::InspectWithLinks;
 use etcdops::op::host::search_log::{RecentLine, RecentLog};
 
@@ -66,18 +66,18 @@ impl State {
         self.can_connect(one, other) || self.can_connect(other, one) || is_open(one, other) && is_open(other, one)
     }
 
-    pub(super) fn inspect_with_links(&self, host: usize, op: &InspectWithLinks) -> ServiceSeen {
-        let mut seen = self.inspect(host);
+    pub(super) fn inspect_with_links(&self, host: usize, op: &InspectWithLinks) -> ServiceState {
+        let mut service = self.inspect(host);
         if !op.for_upgrade {
-            seen.ground.v2_before_upgrade = None;
+            service.ground.v2_before_upgrade = None;
         }
-        seen.leftovers = op.leftovers.then(|| Ok(self.leftovers(host).into()));
-        if seen.main_pid.is_some() {
+        service.leftovers = op.leftovers.then(|| Ok(self.leftovers(host).into()));
+        if service.main_pid.is_some() {
             let link =
-                |url: &String| PeerLinkSeen { url: url.clone(), address: None, reply: self.peer_reply(host, url) };
-            seen.peer_links = op.peer_urls.iter().map(link).collect();
+                |url: &String| PeerLinkState { url: url.clone(), address: None, reply: self.peer_reply(host, url) };
+            service.peer_links = op.peer_urls.iter().map(link).collect();
         }
-        seen
+        service
     }
 
     fn peer_reply(&self, from: usize, url: &str) -> PeerReply {

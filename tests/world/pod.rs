@@ -5,9 +5,9 @@ use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::version::Version;
-use etcdops::host::service::ServiceSeen;
+use etcdops::host::service::ServiceState;
 use etcdops::host::service::static_pod::{self, KubeletState};
-use etcdops::host::settings::{ConfigKind, ConfigSeen};
+use etcdops::host::settings::{ConfigKind, ConfigState};
 use etcdops::op::library::LocalTool;
 
 const FOLDER: &str = "/etc/kubernetes/manifests";
@@ -81,8 +81,8 @@ impl SimHost {
         let files = self.files.range(begin.clone()..);
         let inside = files.take_while(|(path, _)| path.starts_with(&begin));
         // Kubelet takes no notice of names that begin with a dot.
-        let seen = inside.filter(|(path, _)| !path[begin.len()..].starts_with('.'));
-        seen.map(|(path, _)| path.clone()).collect()
+        let observed = inside.filter(|(path, _)| !path[begin.len()..].starts_with('.'));
+        observed.map(|(path, _)| path.clone()).collect()
     }
 
     /// The changed copy with which etcd starts while an override is in place. The last one has the settings of those before it.
@@ -92,7 +92,7 @@ impl SimHost {
         inside.last().map(|(path, entry)| (path.clone(), entry.content.clone()))
     }
 
-    pub(super) fn pod_config(&self) -> ConfigSeen {
+    pub(super) fn pod_config(&self) -> ConfigState {
         let paths = [FOLDER, ASIDE].into_iter().flat_map(|folder| self.manifests_in(folder));
         let mut files: Vec<_> = paths.map(|path| self.config_text(&path, ConfigKind::Manifest)).collect();
         if let (Some(own), Some((path, changed))) = (files.first_mut(), self.overriding_manifest()) {
@@ -109,29 +109,29 @@ impl SimHost {
     }
 
     /// The findings for a pod; a unit stays unchanged.
-    pub(super) fn as_pod(&self, seen: ServiceSeen) -> ServiceSeen {
+    pub(super) fn as_pod(&self, service: ServiceState) -> ServiceState {
         if self.unit.kind != ServiceKind::StaticPod {
-            return seen;
+            return service;
         }
-        let live = seen.config.live;
+        let live = service.config.live;
         let (active, sub) = match (&self.process, live) {
             (Some(_), _) => ("active", "running"),
             (None, true) => ("activating", "auto-restart"),
             (None, false) => ("inactive", "dead"),
         };
-        ServiceSeen {
+        ServiceState {
             kind: ServiceKind::StaticPod,
             active: active.to_owned(),
             sub: sub.to_owned(),
             enabled: Some(live),
             // That of the process, which is gone with it.
-            invocation: seen.invocation.clone().filter(|_| self.process.is_some()),
-            unit_file: seen.config.manifest().map(|file| static_pod::home(&file.path, ASIDE)),
+            invocation: service.invocation.clone().filter(|_| self.process.is_some()),
+            unit_file: service.config.manifest().map(|file| static_pod::home(&file.path, ASIDE)),
             drop_ins: Vec::new(),
             user: None,
             fenced: self.unit.fenced && !live,
             exit_status: None,
-            ..seen
+            ..service
         }
     }
 }

@@ -11,12 +11,12 @@ use etcdops::base::clock::rfc3339;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::member::{Id, MemberIds};
 use etcdops::cluster::version::Version;
-use etcdops::host::service::{ServiceSeen, Traces};
+use etcdops::host::service::{ServiceState, Traces};
 use etcdops::host::settings::next_start::{Ground, ResolvedFolder};
 use etcdops::host::settings::overriding::{OverridePath, draft};
 use etcdops::host::settings::reader::{self, Sources};
-use etcdops::host::settings::{self, ConfigKind, ConfigSeen, ConfigText, Setting};
-use etcdops::op::host::LogSeen;
+use etcdops::host::settings::{self, ConfigKind, ConfigState, ConfigText, Setting};
+use etcdops::op::host::LogState;
 use etcdops::op::host::search_log::{RecentLine, RecentLog};
 
 /// Debug logging fills in so many milliseconds all that is searched of a log.
@@ -26,9 +26,9 @@ const FLOOD: u64 = 1_000_000;
 pub(super) const ENV_FILE: &str = "/etc/default/etcd";
 
 impl SimHost {
-    fn without_unit(&self) -> ServiceSeen {
+    fn without_unit(&self) -> ServiceState {
         let left = self.files.get(DATA_DIR);
-        ServiceSeen {
+        ServiceState {
             masked: self.unit.masked.then(|| format!("{}.service", self.unit.name)),
             fenced: self.unit.masked && self.unit.fenced,
             active: "inactive".to_owned(),
@@ -38,7 +38,7 @@ impl SimHost {
             data_dir: Some(DATA_DIR.to_owned()),
             data_dir_exists: left.is_some(),
             data_dir_empty: left.is_some_and(|entry| entry.copy.is_none()),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         }
     }
 
@@ -106,16 +106,16 @@ impl State {
     }
 
     /// The files of the unit, and what etcd would read from them.
-    pub(super) fn read_config(&self, host: usize) -> ConfigSeen {
+    pub(super) fn read_config(&self, host: usize) -> ConfigState {
         let unit = &self.hosts[host].unit;
-        ConfigSeen { exists: unit.exists, stale: unit.stale, ..ConfigSeen::clone(self.configured(host)) }
+        ConfigState { exists: unit.exists, stale: unit.stale, ..ConfigState::clone(self.configured(host)) }
     }
 
-    fn configured(&self, host: usize) -> &Arc<ConfigSeen> {
+    fn configured(&self, host: usize) -> &Arc<ConfigState> {
         self.hosts[host].files.read(|| self.assemble(host))
     }
 
-    fn assemble(&self, host: usize) -> ConfigSeen {
+    fn assemble(&self, host: usize) -> ConfigState {
         let target = &self.hosts[host];
         if target.unit.kind == ServiceKind::StaticPod {
             return target.pod_config();
@@ -184,14 +184,14 @@ impl State {
         self.start_unit(host);
     }
 
-    pub(super) fn inspect(&self, host: usize) -> ServiceSeen {
+    pub(super) fn inspect(&self, host: usize) -> ServiceState {
         let target = &self.hosts[host];
         let installed = |tool: &str| !target.lacks_tools() && (tool == "etcdctl" || target.version.minor >= 5);
         let tools = ["etcdctl", "etcdutl"].into_iter().filter(|tool| installed(tool));
         let tools = tools.map(|tool| (tool.to_owned(), target.version)).collect();
         let ports_open = if target.process.is_some() { vec![2379, 2380] } else { Vec::new() };
         if !target.unit.exists {
-            return ServiceSeen {
+            return ServiceState {
                 // The process there runs in another unit.
                 ports_open,
                 tools,
@@ -207,7 +207,7 @@ impl State {
         let empty = entry.is_some_and(|entry| entry.copy.is_none());
         let (active, sub) = states(target);
         let process = target.process.as_ref();
-        let seen = ServiceSeen {
+        let service = ServiceState {
             exists: true,
             active: active.to_owned(),
             sub: sub.to_owned(),
@@ -261,9 +261,9 @@ impl State {
             ground: self.ground(host),
             boot: self.boot_faults(host),
             settings: settings.clone(),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
-        target.as_pod(seen)
+        target.as_pod(service)
     }
 
     fn ground(&self, host: usize) -> Ground {
@@ -328,7 +328,7 @@ impl State {
     }
 
     /// Lines of the unit's log; a process that logs at debug level has always just said something at it, and pushes what is older out.
-    pub(super) fn read_log(&self, host: usize, since: Option<u64>, lines: u32, contains: Option<&str>) -> LogSeen {
+    pub(super) fn read_log(&self, host: usize, since: Option<u64>, lines: u32, contains: Option<&str>) -> LogState {
         let target = &self.hosts[host];
         let debugs = target.process.as_ref().is_some_and(|process| process.debug);
         let reach = if debugs { self.now.saturating_sub(FLOOD) } else { 0 };
@@ -351,7 +351,7 @@ impl State {
         found.retain(|line| contains.is_none_or(|text| line.contains(text)));
         let skip = found.len().saturating_sub(lines as usize);
         let first = target.log.first().map(|(at, _)| *at);
-        LogSeen {
+        LogState {
             lines: found.split_off(skip),
             from: first.map(|at| time_at(at.max(after), target.skew)),
             cut: first.is_some_and(|at| at < reach),

@@ -9,7 +9,7 @@ use etcdops::cluster::version::Version;
 use etcdops::etcd_files::StoredBackup;
 use etcdops::etcd_files::off_site::Sent;
 use etcdops::host::settings::Setting;
-use etcdops::op::host::{CertificateSeen, DetachedState, Marker};
+use etcdops::op::host::{CertificateState, DetachedState, Marker};
 
 use super::data::{DataCopy, Snapshot};
 use super::fault::{Mishap, When};
@@ -156,7 +156,7 @@ pub(super) struct SimHost {
     /// The host's clock minus the true time, in milliseconds.
     pub(super) skew: i64,
     /// Those that its etcd is set to use; none: it speaks no TLS.
-    pub(super) certificates: Vec<CertificateSeen>,
+    pub(super) certificates: Vec<CertificateState>,
     /// The CAs that its etcd has trusted since its start; `None`: it speaks no TLS.
     pub(super) trusted: Option<Vec<String>>,
     pub(super) files: Files,

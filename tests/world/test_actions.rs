@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::World;
 use super::state::{Later, State, time_at};
-use etcdops::op::host::CertificateSeen;
+use etcdops::op::host::CertificateState;
 
 impl State {
     fn leading_host(&self) -> Option<usize> {
@@ -244,13 +244,13 @@ impl World {
     /// etcd on the host uses a peer certificate that is valid from so many seconds after this world's begin on, for so many.
     pub fn certify(&self, host: &str, path: &str, from: i64, length: u32) {
         let moment = |second| time_at(0, second * 1000);
-        let certificate = CertificateSeen {
+        let certificate = CertificateState {
             setting: "peer-cert-file".to_owned(),
             path: path.to_owned(),
             not_before: moment(from),
             not_after: moment(from + i64::from(length)),
             trouble: None,
-            ..CertificateSeen::default()
+            ..CertificateState::default()
         };
         self.touch(host, |state, place| state.hosts[place].certificates = vec![certificate]);
     }

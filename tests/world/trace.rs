@@ -11,7 +11,7 @@ impl State {
         }
         let count = if call.to.is_change() { format!("#{} ", self.changes) } else { String::new() };
         let end = match reply {
-            Ok(Reply::Host(HostAnswer::Service(seen))) => format!("{} {:?}", seen.active, seen.main_pid),
+            Ok(Reply::Host(HostAnswer::Service(service))) => format!("{} {:?}", service.active, service.main_pid),
             Ok(reply) => {
                 let text = format!("{reply:?}");
                 text.chars().take(160).collect()

@@ -130,9 +130,9 @@ fn a_new_authority_issues_certificates_that_it_can_renew() {
     let authority = Authority::of(made.key.as_bytes(), &all(&made.certificate)).unwrap();
     let names = ["etcd-1".to_owned(), "10.0.0.1".to_owned()];
     let issued = authority.issue("etcd-1", terms(&names)).unwrap();
-    let seen = Certificate::first(&issued.certificate).unwrap();
-    assert_eq!((seen.subject.as_str(), seen.issuer.as_str()), ("etcd-1", "etcd of tools"));
-    assert_eq!(seen.names, names);
+    let observed = Certificate::first(&issued.certificate).unwrap();
+    assert_eq!((observed.subject.as_str(), observed.issuer.as_str()), ("etcd-1", "etcd of tools"));
+    assert_eq!(observed.names, names);
     assert!(is_issued_by(&issued.certificate, &authority.certificate));
-    assert!(!seen.authority && issued.key.contains("PRIVATE KEY"));
+    assert!(!observed.authority && issued.key.contains("PRIVATE KEY"));
 }

@@ -6,7 +6,7 @@ use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::files::{replace, write_public};
 use crate::cluster::certificate::Certificate;
-use crate::op::host::{AuthorityKey, AuthoritySeen};
+use crate::op::host::{AuthorityKey, CaState};
 use crate::op::{self};
 use crate::procedures::certs::expiry::Expiry;
 use crate::session::confirm::confirm_yes_no;
@@ -56,7 +56,7 @@ async fn issue(
     transport: &dyn Transport,
     args: &RenewArgs,
     old: &str,
-) -> Result<AuthoritySeen, Failure> {
+) -> Result<CaState, Failure> {
     let key = args.ca_key.as_deref().map(key_location).transpose()?;
     let mut failure = Failure::usage("the inventory names no hosts of this cluster").hint("etcdops config show");
     for host in &settings.cluster.hosts {

@@ -17,7 +17,7 @@ use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::observed::{Observed, Remembered, Standing};
 use crate::cluster::tls;
 use crate::host::misplaced::{Homes, Wrong};
-use crate::host::service::{Absence, ServiceSeen};
+use crate::host::service::{Absence, ServiceState};
 use crate::observe::{self, Depth};
 use crate::op::{CallError, Query};
 use crate::procedures::health::examine::{Request, examine};
@@ -117,18 +117,18 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
         if !transport.reaches_hosts() {
             return Err(finding(&host.name, "shell", CheckVerdict::Warning, "not checked because of --no-ssh"));
         }
-        let seen = observe::see(&Query::service(&host.name), cluster, transport, bound).await;
-        seen.read::<ServiceSeen>().cloned().map(Box::new).map_err(|error| no_shell(host, error))
+        let observation = observe::see(&Query::service(&host.name), cluster, transport, bound).await;
+        observation.read::<ServiceState>().cloned().map(Box::new).map_err(|error| no_shell(host, error))
     }));
     let (hosts, examined) = tokio::join!(hosts, examine(cluster, transport, Request::new(bound, Depth::Brief)));
     let observed = examined.evidence.observed.clone();
     let (mut found, mut services) = (Vec::new(), Vec::new());
-    for (host, seen) in cluster.hosts.iter().zip(hosts) {
-        match &seen {
-            Ok(seen) => found.extend(check_service(host, seen, observed.is_new_on(&host.name))),
+    for (host, service_state) in cluster.hosts.iter().zip(hosts) {
+        match &service_state {
+            Ok(service) => found.extend(check_service(host, service, observed.is_new_on(&host.name))),
             Err(why) => found.push(why.clone()),
         }
-        services.push(seen.ok());
+        services.push(service_state.ok());
     }
     for (host, service) in cluster.hosts.iter().zip(&services) {
         let around = around(Some(&observed), &host.name);
@@ -144,10 +144,10 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
     found.retain(|one| one.what == "shell" || !is_other(&one.place));
     found.extend(wrong);
     found.extend(peers::missing_lines(cluster, &observed, &services));
-    for seen in &observed.members {
-        let place = seen.host.as_ref().unwrap_or(&seen.endpoint);
-        found.push(match (seen.standing, &seen.cause) {
-            (Standing::Healthy, _) => finding(place, "etcd", CheckVerdict::Ok, &seen.endpoint),
+    for state in &observed.members {
+        let place = state.host.as_ref().unwrap_or(&state.endpoint);
+        found.push(match (state.standing, &state.cause) {
+            (Standing::Healthy, _) => finding(place, "etcd", CheckVerdict::Ok, &state.endpoint),
             (_, Some(cause)) => finding(place, "etcd", CheckVerdict::Wrong, &cause.message),
             (Standing::Unhealthy, None) => finding(place, "etcd", CheckVerdict::Warning, "reachable but unhealthy"),
             (Standing::Unreachable, None) => finding(place, "etcd", CheckVerdict::Wrong, "unreachable"),
@@ -162,7 +162,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
 }
 
 /// Hosts whose ssh or unit leads to another etcd.
-fn misplaced(cluster: &ClusterConfig, observed: &Observed, services: &[Option<Box<ServiceSeen>>]) -> Vec<Finding> {
+fn misplaced(cluster: &ClusterConfig, observed: &Observed, services: &[Option<Box<ServiceState>>]) -> Vec<Finding> {
     let before = Remembered::default();
     let homes = Homes::new(cluster, observed, &before);
     let units = |name: &str| {
@@ -189,42 +189,42 @@ fn no_shell(host: &Host, error: &CallError) -> Finding {
 }
 
 /// `is_new`: etcd has never had a member there, and must not run before `add-member` starts it.
-fn check_service(host: &Host, seen: &ServiceSeen, is_new: bool) -> Vec<Finding> {
+fn check_service(host: &Host, service: &ServiceState, is_new: bool) -> Vec<Finding> {
     let name = &host.name;
     let mut found = vec![finding(name, "shell", CheckVerdict::Ok, "SSH and sudo work")];
     if host.shell == Shell::Local {
         found.clear();
     }
-    found.extend(seen.unmet_requirements.iter().map(|unmet| {
+    found.extend(service.unmet_requirements.iter().map(|unmet| {
         let verdict = if unmet.requirement.is_essential() { CheckVerdict::Wrong } else { CheckVerdict::Warning };
         finding(name, "tools", verdict, format!("{}; install {}", unmet.error, unmet.requirement.name))
     }));
-    if let Some(why) = seen.why_masked() {
+    if let Some(why) = service.why_masked() {
         found.push(finding(name, "unit", CheckVerdict::Wrong, why));
         return found;
     }
-    if !seen.exists {
-        found.push(finding(name, "unit", CheckVerdict::Wrong, missing_etcd(host, seen, is_new)));
+    if !service.exists {
+        found.push(finding(name, "unit", CheckVerdict::Wrong, missing_etcd(host, service, is_new)));
         return found;
     }
-    let state = format!("{} is {}", host.service.unit, seen.active);
-    let verdict = if seen.is_active() || is_new { CheckVerdict::Ok } else { CheckVerdict::Warning };
+    let state = format!("{} is {}", host.service.unit, service.active);
+    let verdict = if service.is_active() || is_new { CheckVerdict::Ok } else { CheckVerdict::Warning };
     found.push(finding(name, "unit", verdict, state));
-    if let Some(text) = &seen.unreadable {
+    if let Some(text) = &service.unreadable {
         found.push(finding(name, "unit", CheckVerdict::Warning, text));
     }
-    found.extend((!is_new).then(|| check_data_dir(host, seen)));
+    found.extend((!is_new).then(|| check_data_dir(host, service)));
     found
 }
 
 /// Why the host has no etcd, and the remedy.
-fn missing_etcd(host: &Host, seen: &ServiceSeen, is_new: bool) -> String {
+fn missing_etcd(host: &Host, service: &ServiceState, is_new: bool) -> String {
     let name = &host.name;
-    if let Some(why) = host.service.container().and_then(|_| seen.lacks_unit()) {
+    if let Some(why) = host.service.container().and_then(|_| service.lacks_unit()) {
         return why;
     }
     let unnamed = format!("unit `{}` not found; set `service: {{unit: NAME}}` in the inventory", host.service.unit);
-    match seen.absence() {
+    match service.absence() {
         Some(Absence::Reset) if is_new => format!("{}; to add it: kubeadm join --control-plane", Absence::Reset.text()),
         Some(Absence::NotInstalled) if !is_new => {
             format!("{unnamed}. If the host was rebuilt: etcdops remove-member {name}")
@@ -239,19 +239,19 @@ fn missing_etcd(host: &Host, seen: &ServiceSeen, is_new: bool) -> String {
     }
 }
 
-fn check_data_dir(host: &Host, seen: &ServiceSeen) -> Finding {
+fn check_data_dir(host: &Host, service: &ServiceState) -> Finding {
     let tell = |verdict, text: String| finding(&host.name, "data directory", verdict, text);
     if let Some(doubt) =
-        seen.data_dir_doubt().filter(|_| seen.data_dir.is_some() || seen.config.unmapped_data.is_some())
+        service.data_dir_doubt().filter(|_| service.data_dir.is_some() || service.config.unmapped_data.is_some())
     {
         return tell(CheckVerdict::Warning, format!("{}; {}", doubt.says, doubt.remedy));
     }
-    match (&host.data_dir, &seen.data_dir) {
-        (Some(listed), Some(used)) if used != listed && seen.data_dir_link.as_ref() != Some(listed) => tell(
+    match (&host.data_dir, &service.data_dir) {
+        (Some(listed), Some(used)) if used != listed && service.data_dir_link.as_ref() != Some(listed) => tell(
             CheckVerdict::Wrong,
             format!("etcd uses {used}, but the inventory says {listed}; correct or remove `data_dir`"),
         ),
-        (_, Some(used)) if seen.data_dir_exists => tell(CheckVerdict::Ok, used.clone()),
+        (_, Some(used)) if service.data_dir_exists => tell(CheckVerdict::Ok, used.clone()),
         (_, Some(used)) => tell(CheckVerdict::Warning, format!("{used} does not exist")),
         (Some(listed), None) => {
             tell(CheckVerdict::Warning, format!("cannot verify {listed}: the unit sets no data directory"))
@@ -274,13 +274,13 @@ mod tests {
     use std::time::Duration;
 
     /// A mock that returns each host's service state. etcd never responds.
-    struct Stage(BTreeMap<&'static str, Result<ServiceSeen, CallError>>);
+    struct Stage(BTreeMap<&'static str, Result<ServiceState, CallError>>);
 
     impl Transport for Stage {
         fn perform<'a>(&'a self, call: &'a Call, _watch: &'a dyn crate::op::Watch) -> FutureReply<'a> {
             let reply = match &call.to {
                 To::Host { host, .. } => {
-                    self.0[host.as_str()].clone().map(|seen| Reply::Host(HostAnswer::Service(Box::new(seen))))
+                    self.0[host.as_str()].clone().map(|service| Reply::Host(HostAnswer::Service(Box::new(service))))
                 }
                 _ => Err(CallError::new(Fault::Connect, "ask", "etcd", "connection refused")),
             };
@@ -303,13 +303,13 @@ mod tests {
         config
     }
 
-    fn running() -> ServiceSeen {
-        ServiceSeen {
+    fn running() -> ServiceState {
+        ServiceState {
             exists: true,
             active: "active".into(),
             data_dir: Some("/var/lib/etcd".into()),
             data_dir_exists: true,
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         }
     }
 
@@ -318,7 +318,7 @@ mod tests {
         let member = |name: &str| {
             let peer = Setting { value: format!("http://{name}:2380"), from: SettingFrom::Flag };
             let settings = BTreeMap::from([("initial-advertise-peer-urls".to_owned(), peer)]);
-            Ok(ServiceSeen { settings, ..running() })
+            Ok(ServiceState { settings, ..running() })
         };
         let config = cluster(&["etcd-1", "etcd-2", "etcd-3"]);
         let leads = [("etcd-1", member("etcd-1")), ("etcd-2", member("etcd-3")), ("etcd-3", member("etcd-2"))];
@@ -331,7 +331,7 @@ mod tests {
     #[tokio::test]
     async fn a_unit_of_another_cluster_is_wrong_and_the_right_one_is_named() {
         let urls = Setting { value: "http://etcd-1:2379".to_owned(), from: SettingFrom::Flag };
-        let mut main = ServiceSeen {
+        let mut main = ServiceState {
             settings: BTreeMap::from([("advertise-client-urls".to_owned(), urls)]),
             main_pid: Some(7),
             ports_open: vec![2379, 2380],
@@ -352,11 +352,11 @@ mod tests {
 
     #[test]
     fn a_host_without_etcd_gets_the_removal_of_its_member() {
-        let mut seen = ServiceSeen::default();
-        assert!(missing_etcd(&Host::named("cp"), &seen, false).ends_with("etcdops remove-member cp"));
-        assert!(!missing_etcd(&Host::named("cp"), &seen, true).contains("remove-member"));
-        seen.traces.kubeadm = true;
-        let text = missing_etcd(&Host::named("cp"), &seen, false);
+        let mut service = ServiceState::default();
+        assert!(missing_etcd(&Host::named("cp"), &service, false).ends_with("etcdops remove-member cp"));
+        assert!(!missing_etcd(&Host::named("cp"), &service, true).contains("remove-member"));
+        service.traces.kubeadm = true;
+        let text = missing_etcd(&Host::named("cp"), &service, false);
         assert!(text.contains("etcdops remove-member cp. Then, on cp: kubeadm join --control-plane"), "{text}");
     }
 
@@ -364,7 +364,7 @@ mod tests {
     async fn each_host_is_checked_and_each_fault_is_reported() {
         let mut config = cluster(&["good", "wrong-dir", "no-unit", "no-ssh", "silent"]);
         config.hosts[1].data_dir = Some("/srv/etcd".into());
-        let no_unit = ServiceSeen::default();
+        let no_unit = ServiceState::default();
         let no_ssh = CallError::new(Fault::HostKey, "use the shell", "no-ssh", "ssh: host key verification failed");
         let stage = Stage(BTreeMap::from([
             ("good", Ok(running())),

@@ -28,7 +28,7 @@ pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
     let disabled = report.problems().filter(|problem| problem.code == Code::AuthenticationDisabled);
     found.extend(disabled.map(|problem| finding("here", "login", CheckVerdict::Warning, &problem.text)));
     // Up to etcd 3.4 a member reports its status without a login, so it looks healthy.
-    let looks_healthy = evidence.observed.members.iter().any(|seen| seen.standing == Standing::Healthy);
+    let looks_healthy = evidence.observed.members.iter().any(|state| state.standing == Standing::Healthy);
     match &evidence.login_failure {
         Some(why) if looks_healthy => found.push(finding("here", "login", CheckVerdict::Wrong, why)),
         None if looks_healthy && !evidence.observed.quorum_proved => {

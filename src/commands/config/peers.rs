@@ -6,20 +6,20 @@ use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 /// `services` has the units of the hosts that responded, in host order.
 pub(super) fn missing_lines(
     cluster: &ClusterConfig,
     observed: &Observed,
-    services: &[Option<Box<ServiceSeen>>],
+    services: &[Option<Box<ServiceState>>],
 ) -> Vec<Finding> {
     if !observed.member_list_known {
         return Vec::new();
     }
     let rows = observed.members.iter();
     let members: Vec<(&Member, Option<&str>)> =
-        rows.filter_map(|seen| Some((seen.member.as_ref()?, seen.host.as_deref()))).collect();
+        rows.filter_map(|state| Some((state.member.as_ref()?, state.host.as_deref()))).collect();
     let is_https = members.iter().any(|(member, _)| member.peer_urls.iter().any(|url| url.starts_with("https:")));
     let of_hosts = cluster.hosts.iter().zip(services).filter_map(|(host, service)| {
         let member = members.iter().find(|(_, on)| *on == Some(host.name.as_str()));
@@ -49,7 +49,7 @@ fn of_member(host: &Host, member: &Member) -> Option<Finding> {
 }
 
 /// Only the inventory can contain the peer URL of a future member.
-fn of_spare(host: &Host, service: Option<&ServiceSeen>, is_https: bool) -> Option<Finding> {
+fn of_spare(host: &Host, service: Option<&ServiceState>, is_https: bool) -> Option<Finding> {
     let scheme = if is_https { "https" } else { "http" };
     if let Some(url) = &host.peer_url {
         let right = url.replacen(if is_https { "http:" } else { "https:" }, &format!("{scheme}:"), 1);
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::Id;
-    use crate::cluster::observed::MemberSeen;
+    use crate::cluster::observed::MemberState;
 
     fn lines(hosts: Vec<Host>, on: Option<&str>) -> Vec<String> {
         let cluster = ClusterConfig { hosts, ..ClusterEntry::empty("c").config };
@@ -94,13 +94,13 @@ mod tests {
             client_urls: vec!["https://e1:2379".to_owned()],
             learner: false,
         };
-        let seen = MemberSeen {
+        let state = MemberState {
             member: Some(member),
             host: on.map(str::to_owned),
-            ..MemberSeen::without_answer("https://e1:2379")
+            ..MemberState::without_answer("https://e1:2379")
         };
-        let observed = Observed { members: vec![seen], member_list_known: true, ..Observed::default() };
-        let services: Vec<Option<Box<ServiceSeen>>> = cluster.hosts.iter().map(|_| None).collect();
+        let observed = Observed { members: vec![state], member_list_known: true, ..Observed::default() };
+        let services: Vec<Option<Box<ServiceState>>> = cluster.hosts.iter().map(|_| None).collect();
         let found = missing_lines(&cluster, &observed, &services);
         found.into_iter().filter_map(|one| one.line).collect()
     }

@@ -87,7 +87,7 @@ pub(super) async fn examine(
         accept: mode == Mode::Accepting,
         before: before.as_ref(),
         runs: Some(&own_runs),
-        is_explained: &|seen, before, lost| intended.covers(seen, before, lost),
+        is_explained: &|current, before, lost| intended.covers(current, before, lost),
         progress: Some(&|evidence, health, awaited| preview.show(evidence, health, awaited)),
         ..Request::new(bound, Depth::Thorough)
     };

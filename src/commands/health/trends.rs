@@ -36,8 +36,8 @@ pub(super) fn add(
     {
         context.ui.detail(&format!("failed to save the counters of this check: {error}"));
     }
-    for seen in &mut evidence.observed.members {
-        seen.fsync_ms = seen.member.as_ref().and_then(|member| trends.fsync_ms.get(&member.id)).copied();
+    for state in &mut evidence.observed.members {
+        state.fsync_ms = state.member.as_ref().and_then(|member| trends.fsync_ms.get(&member.id)).copied();
     }
     health.add(trends.problems);
     trends.notes

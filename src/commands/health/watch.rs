@@ -7,7 +7,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::{LATE, Mode, Rounds, examine, exit, once, with_flags};
 use crate::base::duration::Span;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::engine::run::other::{OtherRun, RunProgress};
 use crate::observe::{Depth, observe};
 use crate::procedures::health::events::{Events, same_member};
@@ -31,11 +31,11 @@ pub(super) async fn run(
 ) -> Exit {
     let is_live = context.ui.manner.format == Format::Table && context.ui.can_refresh();
     let mut screen = Screen { context, settings, transport, check: None, events: Events::default() };
-    let mut seen = Exit::Unknown;
+    let mut observed = Exit::Unknown;
     let watch = async {
         while !context.ui.data_closed() {
             let begun = Instant::now();
-            seen = if is_live {
+            observed = if is_live {
                 screen.update(&mut rounds).await
             } else {
                 once(context, settings, transport, settings.query_timeout(), &mut rounds, Mode::Again).await
@@ -53,7 +53,7 @@ pub(super) async fn run(
         () = keys::quit(), if is_live => {}
         () = watch => {}
     }
-    seen
+    observed
 }
 
 /// Resolves on SIGQUIT, which would otherwise end the process without restoring the terminal.
@@ -121,7 +121,8 @@ impl Screen<'_> {
 
 /// The members that responded `before` and do not `now`.
 fn fell_silent(before: &Observed, now: &Observed) -> Vec<String> {
-    let responds = |seen: &MemberSeen| seen.standing != Standing::Unreachable;
-    let silent = before.members.iter().filter(|seen| responds(seen) && !same_member(now, seen).is_some_and(responds));
+    let responds = |state: &MemberState| state.standing != Standing::Unreachable;
+    let silent =
+        before.members.iter().filter(|state| responds(state) && !same_member(now, state).is_some_and(responds));
     silent.map(name).collect()
 }

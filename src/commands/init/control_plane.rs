@@ -6,7 +6,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::{address, parse_url};
 use crate::cluster::inventory::{ClusterEntry, Inventory};
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{MemberSeen, Observed};
+use crate::cluster::observed::{MemberState, Observed};
 use crate::observe::{Depth, observe};
 use crate::procedures::discovery::Connect;
 use crate::procedures::discovery::draft::{ClusterDraft, LocalHost};
@@ -75,7 +75,7 @@ fn is_member(cluster: &ClusterConfig, given: &str) -> bool {
 }
 
 /// The member of a host, with the certificate that it presents if it runs.
-fn row(host: &Host, live: &Observed) -> MemberSeen {
+fn row(host: &Host, live: &Observed) -> MemberState {
     let member = Member {
         id: Id(0),
         name: host.name.clone(),
@@ -83,9 +83,9 @@ fn row(host: &Host, live: &Observed) -> MemberSeen {
         client_urls: host.client_url.iter().cloned().collect(),
         learner: false,
     };
-    let running = live.members.iter().find(|seen| host.client_url.as_ref() == Some(&seen.endpoint));
-    let certificate_not_after = running.and_then(|seen| seen.certificate_not_after);
-    MemberSeen { member: Some(member), certificate_not_after, ..MemberSeen::default() }
+    let running = live.members.iter().find(|state| host.client_url.as_ref() == Some(&state.endpoint));
+    let certificate_not_after = running.and_then(|state| state.certificate_not_after);
+    MemberState { member: Some(member), certificate_not_after, ..MemberState::default() }
 }
 
 #[cfg(test)]

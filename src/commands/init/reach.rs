@@ -81,7 +81,7 @@ impl Reach<'_> {
             return Err(self.failure(draft, &observed, &tried));
         }
         let policy = UrlPolicy::of(&draft.cluster().map_err(refused)?);
-        if !observed.members.iter().all(|seen| works_as_advertised(draft, &observed, seen, &policy)) {
+        if !observed.members.iter().all(|state| works_as_advertised(draft, &observed, state, &policy)) {
             self.find_seed(draft, &mut tried).await?;
         }
         Ok(observed)
@@ -316,7 +316,7 @@ async fn query_cluster(context: &Context, draft: &ClusterDraft, secrets: &Secret
 }
 
 fn causes(observed: &Observed) -> impl Iterator<Item = &Cause> {
-    observed.members.iter().filter_map(|seen| seen.cause.as_ref())
+    observed.members.iter().filter_map(|state| state.cause.as_ref())
 }
 
 /// Whether the member list is missing and an endpoint has this symptom.

@@ -9,7 +9,7 @@ use crate::base::hint::{Command, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::url_policy::UrlPolicy;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::procedures::discovery::draft::ClusterDraft;
 use crate::procedures::discovery::{Seed, hosts};
 use crate::session::settings::{GlobalOptions, Loaded, resolve_in};
@@ -132,7 +132,7 @@ async fn service_of(
     args: &InitArgs,
     host: &str,
     secrets: &Secrets,
-) -> Result<Box<ServiceSeen>, Failure> {
+) -> Result<Box<ServiceState>, Failure> {
     context.ui.status(Some(&format!("Checking {host}")));
     let draft = ClusterDraft { name: "etcd".to_owned(), endpoints: vec![usual_url(host)], ..of_args(args) };
     let answer = hosts::services(&draft, secrets, &[host.to_owned()]).await?.pop();

@@ -26,7 +26,7 @@ pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Fai
     let (settings, transport) = context.connected().await?;
     let mut hosts = select_hosts(&settings, named)?;
     let observed = observe(&settings.cluster, &transport, settings.query_timeout(), Depth::Brief).await;
-    let has_member = |host: &str| observed.on_host(host).is_some_and(|seen| seen.member.is_some());
+    let has_member = |host: &str| observed.on_host(host).is_some_and(|state| state.member.is_some());
     if named.is_empty() && hosts.iter().any(|host| has_member(&host.name)) {
         hosts.retain(|host| has_member(&host.name));
     }

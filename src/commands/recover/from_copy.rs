@@ -8,7 +8,7 @@ use super::{RecoverArgs, Restorer, survey};
 use crate::commands::logs::select_hosts;
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::StoredBackup;
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 use crate::procedures::recovery::assess::text::MENU_HINT;
 use crate::procedures::recovery::assess::{Loss, LossLimit, ReplayBase, Restorable};
 use crate::procedures::recovery::planner::Findings;
@@ -46,7 +46,7 @@ impl Capture {
 
 pub(super) struct ChosenCopy {
     pub(super) host: String,
-    pub(super) copy: CopySeen,
+    pub(super) copy: DataDirState,
     capture: Capture,
     /// A backup below this revision loses more than `loss`.
     promised_revision: u64,
@@ -104,7 +104,7 @@ impl ChosenCopy {
                 .hint(choice.hint));
         }
         let is_complete = complete.is_some_and(|(newest, _)| newest == host);
-        let alive = |wanted: fn(&CopySeen) -> bool| -> Vec<String> {
+        let alive = |wanted: fn(&DataDirState) -> bool| -> Vec<String> {
             let hosts =
                 copies.hosts(|host, copy| wanted(copy) && !restorer.options.dead.iter().any(|dead| dead == host));
             hosts.into_iter().map(str::to_owned).collect()

@@ -79,7 +79,7 @@ fn change_since(then: &Model, now: &Observed) -> Option<String> {
     let model = now.model();
     let (before, healthy) = (then.healthy_voters(), model.healthy_voters());
     (now.member_list_known && before != healthy).then(|| {
-        let leader = now.leader.and_then(|id| now.by_id(id)).map(|seen| format!(", leader {}", name(seen)));
+        let leader = now.leader.and_then(|id| now.by_id(id)).map(|state| format!(", leader {}", name(state)));
         format!(
             "{before} of {} voters were healthy, now {healthy} of {} are{}",
             then.voter_count(),
@@ -104,7 +104,7 @@ fn loses_later_writes(stored: &Stored, now: &Observed) -> Option<String> {
 }
 
 fn served_again(run: &RunId, now: &Observed) -> Failure {
-    let serving = now.members.iter().filter(|seen| seen.standing == Standing::Healthy).map(name);
+    let serving = now.members.iter().filter(|state| state.standing == Standing::Healthy).map(name);
     let serving: Vec<String> = serving.collect();
     Failure::refused(format!("cannot resume run {run}: it would create a second cluster"))
         .cause(format!("The original cluster has quorum again: {}", serving.join(", ")))

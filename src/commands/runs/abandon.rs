@@ -192,7 +192,7 @@ async fn report_unfinished_members(context: &Context, stored: &Stored, transport
         return;
     }
     let observed = observe(cluster, transport, cluster.call_timeout, Depth::Brief).await;
-    let members = observed.members.iter().filter_map(|seen| seen.member.as_ref());
+    let members = observed.members.iter().filter_map(|state| state.member.as_ref());
     for member in members.filter(|member| added.contains(&member.id)) {
         if let Some((left, hint)) = unfinished_member(member, cluster) {
             context.ui.warn(&left);

@@ -5,9 +5,9 @@ use crate::base::quote::{join, quote};
 use crate::engine::plan::types::CALL_BOUND;
 use crate::engine::run::left;
 use crate::engine::run::store::Stored;
-use crate::host::settings::ConfigSeen;
+use crate::host::settings::ConfigState;
 use crate::host::settings::manifest::runs_etcd;
-use crate::op::host::StatSeen;
+use crate::op::host::PathState;
 use crate::op::{self};
 use crate::procedures::health::next_start;
 use crate::session::Context;
@@ -52,7 +52,7 @@ pub(super) async fn report(context: &Context, stored: &Stored, transport: &dyn T
 
 /// If the old file is a manifest of etcd: where its successor is written, and the present text. Kubelet restarts etcd as soon as the manifest
 /// in use changes, so a changed one waits next to it until it is the newer one at a restart: a copy must not keep the time of the old file.
-fn manifest<'a>(config: &'a ConfigSeen, before: &str) -> Option<(&'a str, &'a str)> {
+fn manifest<'a>(config: &'a ConfigState, before: &str) -> Option<(&'a str, &'a str)> {
     let present = config.manifest().filter(|_| runs_etcd(before))?;
     let place = config.later.as_ref().map_or(&present.path, |later| &later.path);
     Some((place, present.text.as_deref()?))
@@ -66,24 +66,24 @@ fn put_back(kept: &str, path: &str) -> String {
 }
 
 /// `None`: the host does not respond.
-async fn file(host: &str, path: &str, transport: &dyn Transport) -> Option<StatSeen> {
+async fn file(host: &str, path: &str, transport: &dyn Transport) -> Option<PathState> {
     ask_host(host, op::Stat { path: path.to_owned() }, transport, CALL_BOUND).await.ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::{manifest, put_back};
-    use crate::host::settings::{ConfigKind, ConfigSeen, ConfigText, Later};
+    use crate::host::settings::{ConfigKind, ConfigState, ConfigText, Later};
 
     #[test]
     fn an_old_manifest_is_put_where_the_next_restart_finds_it() {
         let old = "kind: Pod\nspec:\n  containers:\n  - command:\n    - etcd\n    - --name=cp-1\n";
         let text = format!("{old}    - --snapshot-count=4321\n");
         let folder = "/etc/kubernetes/manifests";
-        let of = |path: &str, later: Option<&str>| ConfigSeen {
+        let of = |path: &str, later: Option<&str>| ConfigState {
             files: vec![ConfigText::new(path, ConfigKind::Manifest, Some(text.clone()))],
             later: later.map(|path| Later { path: path.to_owned(), there: true }),
-            ..ConfigSeen::default()
+            ..ConfigState::default()
         };
         let later = format!("{folder}.etcdops/.etcd.yaml.later");
         let runs = of(&format!("{folder}/etcd.yaml"), Some(&later));

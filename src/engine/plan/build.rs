@@ -43,7 +43,7 @@ use super::scope::{ExpressionCache, NO_LIBRARY, ValueSources};
 use super::types::{CALL_BOUND, Checked, Plan, PlannedStep, SCHEMA};
 use super::{drift, hosts, parameters};
 use crate::engine::runbook::scope::plain;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::{Answered, LibraryOp, Observations};
 
 #[derive(Debug)]
@@ -159,7 +159,7 @@ struct Builder<'a> {
 
 impl<'a> Builder<'a> {
     /// The state of etcd's service on a host, or `None` if it has not been queried yet.
-    fn service(&self, host: &str) -> Option<Answered<'a, ServiceSeen>> {
+    fn service(&self, host: &str) -> Option<Answered<'a, ServiceState>> {
         self.known.outcome(&Query::service(host))
     }
 

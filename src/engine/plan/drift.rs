@@ -2,13 +2,13 @@
 
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 use super::types::Baseline;
 use crate::op::Observations;
 
 /// Identifies a service by its unit file, drop-ins and data directory. Drop-ins written by etcdops are ignored.
-pub fn identity(service: &ServiceSeen) -> String {
+pub fn identity(service: &ServiceState) -> String {
     let ours = |path: &&String| !path.contains("etcdops");
     let drop_ins: Vec<&str> = service.drop_ins.iter().filter(ours).map(String::as_str).collect();
     format!(
@@ -27,7 +27,7 @@ pub fn baseline<'a>(
     let alarms = observed
         .members
         .iter()
-        .filter_map(|seen| Some((seen.member.as_ref()?.id.to_string(), seen.alarms.clone()?)))
+        .filter_map(|state| Some((state.member.as_ref()?.id.to_string(), state.alarms.clone()?)))
         .collect();
     let services = hosts.into_iter().filter_map(|host| Some((host.clone(), identity(known.service(host).ok()?))));
     Baseline { cluster_id: observed.cluster_id, model: observed.model(), alarms, services: services.collect() }
@@ -142,9 +142,15 @@ mod tests {
                 "etcd-1 has different peer URLs",
             ),
             (after(|now| now.model.members[1].learner = true), "etcd-2 changed between learner and voter"),
-            (after(|now| now.model.members[1].version = Some(Version::new(3, 5, 35))), "etcd-2 runs a different version"),
+            (
+                after(|now| now.model.members[1].version = Some(Version::new(3, 5, 35))),
+                "etcd-2 runs a different version",
+            ),
             (after(|now| now.model.members[2].up = false), "etcd-3 was healthy, now it is not healthy"),
-            (after(|now| drop(now.alarms.insert("1".to_owned(), vec!["NOSPACE".to_owned()]))), "the alarms have changed"),
+            (
+                after(|now| drop(now.alarms.insert("1".to_owned(), vec!["NOSPACE".to_owned()]))),
+                "the alarms have changed",
+            ),
             (service("/etc/etcd.service||/var/lib/etcd"), "etcd-1: the unit or its data directory has changed"),
             (after(|now| now.services.clear()), "etcd-1: failed to inspect the service"),
         ] {
@@ -158,9 +164,9 @@ mod tests {
     #[test]
     fn leader_term_and_size_are_not_drift() {
         use crate::cluster::member::Member;
-        use crate::cluster::observed::{MemberSeen, Role, Standing};
+        use crate::cluster::observed::{MemberState, Role, Standing};
 
-        let seen = |leads: bool, term: u64, size: u64| {
+        let baseline_with = |leads: bool, term: u64, size: u64| {
             let member = Member {
                 id: Id(1),
                 name: "etcd-1".to_owned(),
@@ -168,7 +174,7 @@ mod tests {
                 client_urls: Vec::new(),
                 learner: false,
             };
-            let found = MemberSeen {
+            let found = MemberState {
                 member: Some(member),
                 standing: Standing::Healthy,
                 role: Some(if leads { Role::Leader } else { Role::Follower }),
@@ -177,11 +183,14 @@ mod tests {
                 raft_applied_index: Some(term * 100),
                 db_size: Some(size),
                 db_size_in_use: Some(size),
-                ..MemberSeen::without_answer("http://etcd-1:2379")
+                ..MemberState::without_answer("http://etcd-1:2379")
             };
             let observed = Observed { members: vec![found], member_list_known: true, ..Observed::default() };
             baseline(&observed, &Observations::default(), &[])
         };
-        assert_eq!(differences(&seen(true, 2, 20_480), &seen(false, 5, 4_096_000)), Vec::<String>::new());
+        assert_eq!(
+            differences(&baseline_with(true, 2, 20_480), &baseline_with(false, 5, 4_096_000)),
+            Vec::<String>::new()
+        );
     }
 }

@@ -9,14 +9,14 @@ use crate::cluster::member::Member;
 use crate::cluster::member_lookup::host_of;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
-use crate::host::service::ServiceSeen;
-use crate::op::{self, CopySeen, Fault, Observation, Observations, Query};
+use crate::host::service::ServiceState;
+use crate::op::{self, DataDirState, Fault, Observation, Observations, Query};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History};
 
 /// Returns the cluster configuration to plan with, and the names of the dropped hosts.
 pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Observations) -> (ClusterConfig, Vec<String>) {
     let mut cluster = request.cluster.clone();
-    let listed = observed.members.iter().filter_map(|seen| seen.member.as_ref());
+    let listed = observed.members.iter().filter_map(|state| state.member.as_ref());
     let mut members: Vec<&Member> = listed.collect();
     // Without a quorum the member list may be outdated.
     let assessment = (!observed.quorum_proved).then(|| assess_copies_read(request, observed, known));
@@ -49,7 +49,7 @@ fn gone(request: &Request<'_>, observed: &Observed, members: &[&Member], known: 
 pub(super) fn taken(request: &Request<'_>, observed: &Observed, known: &Observations) -> Vec<String> {
     let footprint = Footprint { cluster: request.cluster, known: &observed.or_remembered(request.remembered) };
     let is_taken = |host: &&Host| {
-        let copy = known.peek::<CopySeen>(&Query::on_host(&host.name, op::ReadCopy));
+        let copy = known.peek::<DataDirState>(&Query::on_host(&host.name, op::ReadCopy));
         copy.is_some_and(|copy| footprint.is_taken(host, copy)) && request.words().all(|word| word != host.name)
     };
     request.cluster.hosts.iter().filter(is_taken).map(|host| host.name.clone()).collect()
@@ -68,7 +68,8 @@ fn is_away(known: &Observations, host: &str) -> bool {
 /// Assesses the data directories that were already read, without requesting more.
 fn assess_copies_read<'a>(request: &Request<'a>, observed: &Observed, known: &'a Observations) -> Assessment<'a> {
     let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
-    let read = hosts.filter_map(|host| Some((host, Ok(known.peek::<CopySeen>(&Query::on_host(host, op::ReadCopy))?))));
+    let read =
+        hosts.filter_map(|host| Some((host, Ok(known.peek::<DataDirState>(&Query::on_host(host, op::ReadCopy))?))));
     Assessment::of(request.cluster, read, History::of(&observed.or_remembered(request.remembered)))
 }
 
@@ -94,7 +95,7 @@ fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member
     for host in &mut cluster.hosts {
         let here = |member: &&&Member| host_of(&before, member, observed) == Some(host.name.as_str());
         let member = members.iter().find(here).copied();
-        let service = known.peek::<ServiceSeen>(&Query::service(&host.name));
+        let service = known.peek::<ServiceState>(&Query::service(&host.name));
         let mut fill = |url: &mut Option<String>, listed: Option<&str>, configured: Option<&str>| {
             if url.is_none() {
                 let found = listed.or_else(|| configured.and_then(usable_from_settings)).map(str::to_owned);
@@ -103,10 +104,10 @@ fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member
             }
         };
         let Host { peer_url, client_url, service: kept, .. } = host;
-        if let Some(seen) = service.filter(|seen| kept.assumed && seen.exists) {
-            (kept.kind, kept.assumed) = (seen.kind, false);
+        if let Some(service_state) = service.filter(|service| kept.assumed && service.exists) {
+            (kept.kind, kept.assumed) = (service_state.kind, false);
         }
-        let setting = |key: &str| service.and_then(|seen| seen.setting(key)).unwrap_or_default().split(',');
+        let setting = |key: &str| service.and_then(|service| service.setting(key)).unwrap_or_default().split(',');
         let listed = member.and_then(|member| member.peer_urls.first());
         fill(peer_url, listed.map(String::as_str), setting("initial-advertise-peer-urls").next());
         let listed = member.and_then(|member| policy.pick(&member.client_urls));
@@ -132,10 +133,10 @@ mod tests {
     use crate::cluster::host::{ClusterConfig, Host};
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::{Id, Member};
-    use crate::cluster::observed::{MemberSeen, Observed, Remembered};
+    use crate::cluster::observed::{MemberState, Observed, Remembered};
     use crate::engine::plan::request::Request;
     use crate::engine::runbook::types::Runbook;
-    use crate::host::service::ServiceSeen;
+    use crate::host::service::ServiceState;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::host::HostAnswer;
     use crate::op::{CallError, Fault, Observation, Observations, Query};
@@ -179,21 +180,21 @@ mod tests {
 
     fn set(known: &mut Observations, host: &str, peer: &str) {
         let setting = Setting { value: peer.to_owned(), from: SettingFrom::EnvFile("/etc/default/etcd".to_owned()) };
-        let service = ServiceSeen {
+        let service = ServiceState {
             settings: [("initial-advertise-peer-urls".to_owned(), setting)].into(),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
         known.add(Query::service(host), Observation::Host(HostAnswer::Service(Box::new(service))));
     }
 
     #[test]
     fn urls_come_from_the_member_list_or_from_the_hosts_own_settings() {
-        let seen = MemberSeen {
+        let state = MemberState {
             member: Some(member(1, "http://10.0.0.1:2380")),
             host: Some("etcd-1".to_owned()),
-            ..MemberSeen::without_answer("http://etcd-1:2379")
+            ..MemberState::without_answer("http://etcd-1:2379")
         };
-        let observed = Observed { members: vec![seen], quorum_proved: true, ..Observed::default() };
+        let observed = Observed { members: vec![state], quorum_proved: true, ..Observed::default() };
         let mut known = Observations::default();
         set(&mut known, "etcd-1", "http://unit:2380");
         set(&mut known, "etcd-3", "http://10.0.0.3:2380/");

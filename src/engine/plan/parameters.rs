@@ -28,7 +28,7 @@ pub fn bind(
     given: &BTreeMap<String, Value>,
     cache: &ExpressionCache<'_>,
 ) -> Result<BTreeMap<String, Value>, Vec<Refusal>> {
-    let mut seen = Roots::new();
+    let mut variables = Roots::new();
     let mut bound = BTreeMap::new();
     let mut problems = Vec::new();
     for name in given.keys().filter(|name| !declared.contains_key(*name)) {
@@ -55,10 +55,10 @@ pub fn bind(
                 missing.insert(name.clone());
                 continue;
             }
-            let known = |root: &str| seen.get(root).cloned().or_else(|| cache.root(root));
+            let known = |root: &str| variables.get(root).cloned().or_else(|| cache.root(root));
             match bind_one(name, parameter, declared, given.get(name), cache, &known) {
                 Ok(value) => {
-                    seen.insert(name.clone(), cache.parameter(parameter.kind, &value).into());
+                    variables.insert(name.clone(), cache.parameter(parameter.kind, &value).into());
                     bound.insert(name.clone(), value);
                 }
                 Err(problem) => {
@@ -101,9 +101,9 @@ fn bind_one(
         (None, Some(DefaultValue::Expression(text))) => {
             let wrong = |error| format!("default of `{name}`: {error}");
             let expression = Expr::parse(&text).map_err(wrong)?;
-            let seen: Vec<(&str, EngineValue)> =
+            let variables: Vec<(&str, EngineValue)> =
                 expression.roots().filter_map(|root| Some((root, known(root)?))).collect();
-            let value = expression.eval_with(&seen).map_err(wrong)?;
+            let value = expression.eval_with(&variables).map_err(wrong)?;
             if value.is_null() && parameter.kind == ParameterType::Backup && text.trim() != "none" {
                 return Err(no_backup(cache));
             }

@@ -11,7 +11,7 @@ use crate::cluster::host::{ClusterConfig, Host, Keep};
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::restored_hosts;
 use crate::cluster::model::{Model, ModelMember};
-use crate::cluster::observed::{MemberSeen, Observed, Remembered};
+use crate::cluster::observed::{MemberState, Observed, Remembered};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::engine::runbook::scope::entity;
@@ -133,7 +133,7 @@ impl ExpressionCache<'_> {
             "named_peers": self.named_peers(),
             "revision": self.known.revision,
             "alarms": self.alarms(),
-            "db_size": self.sources.observed.members.iter().filter_map(|seen| seen.db_size).max().unwrap_or(0),
+            "db_size": self.sources.observed.members.iter().filter_map(|state| state.db_size).max().unwrap_or(0),
         })
     }
 
@@ -154,7 +154,7 @@ impl ExpressionCache<'_> {
 
     fn alarms(&self) -> std::collections::BTreeSet<&String> {
         let members = self.sources.observed.members.iter();
-        members.filter_map(|seen| seen.alarms.as_ref()).flatten().collect()
+        members.filter_map(|state| state.alarms.as_ref()).flatten().collect()
     }
 
     /// Whether the members on dead hosts make a quorum of their own.
@@ -165,7 +165,7 @@ impl ExpressionCache<'_> {
 
     /// The URLs of all members before the first step.
     fn listed(&self, urls: fn(&Member) -> &Vec<String>) -> Vec<&String> {
-        let members = self.sources.observed.members.iter().filter_map(|seen| seen.member.as_ref());
+        let members = self.sources.observed.members.iter().filter_map(|state| state.member.as_ref());
         let mut found: Vec<&String> = members.flat_map(urls).collect();
         found.sort();
         found
@@ -237,7 +237,7 @@ impl ExpressionCache<'_> {
     }
 
     fn member(&self, member: &ModelMember) -> Value {
-        let seen = member.id.and_then(|id| self.sources.observed.by_id(id));
+        let state = member.id.and_then(|id| self.sources.observed.by_id(id));
         let fields = json!({
             "is_member": true,
             "id": member.id,
@@ -249,8 +249,8 @@ impl ExpressionCache<'_> {
             "up": member.up,
             "leads": self.leads(member),
             "version": member.version,
-            "endpoint": seen.map(|seen| &seen.endpoint),
-            "db_free_percent": seen.and_then(MemberSeen::free_percent).unwrap_or(100),
+            "endpoint": state.map(|state| &state.endpoint),
+            "db_free_percent": state.and_then(MemberState::free_percent).unwrap_or(100),
         });
         let stands_for = member.id.map_or_else(|| word(member), |id| id.to_string());
         standing_for(&stands_for, fields)

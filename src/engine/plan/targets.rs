@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::types::PlannedCall;
 use crate::cluster::member::MemberIds;
-use crate::host::service::{ServiceSeen, inside};
+use crate::host::service::{ServiceState, inside};
 
 /// The etcd that was found on each changed host, by host name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ pub enum Touch {
 }
 
 impl Target {
-    pub(super) fn of(service: &ServiceSeen) -> Self {
+    pub(super) fn of(service: &ServiceState) -> Self {
         Self { ids: service.ids, directories: service.data_dir.iter().chain(&service.wal_dir).cloned().collect() }
     }
 

@@ -153,12 +153,15 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
 
     /// Runs the probe. If the action is not done, also requests the queries for the next call, so that both use the
     /// same observations.
-    fn ask(&self, before: Option<&Value>, seen: &Observations) -> Probe {
+    fn ask(&self, before: Option<&Value>, observations: &Observations) -> Probe {
         let context = self.context();
-        let probe = self.action.probe(&context, before, seen);
+        let probe = self.action.probe(&context, before, observations);
         if probe.is_err() {
-            let _asked =
-                (self.action.call(&context, seen), self.action.before(&context, seen), self.service_to_start(seen));
+            let _asked = (
+                self.action.call(&context, observations),
+                self.action.before(&context, observations),
+                self.service_to_start(observations),
+            );
         }
         probe
     }
@@ -168,7 +171,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         if so_far.attempts == 0 && self.last_call.is_none() && self.holds_already().await? {
             return Ok(Turn::End(CallEnd::Done { output: Value::Null, already: true }));
         }
-        let (probe, seen, early_guards) = self.probe_with_guards(&so_far).await?;
+        let (probe, observations, early_guards) = self.probe_with_guards(&so_far).await?;
         if !matches!(probe, Err(Undone::Unknown(_))) {
             self.unknown_since = None;
         }
@@ -178,20 +181,21 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
                 Ok(Turn::End(CallEnd::Done { output, already }))
             }
             Err(Undone::Conflict(why)) => Ok(Turn::End(CallEnd::Failed { why, hint: None })),
-            Err(Undone::Unknown(why)) => Ok(self.unknown(why, &so_far, &seen)),
-            Err(Undone::NotYet(saw)) => self.not_yet(saw, &so_far, &seen, early_guards).await,
+            Err(Undone::Unknown(why)) => Ok(self.unknown(why, &so_far, &observations)),
+            Err(Undone::NotYet(saw)) => self.not_yet(saw, &so_far, &observations, early_guards).await,
         }?;
         // A call that was just made is probed first.
         if matches!(turn, Turn::Again) && !self.pause.is_zero() {
-            return Ok(self.check_dead_end(&seen).await.map_or(turn, Turn::End));
+            return Ok(self.check_dead_end(&observations).await.map_or(turn, Turn::End));
         }
         Ok(turn)
     }
 
     /// Ends the call if its host has died, or if its probe depends on a cluster that has lost quorum.
-    async fn check_dead_end(&mut self, seen: &Observations) -> Option<CallEnd> {
-        let quorum = seen.has(&Query::Cluster) && self.step.keeps_quorum() && !self.step.gives_back();
-        let host = self.call.host.clone().filter(|_| seen.all().any(|(query, _)| seen.has_failed(query)));
+    async fn check_dead_end(&mut self, observations: &Observations) -> Option<CallEnd> {
+        let quorum = observations.has(&Query::Cluster) && self.step.keeps_quorum() && !self.step.gives_back();
+        let host =
+            self.call.host.clone().filter(|_| observations.all().any(|(query, _)| observations.has_failed(query)));
         let needs = Needs { host, quorum, ..Needs::default() };
         let DeadEnd { why, hint } = self.watchdog.check(|_| needs).await?;
         let is_in_doubt = self.with_so_far(CallState::in_doubt) && !self.refused;
@@ -200,7 +204,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
 
     /// Retries an inconclusive probe for up to [`STALL_TIMEOUT`]. After that, the call is in doubt if it was started,
     /// and fails otherwise.
-    fn unknown(&mut self, mut why: String, so_far: &CallState, seen: &Observations) -> Turn {
+    fn unknown(&mut self, mut why: String, so_far: &CallState, observations: &Observations) -> Turn {
         let now = self.driver.transport.now();
         let since = *self.unknown_since.get_or_insert(now);
         if self.has_time() {
@@ -213,7 +217,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         if so_far.in_doubt() {
             return Turn::End(CallEnd::InDoubt { why });
         }
-        let hint = self.action.instead(seen).unwrap_or_else(|| FIND_OUT.to_owned());
+        let hint = self.action.instead(observations).unwrap_or_else(|| FIND_OUT.to_owned());
         Turn::End(CallEnd::Failed { why, hint: Some(hint) })
     }
 
@@ -221,14 +225,14 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         &mut self,
         saw: String,
         so_far: &CallState,
-        seen: &Observations,
+        observations: &Observations,
         early_guards: Option<EarlyGuards<'d>>,
     ) -> Result<Turn, Halt> {
-        if self.action.is_under_way(&self.context(), seen) {
+        if self.action.is_under_way(&self.context(), observations) {
             return Ok(self.wait_for_effect(&saw));
         }
         if let Some(error) = self.failure.take() {
-            return Ok(self.after_failure(&error, &saw, seen));
+            return Ok(self.after_failure(&error, &saw, observations));
         }
         let doubt = self.action.may_take_effect_for().0;
         if self.last_call.is_none()
@@ -239,13 +243,13 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
             self.waiting(&format!("{saw}; an earlier attempt may still take effect"));
             return Ok(Turn::Again);
         }
-        let next = self.action.call(&self.context(), seen);
+        let next = self.action.call(&self.context(), observations);
         match next.filter(|next| self.last_call.as_ref() != Some(next)) {
             Some(call) if self.unanswered && is_change_on_host(&call) => {
                 let why = format!("{saw}; an earlier attempt may still be running on {}", self.place());
-                Ok(self.unknown(why, so_far, seen))
+                Ok(self.unknown(why, so_far, observations))
             }
-            Some(call) => self.start(call, so_far, seen, early_guards).await,
+            Some(call) => self.start(call, so_far, observations, early_guards).await,
             None => Ok(self.wait_for_effect(&saw)),
         }
     }
@@ -263,15 +267,15 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
         &mut self,
         call: Call,
         so_far: &CallState,
-        seen: &Observations,
+        observations: &Observations,
         early_guards: Option<EarlyGuards<'d>>,
     ) -> Result<Turn, Halt> {
         if self.stops_here() {
             return Err(Halt::Stop);
         }
-        let mut refusal = self.check_settings(seen);
+        let mut refusal = self.check_settings(observations);
         if refusal.is_none() {
-            refusal = self.check_data(seen).await?;
+            refusal = self.check_data(observations).await?;
         }
         if refusal.is_none() {
             refusal = self.guards(early_guards).await?;
@@ -280,7 +284,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
             return Ok(Turn::End(not_begun(refusal)));
         }
         let attempt = so_far.last_attempt() + 1;
-        let before = so_far.before.clone().unwrap_or_else(|| self.action.before(&self.context(), seen));
+        let before = so_far.before.clone().unwrap_or_else(|| self.action.before(&self.context(), observations));
         let (step, host) = (self.step.path.clone(), self.call.host.clone());
         self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before })?;
         if let Some(end) = self.record_on_hosts().await? {

@@ -165,11 +165,11 @@ async fn take(
             return taken;
         };
         // Remove only this exact marker, because a concurrent resume writes a new one.
-        let seen = [(host.clone(), Some(marker.life()))];
+        let stale_markers = [(host.clone(), Some(marker.life()))];
         let is_free = marker.run != plan.run
             && freed.insert(host.clone())
             && other::holder((host, marker), recorder).await.is_over_here()
-            && lock::clear(&marker.run, transport, &seen).await.is_empty();
+            && lock::clear(&marker.run, transport, &stale_markers).await.is_empty();
         if !is_free {
             return taken;
         }

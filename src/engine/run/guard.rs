@@ -106,10 +106,10 @@ pub fn without(model: &Model, down: &[String]) -> Model {
 mod tests {
     use super::{costs_quorum, differs, is_between};
     use crate::cluster::member::{Id, Member};
-    use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+    use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 
     fn observed(up: &[bool]) -> Observed {
-        let members = up.iter().enumerate().map(|(place, up)| MemberSeen {
+        let members = up.iter().enumerate().map(|(place, up)| MemberState {
             member: Some(Member {
                 id: Id(place as u64 + 1),
                 name: format!("etcd-{place}"),
@@ -120,7 +120,7 @@ mod tests {
             host: Some(format!("host-{place}")),
             standing: if *up { Standing::Healthy } else { Standing::Unreachable },
             role: Some(Role::Follower),
-            ..MemberSeen::without_answer("")
+            ..MemberState::without_answer("")
         });
         Observed { members: members.collect(), member_list_known: true, ..Observed::default() }
     }

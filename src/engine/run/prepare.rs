@@ -8,7 +8,7 @@ use futures_util::stream::FuturesUnordered;
 
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{MemberSeen, Observed, Symptom};
+use crate::cluster::observed::{MemberState, Observed, Symptom};
 use crate::cluster::proxy::USE_MEMBERS;
 use crate::engine::plan::build::{Built, build, list_prefetch_queries};
 use crate::engine::plan::drift;
@@ -75,9 +75,9 @@ fn hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal>
     if let Some(proxy) = observed.hidden_by_proxy() {
         return Some(refusal(proxy, USE_MEMBERS));
     }
-    let is_needed = |seen: &&MemberSeen| {
-        seen.symptom() == Some(Symptom::ForwardingDisabled)
-            && (!observed.member_list_known || request.words().any(|word| seen.host.as_deref() == Some(word)))
+    let is_needed = |state: &&MemberState| {
+        state.symptom() == Some(Symptom::ForwardingDisabled)
+            && (!observed.member_list_known || request.words().any(|word| state.host.as_deref() == Some(word)))
     };
     let cause = observed.members.iter().find(is_needed)?.cause.as_ref()?;
     Some(refusal(cause.message.clone(), ALLOW_FORWARDING))
@@ -144,8 +144,8 @@ impl<'a> Gathering<'a> {
         let with_listeners = [proofs.clone(), listeners_again(&proofs, &self.asked)].concat();
         self.asked.extend(proofs.iter().cloned());
         self.pending.push(Box::pin(async move {
-            let seen = together(&with_listeners, cluster, transport, time_limit).await;
-            Gathered::For(proofs.into_iter().zip(seen).collect())
+            let observations = together(&with_listeners, cluster, transport, time_limit).await;
+            Gathered::For(proofs.into_iter().zip(observations).collect())
         }));
     }
 
@@ -192,8 +192,8 @@ impl<'a> Gathering<'a> {
         let mut late = self.transport.pause(AFTER_FIRST_ANSWER);
         loop {
             match select(self.pending.next(), late).await {
-                Either::Left((Some(seen), pause)) => {
-                    self.keep(seen, known);
+                Either::Left((Some(batch), pause)) => {
+                    self.keep(batch, known);
                     late = pause;
                 }
                 Either::Left((None, _)) | Either::Right(_) => return true,
@@ -201,10 +201,10 @@ impl<'a> Gathering<'a> {
         }
     }
 
-    fn keep(&mut self, seen: Gathered, known: &mut Observations) {
-        match seen {
-            Gathered::For(seen) => {
-                for (query, observation) in seen {
+    fn keep(&mut self, batch: Gathered, known: &mut Observations) {
+        match batch {
+            Gathered::For(result) => {
+                for (query, observation) in result {
                     self.is_proving &= !is_proof(&query);
                     known.add(query, observation);
                 }
@@ -249,7 +249,7 @@ async fn see(query: &Query, cluster: &ClusterConfig, transport: &dyn Transport, 
 /// Whether a majority of voters responds, but a quorum read fails.
 fn is_electing(observed: &Observed) -> bool {
     let model = observed.model();
-    let answers = |id| observed.by_id(id).is_some_and(|seen| seen.raft_term.is_some());
+    let answers = |id| observed.by_id(id).is_some_and(|state| state.raft_term.is_some());
     let answering = model.voters().filter(|voter| voter.id.is_some_and(answers)).count();
     !observed.quorum_proved && answering >= model.needed()
 }
@@ -265,8 +265,8 @@ pub async fn drifted(plan: &Plan, transport: &dyn Transport) -> Vec<String> {
     let mut queries = vec![Query::Cluster];
     queries.extend(hosts.iter().map(|host| Query::service(host)));
     let limit = time_limit(&plan.cluster);
-    let seen = join_all(queries.iter().map(|one| see(one, &plan.cluster, transport, limit))).await;
-    let known: Observations = queries.into_iter().zip(seen).collect();
+    let observations = join_all(queries.iter().map(|one| see(one, &plan.cluster, transport, limit))).await;
+    let known: Observations = queries.into_iter().zip(observations).collect();
     let now = match known.cluster() {
         Ok(observed) => drift::baseline(observed, &known, &hosts),
         Err(_) => Baseline::default(),

@@ -62,6 +62,6 @@ fn health<'a>(
 
 /// Missing keys and members may be intentional, as before a compaction or after a removal. They count as lost only if
 /// `health` has already reported them.
-fn may_be_intended(_seen: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
+fn may_be_intended(_result: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
     matches!(lost, Lost::Keys | Lost::Members { .. }) && before.finding(lost).is_none()
 }

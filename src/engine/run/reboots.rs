@@ -31,8 +31,9 @@ pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrup
             continue;
         };
         while transport.now() < until && !interrupt.stop_after_this() {
-            let seen = observe::see(&Query::stat(host, BOOT_ID), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
-            let Observation::Failed(error) = seen else { break };
+            let observation =
+                observe::see(&Query::stat(host, BOOT_ID), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
+            let Observation::Failed(error) = observation else { break };
             recorder.show(EventKind::Waiting {
                 step: step.path.clone(),
                 host: Some(host.to_owned()),

@@ -11,9 +11,9 @@ use super::driver::Driver;
 use super::guard;
 use crate::base::hint::etcdops;
 use crate::cluster::model::Model;
-use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::engine::plan::types::PlannedStep;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::{self, CallError, Observations};
 use crate::step::condition::progress::Watch;
 
@@ -125,8 +125,9 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
     async fn find_dead_end(&mut self, needs: &Needs, model: &Model, has_waited: bool) -> Option<DeadEnd> {
         let driver = self.driver;
         let began = driver.transport.now();
-        let ((failures, is_leaderless), seen) = driver.observe(|seen| self.find_failures(needs, model, seen)).await;
-        self.remember(&failures, &seen, began);
+        let ((failures, is_leaderless), observations) =
+            driver.observe(|observations| self.find_failures(needs, model, observations)).await;
+        self.remember(&failures, &observations, began);
         let mut failed_hosts = driver.failed_hosts.lock();
         let has_lasted = |failure: &Failure, grace: Duration| {
             has_waited
@@ -159,20 +160,20 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         })
     }
 
-    fn remember(&mut self, failures: &[Failure], seen: &Observations, began: Timestamp) {
+    fn remember(&mut self, failures: &[Failure], observations: &Observations, began: Timestamp) {
         self.checked = self.driver.transport.now();
         let since = |host: &String| self.failed_since.get(host).copied().unwrap_or(began);
         self.failed_since = failures.iter().map(|failure| (failure.host.clone(), since(&failure.host))).collect();
         for host in &self.driver.plan.cluster.hosts {
-            if let Some(unit) = seen.peek::<ServiceSeen>(&op::Query::service(&host.name)) {
+            if let Some(unit) = observations.peek::<ServiceState>(&op::Query::service(&host.name)) {
                 self.restarts.entry(host.name.clone()).or_insert((unit.restarts, began));
             }
         }
     }
 
     /// The failed hosts, and whether the cluster lacks a leader that the wait needs.
-    fn find_failures(&self, needs: &Needs, model: &Model, seen: &Observations) -> (Vec<Failure>, bool) {
-        let observed = seen.cluster().ok();
+    fn find_failures(&self, needs: &Needs, model: &Model, observations: &Observations) -> (Vec<Failure>, bool) {
+        let observed = observations.cluster().ok();
         let is_leaderless = needs.quorum
             && model.has_quorum()
             && observed.is_some_and(|now| !now.quorum_proved && now.leader.is_none());
@@ -180,8 +181,8 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         let hosts: BTreeSet<&String> = voters.chain(&needs.members).chain(&needs.host).collect();
         let failures = hosts.into_iter().filter_map(|host| {
             // A busy host may be too slow for an inspection, but not for reading its clock.
-            match (seen.service(host), seen.ask(host, op::Clock)) {
-                (Ok(unit), _) => self.judge_unit(host, unit, seen),
+            match (observations.service(host), observations.ask(host, op::Clock)) {
+                (Ok(unit), _) => self.judge_unit(host, unit, observations),
                 (Err(_), Err(error)) => self.judge_silence(host, error, observed?),
                 (Err(_), Ok(_)) => None,
             }
@@ -189,12 +190,12 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         (failures.collect(), is_leaderless)
     }
 
-    fn judge_unit(&self, host: &str, unit: &ServiceSeen, seen: &Observations) -> Option<Failure> {
+    fn judge_unit(&self, host: &str, unit: &ServiceState, latest: &Observations) -> Option<Failure> {
         let has_looped = self.restarts.get(host).is_some_and(|(first, since)| {
             unit.restarts.saturating_sub(*first) >= LOOP_RESTARTS
                 && self.driver.transport.now() >= later(*since, STOPPED_AFTER)
         });
-        let is_healthy = seen.cluster().ok()?.on_host(host).is_some_and(|row| row.standing == Standing::Healthy);
+        let is_healthy = latest.cluster().ok()?.on_host(host).is_some_and(|row| row.standing == Standing::Healthy);
         let grace = match unit.active.as_str() {
             _ if is_healthy || unit.start_timed_out() => return None,
             _ if has_looped && (unit.is_restarting() || unit.has_just_crashed()) => Duration::ZERO,
@@ -204,12 +205,12 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
             _ => return None,
         };
         let context = self.driver.plan.context(self.step, self.step.calls.first()?);
-        let obstacle = Watch { context: &context, seen, watched: seen }.exited(host, unit);
+        let obstacle = Watch { context: &context, latest, watched: latest }.exited(host, unit);
         Some(Failure { host: host.to_owned(), is_host_dead: false, grace, why: obstacle.text, hint: obstacle.hint })
     }
 
     fn judge_silence(&self, host: &str, error: &CallError, observed: &Observed) -> Option<Failure> {
-        let is_alive = |row: &MemberSeen| {
+        let is_alive = |row: &MemberState| {
             // A member that has never started counts as unhealthy even without a response.
             row.symptom().is_some() || row.standing != Standing::Unreachable && row.role != Some(Role::Unstarted)
         };

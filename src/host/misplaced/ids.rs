@@ -4,7 +4,7 @@ use super::{Homes, Misplaced, Wrong};
 use crate::cluster::host::Host;
 use crate::cluster::member::MemberIds;
 use crate::cluster::observed::Standing;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 /// The name with which `--accept` allows a change to an etcd that seems to belong to another cluster.
 pub const IDENTITY: &str = "identity";
@@ -12,7 +12,7 @@ pub const SAME_CLUSTER: &str = "The etcd on each changed host belongs to this cl
 
 impl Homes<'_> {
     /// The host's member is healthy, but the host has another etcd, or none.
-    pub(super) fn with_other_ids(&self, host: &Host, service: &ServiceSeen) -> Option<Misplaced> {
+    pub(super) fn with_other_ids(&self, host: &Host, service: &ServiceState) -> Option<Misplaced> {
         let rows = self.observed.members.iter();
         let here = rows.filter(|row| row.standing == Standing::Healthy && row.host.as_ref() == Some(&host.name));
         let serving: Vec<MemberIds> = here

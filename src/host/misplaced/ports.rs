@@ -7,7 +7,7 @@ use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::Standing;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::next_start::LISTENERS;
 use crate::host::settings::next_start::needs::OutsideProcess;
 
@@ -20,7 +20,7 @@ pub fn ports_in<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> BTreeSet<u1
 }
 
 /// The ports at which the etcd of this unit listens, or at which others find it. Empty: they are not known.
-fn ports_of(service: &ServiceSeen) -> BTreeSet<u16> {
+fn ports_of(service: &ServiceState) -> BTreeSet<u16> {
     let unread = if service.main_pid.is_some() { &service.process_unread } else { &service.unreadable };
     if service.settings.is_empty() || unread.is_some() {
         return BTreeSet::new();
@@ -35,22 +35,22 @@ fn ports_of(service: &ServiceSeen) -> BTreeSet<u16> {
 }
 
 /// Whether the unit clearly belongs to another etcd than the member with these ports.
-fn has_other_ports(service: &ServiceSeen, member: &BTreeSet<u16>) -> bool {
+fn has_other_ports(service: &ServiceState, member: &BTreeSet<u16>) -> bool {
     let own = ports_of(service);
     !own.is_empty() && !member.is_empty() && own.is_disjoint(member)
 }
 
 /// Whether another etcd than the member with these ports runs in the unit. Ports in a file that was changed after the start are not open yet.
-pub fn runs_another(service: &ServiceSeen, member: &BTreeSet<u16>) -> bool {
+pub fn runs_another(service: &ServiceState, member: &BTreeSet<u16>) -> bool {
     service.main_pid.is_some() && !service.ports_open.is_empty() && has_other_ports(service, member)
 }
 
 impl Homes<'_> {
     /// The unit runs another etcd than the host's member, or does not run although that member responds. This needs no access to the
     /// member's process, and so cannot name the right unit.
-    pub(super) fn in_another_unit(&self, host: &Host, service: &ServiceSeen) -> Option<Misplaced> {
+    pub(super) fn in_another_unit(&self, host: &Host, service: &ServiceState) -> Option<Misplaced> {
         let ports = self.ports(host);
-        let answers = || self.observed.on_host(&host.name).is_some_and(|seen| seen.standing != Standing::Unreachable);
+        let answers = || self.observed.on_host(&host.name).is_some_and(|state| state.standing != Standing::Unreachable);
         let is_stopped = service.main_pid.is_none() && matches!(service.active.as_str(), "inactive" | "failed");
         // A member that was stopped a moment ago may have responded before.
         let is_elsewhere = || !service.ports_open.is_empty() || has_other_ports(service, &ports);
@@ -86,7 +86,7 @@ impl Homes<'_> {
 }
 
 /// An etcd that was started by hand has the unit's data open. The files that it has written may belong to another user.
-pub(super) fn outside_unit(host: &Host, service: &ServiceSeen) -> Option<Misplaced> {
+pub(super) fn outside_unit(host: &Host, service: &ServiceState) -> Option<Misplaced> {
     let OutsideProcess { pid, user } = service.ground.needs.outside_unit.as_ref()?;
     let mut commands = format!("kill {pid} && tail --pid={pid} -f /dev/null");
     if let Some(owner) = service.user.as_ref().filter(|owner| *owner != user) {
@@ -119,19 +119,19 @@ mod tests {
     use super::*;
     use crate::cluster::host::{ClusterConfig, Shell};
     use crate::cluster::inventory::ClusterEntry;
-    use crate::cluster::observed::{MemberSeen, Observed, Remembered};
+    use crate::cluster::observed::{MemberState, Observed, Remembered};
 
     /// The wrong unit of a host that carries this member. `there`: what runs in the unit.
-    fn wrong_unit(there: &ServiceSeen, listed: &ServiceSeen, standing: Standing) -> Option<Misplaced> {
+    fn wrong_unit(there: &ServiceState, listed: &ServiceState, standing: Standing) -> Option<Misplaced> {
         let host = Host { shell: Shell::Local, ..Host::named("etcd-1") };
         let cluster = ClusterConfig { hosts: vec![host], ..ClusterEntry::empty("events").config };
-        let seen = MemberSeen {
+        let state = MemberState {
             member: Some(member(1, listed)),
             host: Some("etcd-1".to_owned()),
             standing,
-            ..MemberSeen::without_answer("")
+            ..MemberState::without_answer("")
         };
-        let observed = Observed { members: vec![seen], ..Observed::default() };
+        let observed = Observed { members: vec![state], ..Observed::default() };
         let before = Remembered::default();
         Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &|_| Some(there))
     }
@@ -139,8 +139,8 @@ mod tests {
     /// Kubernetes often has a second cluster, for its events, on the same hosts.
     #[test]
     fn the_unit_of_another_cluster_on_the_same_host_is_found() {
-        let main = ServiceSeen { main_pid: Some(7), ports_open: vec![2379, 2380], ..usual(1) };
-        let off = ServiceSeen { active: "inactive".to_owned(), ..usual(1) };
+        let main = ServiceState { main_pid: Some(7), ports_open: vec![2379, 2380], ..usual(1) };
+        let off = ServiceState { active: "inactive".to_owned(), ..usual(1) };
         let events = etcd("events-1", "http://etcd-1:2480", "http://etcd-1:2479");
         let found = wrong_unit(&main, &events, Standing::Healthy).unwrap();
         assert_eq!(
@@ -150,15 +150,15 @@ mod tests {
         assert_eq!(found.line, "etcd-1: {service: {unit: NAME}}");
         assert!(wrong_unit(&main, &events, Standing::Unreachable).is_some(), "the member is stopped");
         assert!(wrong_unit(&off, &events, Standing::Healthy).is_some(), "only the other one is stopped");
-        let held = ServiceSeen { ports_open: vec![2379], ..off.clone() };
+        let held = ServiceState { ports_open: vec![2379], ..off.clone() };
         assert!(wrong_unit(&held, &usual(1), Standing::Healthy).is_some(), "a second unit has the same ports");
 
         assert_eq!(wrong_unit(&main, &usual(1), Standing::Healthy), None);
         assert_eq!(wrong_unit(&off, &events, Standing::Unreachable), None, "both are stopped");
         assert_eq!(wrong_unit(&off, &usual(1), Standing::Healthy), None, "it was stopped after it had answered");
-        let mapped = ServiceSeen { settings: events.settings.clone(), ..main.clone() };
+        let mapped = ServiceState { settings: events.settings.clone(), ..main.clone() };
         assert_eq!(wrong_unit(&mapped, &events, Standing::Healthy), None, "a container maps the ports");
-        let changed = ServiceSeen { ports_open: Vec::new(), ..main };
+        let changed = ServiceState { ports_open: Vec::new(), ..main };
         assert_eq!(wrong_unit(&changed, &events, Standing::Healthy), None, "not in force yet");
         let balanced = etcd("etcd-1", "http://etcd-1:2380", "https://etcd:443");
         assert_eq!(wrong_unit(&changed, &balanced, Standing::Healthy), None);

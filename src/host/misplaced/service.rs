@@ -4,7 +4,7 @@ use super::{Homes, Misplaced, Units, Wrong, runs_another};
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Standing;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::service::identity::{MemberUrls, Server, ServiceName};
 
 /// The name after `--accept` for a stopped member that was moved to another service on purpose.
@@ -18,46 +18,46 @@ impl<'a> Homes<'a> {
     pub(super) fn in_another_service(
         &self,
         host: &Host,
-        seen: &ServiceSeen,
+        service: &ServiceState,
         units: Units<'_, '_>,
     ) -> Option<Misplaced> {
-        if let Some(server) = seen.server_at(&self.urls(host)) {
-            return self.running_elsewhere(host, seen, server, units);
+        if let Some(server) = service.server_at(&self.urls(host)) {
+            return self.running_elsewhere(host, service, server, units);
         }
-        let identity = &seen.identity;
-        let is_neighbor = runs_another(seen, &self.ports(host));
+        let identity = &service.identity;
+        let is_neighbor = runs_another(service, &self.ports(host));
         if identity.servers.iter().any(|server| server.is_own) && !is_neighbor {
             return None;
         }
         let (text, right) = if let Some(last) = identity.last_seen.get(&host.name) {
-            from_record(host, seen, last)?
+            from_record(host, service, last)?
         } else {
             // A plan pays for each query, so the other hosts are queried only if this one gives a reason.
-            let is_disabled = identity.units.is_some() && seen.is_disabled_unit();
+            let is_disabled = identity.units.is_some() && service.is_disabled_unit();
             let is_doubtful = is_neighbor || is_disabled || !identity.candidates.is_empty();
-            let others = self.services_of_others(host, seen, is_doubtful.then_some(units));
-            if others.is_empty() { from_candidates(host, seen)? } else { from_other_hosts(host, seen, &others)? }
+            let others = self.services_of_others(host, service, is_doubtful.then_some(units));
+            if others.is_empty() { from_candidates(host, service)? } else { from_other_hosts(host, service, &others)? }
         };
-        Some(self.correction(host, text, (Wrong::ServiceOfStopped, &right), (seen, units)))
+        Some(self.correction(host, text, (Wrong::ServiceOfStopped, &right), (service, units)))
     }
 
     fn running_elsewhere(
         &self,
         host: &Host,
-        seen: &ServiceSeen,
+        service: &ServiceState,
         server: &Server,
         units: Units<'_, '_>,
     ) -> Option<Misplaced> {
-        if seen.runs(&host.service, server) {
+        if service.runs(&host.service, server) {
             return None;
         }
-        let (name, listed) = (&host.name, ServiceName::of(&host.service, seen.kind));
+        let (name, listed) = (&host.name, ServiceName::of(&host.service, service.kind));
         if let Some(right) = &server.service {
             let text = format!("etcd on {name} runs in {right}, not in {listed}");
-            return Some(self.correction(host, text, (Wrong::Service, right), (seen, units)));
+            return Some(self.correction(host, text, (Wrong::Service, right), (service, units)));
         }
         // A service that does not exist is refused as such, and pods are not matched by their control group.
-        (seen.exists && !matches!(listed, ServiceName::StaticPod | ServiceName::K3s)).then(|| Misplaced {
+        (service.exists && !matches!(listed, ServiceName::StaticPod | ServiceName::K3s)).then(|| Misplaced {
             host: name.clone(),
             text: format!("etcd on {name} (pid {}) runs outside {listed}", server.pid),
             line: String::new(),
@@ -73,11 +73,11 @@ impl<'a> Homes<'a> {
         host: &Host,
         text: String,
         (wrong, right): (Wrong, &ServiceName),
-        (seen, units): (&ServiceSeen, Units<'_, '_>),
+        (service_state, units): (&ServiceState, Units<'_, '_>),
     ) -> Misplaced {
         let keys = service_keys(host, right);
         let is_shared = self.cluster.hosts.iter().all(|other| other.service.assumed)
-            && self.services_of_others(host, seen, Some(units)).iter().all(|(_, service)| service == right);
+            && self.services_of_others(host, service_state, Some(units)).iter().all(|(_, service)| service == right);
         let (line, cluster_line) = (format!("{}: {{{keys}}}", host.name), is_shared.then_some(keys));
         Misplaced { host: host.name.clone(), text, line, cluster_line, wrong, stop_outside: None }
     }
@@ -92,7 +92,7 @@ impl<'a> Homes<'a> {
     fn services_of_others(
         &self,
         host: &Host,
-        seen: &ServiceSeen,
+        service_state: &ServiceState,
         units: Option<Units<'_, '_>>,
     ) -> Vec<(&'a Host, ServiceName)> {
         let may_run = |other: &Host| {
@@ -102,47 +102,52 @@ impl<'a> Homes<'a> {
         let service = |other: &'a Host| {
             let there = units.filter(|_| may_run(other)).and_then(|units| units(&other.name));
             let running = there.and_then(|there| there.service_at(&other.service, &self.urls(other)));
-            Some((other, running.or_else(|| seen.identity.last_seen.get(&other.name).cloned())?))
+            Some((other, running.or_else(|| service_state.identity.last_seen.get(&other.name).cloned())?))
         };
         self.cluster.hosts.iter().filter(|other| other.name != host.name).filter_map(service).collect()
     }
 }
 
 /// The record no longer counts once its unit is removed or masked.
-fn from_record(host: &Host, seen: &ServiceSeen, last: &ServiceName) -> Option<(String, ServiceName)> {
+fn from_record(host: &Host, service: &ServiceState, last: &ServiceName) -> Option<(String, ServiceName)> {
     // A node that was reset has no manifest, which is reported as such.
-    let is_reset = !seen.exists && matches!(last, ServiceName::StaticPod | ServiceName::K3s);
-    if seen.is(&host.service, last) || seen.identity.lacks(last) || is_reset {
+    let is_reset = !service.exists && matches!(last, ServiceName::StaticPod | ServiceName::K3s);
+    if service.is(&host.service, last) || service.identity.lacks(last) || is_reset {
         return None;
     }
-    let listed = ServiceName::of(&host.service, seen.kind);
+    let listed = ServiceName::of(&host.service, service.kind);
     Some((format!("etcd on {} last ran in {last}, not in {listed}", host.name), last.clone()))
 }
 
 /// The same keys are wrong for another host, or this host has no keys and has the service that another one uses.
-fn from_other_hosts(host: &Host, seen: &ServiceSeen, others: &[(&Host, ServiceName)]) -> Option<(String, ServiceName)> {
-    let is_own = |service: &ServiceName| service.is_selected_by(&host.service) || seen.is(&host.service, service);
+fn from_other_hosts(
+    host: &Host,
+    service_state: &ServiceState,
+    others: &[(&Host, ServiceName)],
+) -> Option<(String, ServiceName)> {
+    let is_own =
+        |service: &ServiceName| service.is_selected_by(&host.service) || service_state.is(&host.service, service);
     let is_confirmed = others.iter().any(|(_, service)| is_own(service));
     others.iter().filter(|(_, service)| !is_own(service)).find_map(|(other, service)| {
-        let right = seen.identity.counterpart(service, &other.name, &host.name);
-        let is_here = seen.identity.candidates.iter().any(|candidate| candidate.service == right);
+        let right = service_state.identity.counterpart(service, &other.name, &host.name);
+        let is_here = service_state.identity.candidates.iter().any(|candidate| candidate.service == right);
         let is_wrong_there = other.service == host.service;
         let is_wrong = if is_here { is_wrong_there || host.service.assumed } else { is_wrong_there && !is_confirmed };
-        let listed = ServiceName::of(&host.service, seen.kind);
+        let listed = ServiceName::of(&host.service, service_state.kind);
         let text = format!("etcd on {} is stopped, and {} uses {service}, not {listed}", host.name, other.name);
         is_wrong.then_some((text, right))
     })
 }
 
 /// No member was ever seen running. The host's service is missing, or is a disabled default next to one that starts at boot.
-fn from_candidates(host: &Host, seen: &ServiceSeen) -> Option<(String, ServiceName)> {
-    let candidate = seen.identity.best_candidate()?;
-    let state = if seen.exists {
-        (host.service.assumed && seen.is_disabled_unit() && candidate.enabled).then_some("is disabled")?
-    } else if seen.masked.is_some() {
+fn from_candidates(host: &Host, service: &ServiceState) -> Option<(String, ServiceName)> {
+    let candidate = service.identity.best_candidate()?;
+    let state = if service.exists {
+        (host.service.assumed && service.is_disabled_unit() && candidate.enabled).then_some("is disabled")?
+    } else if service.masked.is_some() {
         candidate.enabled.then_some("is masked")?
     } else {
-        (host.service.assumed || seen.kind != ServiceKind::StaticPod).then_some("was not found")?
+        (host.service.assumed || service.kind != ServiceKind::StaticPod).then_some("was not found")?
     };
     let listed = ServiceName::of(&host.service, host.service.kind);
     let text = format!("{listed} on {} {state}, and {} there starts etcd", host.name, candidate.service);

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use super::ServiceSeen;
+use super::ServiceState;
 use crate::cluster::host::ServiceKind;
 use crate::host::settings::{Blocked, ConfigKind};
 
-impl ServiceSeen {
+impl ServiceState {
     /// Why `data_dir` and `wal_dir` may not hold etcd's data, now or after its next start. No step may touch them then.
     pub fn data_dir_doubt(&self) -> Option<Blocked> {
         const NAME_IT: &str = "give etcd an absolute data-dir, or name it with `data_dir:` in the inventory";

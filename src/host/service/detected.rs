@@ -2,9 +2,9 @@
 //! one of them has etcd's data, and a static pod if kubelet has a manifest of etcd, or had one until etcd was stopped. Otherwise it is the
 //! unit.
 
-use super::{Frame, Host, Intent, ServiceManager, ServiceSeen, of_kind};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState, of_kind};
 use crate::cluster::host::ServiceKind;
-use crate::host::settings::ConfigSeen;
+use crate::host::settings::ConfigState;
 
 pub(super) struct Detected;
 
@@ -28,14 +28,20 @@ impl ServiceManager for Detected {
         )
     }
 
-    fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
+    fn read(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         let kind = records.text("kind").as_deref().and_then(ServiceKind::named);
-        of_kind(kind.unwrap_or_default()).read(host, records, seen)
+        of_kind(kind.unwrap_or_default()).read(host, records, service)
     }
 
-    fn typed(&self, host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
+    fn typed(
+        &self,
+        host: &Host,
+        fence: &str,
+        intent: Intent<'_>,
+        service: Option<&ServiceState>,
+    ) -> Option<Vec<String>> {
         // A host that was not queried yet counts as one with a systemd unit.
-        of_kind(seen.map(|seen| seen.kind).unwrap_or_default()).typed(host, fence, intent, seen)
+        of_kind(service.map(|service| service.kind).unwrap_or_default()).typed(host, fence, intent, service)
     }
 
     fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {

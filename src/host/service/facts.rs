@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::ServiceSeen;
+use super::ServiceState;
 use crate::base::frame::Frame;
 use crate::cluster::metrics::OpenFiles;
 
@@ -13,9 +13,9 @@ const TICKS: u64 = 100;
 pub(super) const RUNNING: (&str, &str) = ("active", "running");
 pub(super) const STOPPED: (&str, &str) = ("inactive", "dead");
 
-pub(super) fn set_state(seen: &mut ServiceSeen, (active, sub): (&str, &str)) {
-    seen.active = active.to_owned();
-    seen.sub = sub.to_owned();
+pub(super) fn set_state(service: &mut ServiceState, (active, sub): (&str, &str)) {
+    service.active = active.to_owned();
+    service.sub = sub.to_owned();
 }
 
 /// The records of this key, each split into its first line, the title, and the rest.
@@ -28,17 +28,17 @@ pub fn titled(records: &Frame, key: &str) -> Vec<(String, String)> {
 }
 
 /// Reads the start time of the process and the end of its log.
-pub(super) fn read_run(seen: &mut ServiceSeen, records: &Frame) {
+pub(super) fn read_run(service: &mut ServiceState, records: &Frame) {
     let started = boot_to_start(records);
     let since = |clock: &str| records.number::<u64>(clock).zip(started);
-    seen.started_at = since("btime").map(|(boot, started)| boot + started);
-    seen.age = since("uptime").map(|(uptime, started)| uptime.saturating_sub(started));
-    seen.open_files = records.text("open_files").as_deref().and_then(OpenFiles::parse);
+    service.started_at = since("btime").map(|(boot, started)| boot + started);
+    service.age = since("uptime").map(|(uptime, started)| uptime.saturating_sub(started));
+    service.open_files = records.text("open_files").as_deref().and_then(OpenFiles::parse);
     let log = records.text("log").unwrap_or_default();
     for line in log.lines() {
         match line.strip_prefix("previous-start ") {
-            Some(line) => seen.previous_log.push(line.to_owned()),
-            None => seen.last_log.push(line.to_owned()),
+            Some(line) => service.previous_log.push(line.to_owned()),
+            None => service.last_log.push(line.to_owned()),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 
-use super::ServiceSeen;
+use super::ServiceState;
 use crate::cluster::host::{ClusterConfig, Host, Route, Service, ServiceKind, Shell};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
@@ -157,7 +157,7 @@ impl MemberUrls {
     }
 }
 
-impl ServiceSeen {
+impl ServiceState {
     /// The server that listens at these URLs. `None`: there is none, or several fit equally well.
     pub fn server_at(&self, urls: &MemberUrls) -> Option<&Server> {
         let servers = &self.identity.servers;

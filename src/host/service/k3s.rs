@@ -3,9 +3,9 @@
 
 use super::facts::{RUNNING, STOPPED, read_run, set_state};
 use super::files::Files;
-use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::cluster::host::ServiceKind;
-use crate::host::settings::{ConfigSeen, reader};
+use crate::host::settings::{ConfigState, reader};
 
 pub(super) struct K3s;
 
@@ -26,18 +26,19 @@ impl ServiceManager for K3s {
         concat!(include_str!("timers.sh"), include_str!("k3s.sh"))
     }
 
-    fn read(&self, _host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
+    fn read(&self, _host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         let files = Files::of(records);
-        seen.kind = ServiceKind::K3s;
-        seen.exists = true;
-        seen.unit_file = records.text("unit");
-        set_state(seen, if records.yes("active") { RUNNING } else { STOPPED });
-        seen.invocation = records.text("invocation");
-        seen.main_pid = records.number("process");
-        read_run(seen, records);
+        service.kind = ServiceKind::K3s;
+        service.exists = true;
+        service.unit_file = records.text("unit");
+        set_state(service, if records.yes("active") { RUNNING } else { STOPPED });
+        service.invocation = records.text("invocation");
+        service.main_pid = records.number("process");
+        read_run(service, records);
         let command = format!("etcd\n--config-file={}", records.text("settings").unwrap_or_default());
-        let read = reader::read_process(None, Vec::new(), &command, seen.version, &|path, kind| files.get(path, kind));
-        ConfigSeen { exists: true, ..read }
+        let read =
+            reader::read_process(None, Vec::new(), &command, service.version, &|path, kind| files.get(path, kind));
+        ConfigState { exists: true, ..read }
     }
 
     fn typed(
@@ -45,7 +46,7 @@ impl ServiceManager for K3s {
         _host: &Host,
         _fence: &str,
         intent: Intent<'_>,
-        _seen: Option<&ServiceSeen>,
+        _service: Option<&ServiceState>,
     ) -> Option<Vec<String>> {
         let query = match intent {
             Intent::Inspect => "systemctl status k3s rke2-server",
@@ -68,10 +69,10 @@ impl ServiceManager for K3s {
         format!("journalctl -u k3s -u rke2-server --since '{since}' --until '{until}'")
     }
 
-    fn lacks(&self, action: &str, seen: &ServiceSeen) -> Option<String> {
+    fn lacks(&self, action: &str, service: &ServiceState) -> Option<String> {
         let is_allowed =
             ALLOWED_GROUPS.iter().any(|group| action.starts_with(group)) || ALLOWED_ACTIONS.contains(&action);
-        let is_rke2 = seen.unit_file.as_deref().is_some_and(|unit| unit.starts_with("rke2"));
+        let is_rke2 = service.unit_file.as_deref().is_some_and(|unit| unit.starts_with("rke2"));
         (!is_allowed).then(|| if is_rke2 { RKE2_COMMANDS } else { K3S_COMMANDS }.to_owned())
     }
 }
@@ -83,8 +84,8 @@ mod tests {
     #[test]
     fn the_advice_for_rke2_stops_the_pod_and_not_only_the_service() {
         let advice = |unit: &str| {
-            let seen = ServiceSeen { unit_file: Some(unit.to_owned()), ..ServiceSeen::default() };
-            K3s.lacks("service.restart", &seen).unwrap()
+            let service = ServiceState { unit_file: Some(unit.to_owned()), ..ServiceState::default() };
+            K3s.lacks("service.restart", &service).unwrap()
         };
         let rke2 = advice("rke2-server.service");
         assert!(rke2.contains("rke2-killall.sh") && !rke2.contains("systemctl restart"), "{rke2}");

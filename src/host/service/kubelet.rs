@@ -1,6 +1,6 @@
 //! Reads kubelet's log messages about static pods.
 
-use super::ServiceSeen;
+use super::ServiceState;
 use crate::cluster::host::ServiceKind;
 
 /// The shell functions for kubelet and its static pods.
@@ -29,7 +29,7 @@ pub fn not_started(what: &str, reason: Option<&str>) -> String {
     format!("kubelet has not started {what} yet{reason}")
 }
 
-impl ServiceSeen {
+impl ServiceState {
     /// The state of a static pod, for a wait. `None`: etcd is not a static pod.
     pub fn pod_state(&self) -> Option<String> {
         (self.kind == ServiceKind::StaticPod).then(|| match (self.is_active(), self.main_pid.is_some()) {
@@ -57,10 +57,13 @@ mod tests {
 
     #[test]
     fn a_wait_for_a_pod_quotes_kubelet() {
-        let unit =
-            ServiceSeen { active: "activating".to_owned(), kubelet_reason: reason(BACK_OFF), ..ServiceSeen::default() };
+        let unit = ServiceState {
+            active: "activating".to_owned(),
+            kubelet_reason: reason(BACK_OFF),
+            ..ServiceState::default()
+        };
         assert_eq!(unit.pod_state(), None);
-        let state = ServiceSeen { kind: ServiceKind::StaticPod, ..unit }.pod_state().unwrap();
+        let state = ServiceState { kind: ServiceKind::StaticPod, ..unit }.pod_state().unwrap();
         assert!(state.starts_with("kubelet has not started etcd yet (CrashLoopBackOff"), "{state}");
     }
 }

@@ -7,7 +7,7 @@ use crate::cluster::runs::summary::RunSummary;
 
 /// Files of etcdops on a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LeftoversSeen {
+pub struct LeftoversState {
     pub fenced: bool,
     /// It is fenced and disabled, like a host that was removed from the cluster: nothing is left to do.
     pub departed: bool,

@@ -1,10 +1,10 @@
 //! The log level that a service configures, and whether a running etcd can change it.
 
-use super::ServiceSeen;
+use super::ServiceState;
 use crate::cluster::version::Version;
 
 /// Why the level cannot be set while this etcd runs.
-pub(crate) fn impossible(service: &ServiceSeen) -> Option<String> {
+pub(crate) fn impossible(service: &ServiceState) -> Option<String> {
     if service.version.is_some_and(Version::log_level_needs_restart) {
         return Some("since etcd 3.5 the level is read at start only: use service.override".to_owned());
     }
@@ -24,12 +24,12 @@ pub(crate) fn old_name(level: &str) -> String {
 }
 
 /// The level that the unit configures, by the name that a running etcd accepts.
-pub fn to_set(service: &ServiceSeen) -> String {
+pub fn to_set(service: &ServiceState) -> String {
     old_name(&configured(service))
 }
 
 /// The level that the unit configures, upper-case.
-pub fn configured(service: &ServiceSeen) -> String {
+pub fn configured(service: &ServiceState) -> String {
     let set = |key: &str| service.setting(key).map(str::to_ascii_uppercase);
     if set("debug").is_some_and(|value| value == "TRUE") {
         return "DEBUG".to_owned();

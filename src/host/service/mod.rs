@@ -19,9 +19,9 @@ mod moved;
 mod peer_link;
 mod process;
 pub mod requirements;
-mod seen;
 pub mod signs;
 mod standalone;
+mod state;
 pub mod static_pod;
 mod systemd;
 mod traces;
@@ -32,16 +32,16 @@ use std::collections::BTreeMap;
 use crate::base::frame::Frame;
 use crate::base::quote::quote;
 use crate::cluster::host::{Engine, Host, ServiceKind};
-use crate::host::settings::ConfigSeen;
+use crate::host::settings::ConfigState;
 use crate::host::settings::overriding::OverridePath;
 
 pub use directories::{Directories, DirectoryObstacle, NewDirectory};
 pub use facts::{leases, titled};
 pub use files::Files;
-pub use leftovers::LeftoversSeen;
+pub use leftovers::LeftoversState;
 pub use moved::AddressChange;
-pub use peer_link::{LinkFault, PeerLinkSeen, PeerReply};
-pub use seen::{DiskSeen, NO_UNIT, ServiceSeen, inside, override_conflict};
+pub use peer_link::{LinkFault, PeerLinkState, PeerReply};
+pub use state::{DiskState, NO_UNIT, ServiceState, inside, override_conflict};
 pub use traces::{Absence, ClientCertificate, Traces};
 
 /// A service operation that an operator can perform by hand. The commands depend on the service manager.
@@ -76,11 +76,17 @@ pub trait ServiceManager: Sync {
 
     /// Parses the output of `facts` and `sources`. Stores the current state in `service`, and returns the configuration
     /// for the next start.
-    fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen;
+    fn read(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState;
 
     /// The commands that an operator would run on the host for `intent`, if any. `fence` is the path of the file that
     /// prevents etcd from starting.
-    fn typed(&self, host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>>;
+    fn typed(
+        &self,
+        host: &Host,
+        fence: &str,
+        intent: Intent<'_>,
+        service: Option<&ServiceState>,
+    ) -> Option<Vec<String>>;
 
     /// Where to edit etcd's settings by hand, and the commands to run afterwards.
     fn settings_by_hand(&self) -> (&'static str, Option<&'static str>);
@@ -98,7 +104,7 @@ pub trait ServiceManager: Sync {
     }
 
     /// Returns the reason if this manager does not support the action. Plans with such an action are refused.
-    fn lacks(&self, _action: &str, _seen: &ServiceSeen) -> Option<String> {
+    fn lacks(&self, _action: &str, _service: &ServiceState) -> Option<String> {
         None
     }
 }

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::ServiceSeen;
+use super::ServiceState;
 use super::signs::SINGLE_HOST;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ServiceKind;
@@ -25,7 +25,7 @@ fn addresses(urls: &str) -> impl Iterator<Item = IpAddr> {
     all.filter(|address| !address.is_loopback() && !address.is_unspecified())
 }
 
-impl ServiceSeen {
+impl ServiceState {
     fn configured_addresses(&self, keys: [&'static str; 2]) -> impl Iterator<Item = IpAddr> {
         keys.into_iter().flat_map(|key| addresses(self.config.value(key).unwrap_or_default()))
     }

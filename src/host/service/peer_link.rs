@@ -6,7 +6,7 @@ use crate::cluster::member::Id;
 
 /// One tested peer URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PeerLinkSeen {
+pub struct PeerLinkState {
     pub url: String,
     /// The address that the URL resolves to on this host.
     pub address: Option<IpAddr>,

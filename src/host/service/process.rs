@@ -5,10 +5,10 @@ use std::path::Path;
 
 use super::facts::{RUNNING, STOPPED, read_run, set_state, titled};
 use super::files::Files;
-use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::ServiceKind;
-use crate::host::settings::{ConfigKind, ConfigSeen, ConfigText, reader};
+use crate::host::settings::{ConfigKind, ConfigState, ConfigText, reader};
 
 pub(super) struct Process;
 
@@ -29,18 +29,24 @@ impl ServiceManager for Process {
         false
     }
 
-    fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
-        read_state(seen, records);
+    fn read(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
+        read_state(service, records);
         let files = Files::of(records);
         let argv = records.text("argv");
         let argv = argv.map(|text| ConfigText::new(&file(host, "argv"), ConfigKind::Unit, Some(text)));
         let env_files = titled(records, "env_file").into_iter();
         let env_files = env_files.map(|(path, _)| files.get(&path, ConfigKind::EnvFile)).collect();
         let added = records.all("args").join("\n");
-        reader::read_process(argv, env_files, &added, seen.version, &|path, kind| files.get(path, kind))
+        reader::read_process(argv, env_files, &added, service.version, &|path, kind| files.get(path, kind))
     }
 
-    fn typed(&self, host: &Host, _fence: &str, intent: Intent<'_>, _seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
+    fn typed(
+        &self,
+        host: &Host,
+        _fence: &str,
+        intent: Intent<'_>,
+        _service: Option<&ServiceState>,
+    ) -> Option<Vec<String>> {
         Some(vec![match intent {
             Intent::Inspect => join(["cat", &file(host, "pid")]),
             Intent::ReadConfig => join(["cat", &file(host, "argv"), &file(host, "env")]),
@@ -49,12 +55,10 @@ impl ServiceManager for Process {
         }])
     }
 
-    fn lacks(&self, action: &str, _seen: &ServiceSeen) -> Option<String> {
+    fn lacks(&self, action: &str, _service: &ServiceState) -> Option<String> {
         let why = match action {
             "host.reboot" => "it is a process of this machine, which etcdops does not reboot",
-            "etcd.upgrade" => {
-                "it runs a local binary: select another one with etcdops playground up --etcd DIR"
-            }
+            "etcd.upgrade" => "it runs a local binary: select another one with etcdops playground up --etcd DIR",
             _ => return None,
         };
         Some(why.to_owned())
@@ -73,13 +77,13 @@ impl ServiceManager for Process {
     }
 }
 
-fn read_state(seen: &mut ServiceSeen, records: &Frame) {
-    seen.kind = ServiceKind::Process;
-    seen.exists = records.text("argv").is_some();
+fn read_state(service: &mut ServiceState, records: &Frame) {
+    service.kind = ServiceKind::Process;
+    service.exists = records.text("argv").is_some();
     let pid = records.text("pid");
-    set_state(seen, if pid.is_some() { RUNNING } else { STOPPED });
-    seen.main_pid = pid.as_ref().and_then(|text| text.split(' ').next()?.parse().ok());
-    seen.invocation = pid.or_else(|| records.text("ended")).map(|text| text.trim().replace(' ', "-"));
-    read_run(seen, records);
-    seen.fenced = records.text("fence").is_some();
+    set_state(service, if pid.is_some() { RUNNING } else { STOPPED });
+    service.main_pid = pid.as_ref().and_then(|text| text.split(' ').next()?.parse().ok());
+    service.invocation = pid.or_else(|| records.text("ended")).map(|text| text.trim().replace(' ', "-"));
+    read_run(service, records);
+    service.fenced = records.text("fence").is_some();
 }

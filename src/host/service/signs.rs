@@ -3,7 +3,7 @@
 mod links;
 mod own;
 
-use super::ServiceSeen;
+use super::ServiceState;
 use crate::base::hint::{Command, Hint, etcdops};
 
 pub use self::links::{CLIENT, LINK_SIGNS, LinkSign, SERVER, Side};
@@ -75,7 +75,7 @@ pub const START_TIMED_OUT: &str = "start operation timed out";
 /// systemd has given up waiting for etcd to stop.
 pub const STOP_TIMED_OUT: &str = "State 'stop-sigterm' timed out. Killing.";
 
-impl ServiceSeen {
+impl ServiceState {
     /// Whether the last finished start ended because no peer responded.
     pub fn could_not_join(&self) -> bool {
         self.last_finished_log().iter().any(|line| line.contains(NO_PEER_RESPONDS))

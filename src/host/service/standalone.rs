@@ -5,11 +5,11 @@ use serde_json::Value;
 use super::facts::{RUNNING, STOPPED, read_run, set_state};
 use super::files::Files;
 use super::systemd::running_version;
-use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Engine, ServiceKind};
 use crate::host::settings::container::standalone::{self, Inspected};
-use crate::host::settings::{Blocked, ConfigSeen, Doubt};
+use crate::host::settings::{Blocked, ConfigState, Doubt};
 
 /// The manager for containers of this engine, or of the first engine that has the container.
 pub(super) struct Standalone(pub(super) Option<Engine>);
@@ -39,14 +39,14 @@ impl ServiceManager for Standalone {
         }
     }
 
-    fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
-        seen.kind = ServiceKind::StandaloneContainer;
-        set_state(seen, STOPPED);
+    fn read(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
+        service.kind = ServiceKind::StandaloneContainer;
+        set_state(service, STOPPED);
         let json = |key: &str| serde_json::from_slice::<Value>(records.bytes(key)?).ok();
         let Some(container) = json("container") else {
             return records.filled("engine_error").map(|error| unreachable_engine(&error)).unwrap_or_default();
         };
-        read_state(seen, records, &container);
+        read_state(service, records, &container);
         let volumes = json("volumes").unwrap_or_default();
         let engine = records.text("engine").unwrap_or_default();
         let inspected = Inspected {
@@ -58,13 +58,19 @@ impl ServiceManager for Standalone {
         };
         let (files, runs) = (Files::of(records), running_version(records));
         let config = standalone::read(&inspected, runs, &|path, kind| files.get(path, kind));
-        seen.version = runs.or_else(|| config.container.as_ref()?.version());
-        seen.user.clone_from(&config.user);
+        service.version = runs.or_else(|| config.container.as_ref()?.version());
+        service.user.clone_from(&config.user);
         config
     }
 
-    fn typed(&self, host: &Host, _fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
-        let found = seen.and_then(|seen| seen.config.container.as_ref());
+    fn typed(
+        &self,
+        host: &Host,
+        _fence: &str,
+        intent: Intent<'_>,
+        service: Option<&ServiceState>,
+    ) -> Option<Vec<String>> {
+        let found = service.and_then(|service| service.config.container.as_ref());
         let engine = found.map_or(engine_of(host), |container| container.engine.as_str());
         let name = host.service.unit.as_str();
         let fence = format!("{}/container-{name}.fence", host.state_root());
@@ -101,7 +107,7 @@ impl ServiceManager for Standalone {
         join([engine_of(host), "logs", "--since", &time(since), "--until", &time(until), &host.service.unit])
     }
 
-    fn lacks(&self, action: &str, _seen: &ServiceSeen) -> Option<String> {
+    fn lacks(&self, action: &str, _service: &ServiceState) -> Option<String> {
         let why = "the container's image determines etcd's version. On one host at a time, run `etcdops stop HOST`, recreate the \
                    container with the new image, and run `etcdops start HOST`";
         (action == "etcd.upgrade").then(|| why.to_owned())
@@ -113,13 +119,17 @@ fn engine_of(host: &Host) -> &'static str {
 }
 
 /// The container may exist, and may even be running.
-fn unreachable_engine(error: &str) -> ConfigSeen {
+fn unreachable_engine(error: &str) -> ConfigState {
     let says = format!("the container engine does not respond: {error}");
     let remedy = "start the container engine, for example with `systemctl start docker`".to_owned();
-    ConfigSeen { doubts: vec![Doubt::of_all(&says)], blocked: Some(Blocked { says, remedy }), ..ConfigSeen::default() }
+    ConfigState {
+        doubts: vec![Doubt::of_all(&says)],
+        blocked: Some(Blocked { says, remedy }),
+        ..ConfigState::default()
+    }
 }
 
-fn read_state(seen: &mut ServiceSeen, records: &Frame, container: &Value) {
+fn read_state(service: &mut ServiceState, records: &Frame, container: &Value) {
     let text = |pointer: &str| container.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
     let code = container.pointer("/State/ExitCode").and_then(Value::as_i64).and_then(|code| i32::try_from(code).ok());
     let status = text("/State/Status");
@@ -131,13 +141,13 @@ fn read_state(seen: &mut ServiceSeen, records: &Frame, container: &Value) {
         _ if code.is_none_or(|code| STOPPED_CLEANLY.contains(&code)) => STOPPED,
         _ => ("failed", "failed"),
     };
-    set_state(seen, state);
-    seen.exists = true;
-    seen.main_pid = records.number("process");
-    seen.invocation = Some(format!("{}-{}", text("/Id"), text("/State/StartedAt")));
-    seen.exit_status = code.filter(|_| matches!(status, "exited" | "restarting"));
+    set_state(service, state);
+    service.exists = true;
+    service.main_pid = records.number("process");
+    service.invocation = Some(format!("{}-{}", text("/Id"), text("/State/StartedAt")));
+    service.exit_status = code.filter(|_| matches!(status, "exited" | "restarting"));
     // Without a restart policy, there is nothing that etcdops could enable.
-    seen.enabled = if records.yes("boots") { Some(true) } else { records.yes("policy_saved").then_some(false) };
-    seen.fenced = records.text("fence").is_some();
-    read_run(seen, records);
+    service.enabled = if records.yes("boots") { Some(true) } else { records.yes("policy_saved").then_some(false) };
+    service.fenced = records.text("fence").is_some();
+    read_run(service, records);
 }

@@ -2,11 +2,11 @@
 
 use super::facts::{RUNNING, STOPPED, read_run, set_state};
 use super::files::Files;
-use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
-use crate::host::settings::{Blocked, ConfigKind, ConfigSeen, ConfigText, Later, manifest};
+use crate::host::settings::{Blocked, ConfigKind, ConfigState, ConfigText, Later, manifest};
 
 pub(super) struct StaticPod;
 
@@ -23,7 +23,7 @@ impl ServiceManager for StaticPod {
         )
     }
 
-    fn read(&self, _host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
+    fn read(&self, _host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         let files = Files::of(records);
         let manifests: Vec<ConfigText> = files.all(ConfigKind::Manifest).cloned().collect();
         let aside = records.text("aside").unwrap_or_default();
@@ -34,22 +34,28 @@ impl ServiceManager for StaticPod {
             changed: records.yes("changed"),
             kubelet: records.yes("kubelet"),
         };
-        let mut config = config(&manifests, folder, seen.version, &file);
+        let mut config = config(&manifests, folder, service.version, &file);
         if let Some(manifest) = config.manifest() {
-            seen.exists = true;
-            seen.unit_file = Some(home(&manifest.path, &aside));
-            seen.version = seen.version.or_else(|| manifest::version(manifest.text.as_deref()?));
+            service.exists = true;
+            service.unit_file = Some(home(&manifest.path, &aside));
+            service.version = service.version.or_else(|| manifest::version(manifest.text.as_deref()?));
         } else {
             config.lacks = vec![home(&format!("{aside}/etcd.yaml"), &aside)];
         }
-        seen.pod_logs_dir = records.filled("pod_logs_dir");
-        read_state(seen, records, config.live);
+        service.pod_logs_dir = records.filled("pod_logs_dir");
+        read_state(service, records, config.live);
         config
     }
 
-    fn typed(&self, _host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
-        let manifest = seen.and_then(|seen| seen.unit_file.as_deref()).unwrap_or(DEFAULT_MANIFEST);
-        let logs = seen.and_then(|seen| seen.pod_logs_dir.as_deref()).unwrap_or("/var/log/pods");
+    fn typed(
+        &self,
+        _host: &Host,
+        fence: &str,
+        intent: Intent<'_>,
+        service: Option<&ServiceState>,
+    ) -> Option<Vec<String>> {
+        let manifest = service.and_then(|service| service.unit_file.as_deref()).unwrap_or(DEFAULT_MANIFEST);
+        let logs = service.and_then(|service| service.pod_logs_dir.as_deref()).unwrap_or("/var/log/pods");
         Some(typed(fence, intent, manifest, logs))
     }
 
@@ -65,7 +71,7 @@ impl ServiceManager for StaticPod {
         "crictl logs $(crictl ps -a -q --latest --name '^etcd$')".to_owned()
     }
 
-    fn lacks(&self, action: &str, _seen: &ServiceSeen) -> Option<String> {
+    fn lacks(&self, action: &str, _service: &ServiceState) -> Option<String> {
         let why = "kubeadm chooses the version of a static pod: kubeadm upgrade brings another one";
         (action == "etcd.upgrade").then(|| why.to_owned())
     }
@@ -111,7 +117,7 @@ pub fn config(
     folder: KubeletState<'_>,
     version: Option<Version>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
-) -> ConfigSeen {
+) -> ConfigState {
     let with_etcd = manifests.iter().filter(|file| file.text.as_deref().is_some_and(manifest::runs_etcd));
     let aside = format!("{}/", folder.aside);
     let (moved, mut live): (Vec<_>, Vec<_>) = with_etcd.partition(|file| file.path.starts_with(&aside));
@@ -119,12 +125,12 @@ pub fn config(
         live.splice(..0, moved.first().copied());
     }
     let Some(one) = live.first().or(moved.first()) else {
-        return ConfigSeen::default();
+        return ConfigState::default();
     };
     let version = version.or_else(|| manifest::version(one.text.as_deref()?));
     let later = |file: &&ConfigText| Later { path: later(&file.path, folder.aside), there: folder.changed };
     let read = manifest::read((*one).clone(), version, file);
-    ConfigSeen {
+    ConfigState {
         later: live.first().filter(|_| !folder.linked).map(later),
         live: !live.is_empty(),
         blocked: blocked(&live, folder.kubelet).or(read.blocked),
@@ -132,9 +138,9 @@ pub fn config(
     }
 }
 
-fn read_state(seen: &mut ServiceSeen, records: &Frame, live: bool) {
-    seen.kind = ServiceKind::StaticPod;
-    seen.enabled = Some(live);
+fn read_state(service: &mut ServiceState, records: &Frame, live: bool) {
+    service.kind = ServiceKind::StaticPod;
+    service.enabled = Some(live);
     // Empty if the process has ended.
     let running = records.filled("process");
     let state = match (running.is_some(), live, records.yes("kubelet")) {
@@ -143,12 +149,12 @@ fn read_state(seen: &mut ServiceSeen, records: &Frame, live: bool) {
         (false, true, true) => ("activating", "auto-restart"),
         (false, ..) => STOPPED,
     };
-    set_state(seen, state);
-    seen.invocation = running.as_ref().map(|process| process.trim().replace(' ', "-"));
-    seen.main_pid = running.and_then(|process| process.split(' ').next()?.parse().ok());
-    read_run(seen, records);
-    seen.kubelet_reason = records.text("kubelet_error").and_then(|line| super::kubelet::reason(&line));
-    seen.fenced = records.text("fence").is_some() && !live;
+    set_state(service, state);
+    service.invocation = running.as_ref().map(|process| process.trim().replace(' ', "-"));
+    service.main_pid = running.and_then(|process| process.split(' ').next()?.parse().ok());
+    read_run(service, records);
+    service.kubelet_reason = records.text("kubelet_error").and_then(|line| super::kubelet::reason(&line));
+    service.fenced = records.text("fence").is_some() && !live;
 }
 
 /// A reason to change nothing on this host.

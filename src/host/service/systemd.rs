@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use super::facts::{read_run, titled};
 use super::files::Files;
-use super::{Frame, Host, Intent, ServiceManager, ServiceSeen};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
 use crate::host::settings::reader::{self, Sources};
-use crate::host::settings::{ConfigKind, ConfigSeen};
+use crate::host::settings::{ConfigKind, ConfigState};
 
 pub(super) struct Systemd {
     pub(super) in_container: bool,
@@ -26,21 +26,27 @@ impl ServiceManager for Systemd {
         )
     }
 
-    fn read(&self, host: &Host, records: &Frame, seen: &mut ServiceSeen) -> ConfigSeen {
+    fn read(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         let properties = Properties(records.text("show").unwrap_or_default());
-        read_state(seen, records, &properties);
-        let config = read_files(host, records, &properties, seen);
+        read_state(service, records, &properties);
+        let config = read_files(host, records, &properties, service);
         if let Some(container) = &config.container {
-            seen.kind = ServiceKind::Container;
-            seen.version = running_version(records).or_else(|| container.version());
+            service.kind = ServiceKind::Container;
+            service.version = running_version(records).or_else(|| container.version());
             // The unit's main process is the engine's.
-            seen.main_pid = records.number("process");
+            service.main_pid = records.number("process");
         }
         config
     }
 
-    fn typed(&self, host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Option<Vec<String>> {
-        Some(typed::commands(host, fence, intent, seen))
+    fn typed(
+        &self,
+        host: &Host,
+        fence: &str,
+        intent: Intent<'_>,
+        service: Option<&ServiceState>,
+    ) -> Option<Vec<String>> {
+        Some(typed::commands(host, fence, intent, service))
     }
 
     fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
@@ -52,7 +58,7 @@ impl ServiceManager for Systemd {
         (place, Some("systemctl daemon-reload"))
     }
 
-    fn lacks(&self, action: &str, _seen: &ServiceSeen) -> Option<String> {
+    fn lacks(&self, action: &str, _service: &ServiceState) -> Option<String> {
         let why = "etcd's version is that of its image: name another one in the unit of each host, one after the other, then: systemctl \
                    daemon-reload && etcdops restart HOST";
         (self.in_container && action == "etcd.upgrade").then(|| why.to_owned())
@@ -75,33 +81,33 @@ impl Properties {
     }
 }
 
-fn read_state(seen: &mut ServiceSeen, records: &Frame, properties: &Properties) {
+fn read_state(service: &mut ServiceState, records: &Frame, properties: &Properties) {
     let property = |key: &str| properties.property(key);
     let state = property("LoadState");
-    seen.exists = state.as_ref().is_some_and(|state| state != "not-found" && state != "masked");
+    service.exists = state.as_ref().is_some_and(|state| state != "not-found" && state != "masked");
     let named = property("Names").filter(|_| state.as_deref() == Some("masked"));
-    seen.masked = named.and_then(|names| names.split(' ').next().map(str::to_owned));
-    seen.active = property("ActiveState").unwrap_or_default();
-    seen.sub = property("SubState").unwrap_or_default();
-    seen.invocation = property("InvocationID");
-    seen.main_pid = property("MainPID").and_then(|pid| pid.parse().ok()).filter(|pid| *pid != 0);
-    seen.enabled = match property("UnitFileState").as_deref() {
+    service.masked = named.and_then(|names| names.split(' ').next().map(str::to_owned));
+    service.active = property("ActiveState").unwrap_or_default();
+    service.sub = property("SubState").unwrap_or_default();
+    service.invocation = property("InvocationID");
+    service.main_pid = property("MainPID").and_then(|pid| pid.parse().ok()).filter(|pid| *pid != 0);
+    service.enabled = match property("UnitFileState").as_deref() {
         Some("enabled" | "enabled-runtime" | "alias") => Some(true),
         Some("disabled" | "masked" | "masked-runtime") => Some(false),
         _ => None,
     };
-    seen.unit_file = property("FragmentPath");
-    seen.drop_ins = property("DropInPaths")
+    service.unit_file = property("FragmentPath");
+    service.drop_ins = property("DropInPaths")
         .map(|paths| paths.split_ascii_whitespace().map(str::to_owned).collect())
         .unwrap_or_default();
-    seen.user = property("User");
-    seen.restarts = property("NRestarts").and_then(|count| count.parse().ok()).unwrap_or(0);
-    seen.has_job = property("Job").is_some_and(|job| job != "0");
-    read_run(seen, records);
-    if !seen.is_active() || seen.is_restarting() {
-        seen.exit_status = exit_status(&property);
+    service.user = property("User");
+    service.restarts = property("NRestarts").and_then(|count| count.parse().ok()).unwrap_or(0);
+    service.has_job = property("Job").is_some_and(|job| job != "0");
+    read_run(service, records);
+    if !service.is_active() || service.is_restarting() {
+        service.exit_status = exit_status(&property);
     }
-    seen.fenced = records.text("fence").is_some_and(|path| seen.drop_ins.contains(&path));
+    service.fenced = records.text("fence").is_some_and(|path| service.drop_ins.contains(&path));
 }
 
 /// The exit status as shells report it: 128 plus the signal's number if a signal ended the process.
@@ -115,24 +121,24 @@ fn exit_status(property: &dyn Fn(&str) -> Option<String>) -> Option<i32> {
 }
 
 /// The settings in the unit, regardless of the running process.
-fn read_files(host: &Host, records: &Frame, properties: &Properties, seen: &ServiceSeen) -> ConfigSeen {
+fn read_files(host: &Host, records: &Frame, properties: &Properties, service: &ServiceState) -> ConfigState {
     let files = Files::of(records);
-    let unit_file = records.filled("behind_mask").or_else(|| seen.unit_file.clone());
+    let unit_file = records.filled("behind_mask").or_else(|| service.unit_file.clone());
     let fragment = unit_file.iter().map(|path| files.get(path, ConfigKind::Unit));
     let on_disk: Option<Vec<String>> = records.text("drop_ins").map(|paths| paths.lines().map(str::to_owned).collect());
-    let drop_ins = on_disk.as_ref().unwrap_or(&seen.drop_ins).iter().map(|path| files.get(path, ConfigKind::DropIn));
+    let drop_ins = on_disk.as_ref().unwrap_or(&service.drop_ins).iter().map(|path| files.get(path, ConfigKind::DropIn));
     let machine = records.text("hostname").unwrap_or_default();
     let volumes: BTreeMap<String, String> = titled(records, "volume").into_iter().collect();
     let mut config = reader::read(&Sources {
         unit: host.service.unit.trim_end_matches(".service"),
         machine: machine.trim(),
-        version: seen.version,
+        version: service.version,
         parts: fragment.chain(drop_ins).collect(),
         resolved: &properties.property("Environment").unwrap_or_default(),
         file: &|path, kind| files.get(path, kind),
         volume: &|name| volumes.get(name).map(|path| path.trim().to_owned()),
     });
-    config.user = seen.user.clone().or(config.user);
+    config.user = service.user.clone().or(config.user);
     config.stale = properties.property("NeedDaemonReload").as_deref() == Some("yes");
     config
 }

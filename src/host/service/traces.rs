@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::ServiceSeen;
+use super::ServiceState;
 use super::signs::{MEMBER, SINGLE_HOST};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::certificate::{Certificate, all, chains_to};
@@ -73,7 +73,7 @@ pub struct ClientCertificate<'a> {
     pub is_of_api_server: bool,
 }
 
-impl ServiceSeen {
+impl ServiceState {
     /// Why the host has no etcd. `None`: it has one, or something there suggests one under another name.
     pub fn absence(&self) -> Option<Absence> {
         // The volumes of a removed container may still have the data.
@@ -117,15 +117,15 @@ mod tests {
 
     #[test]
     fn a_host_counts_as_blank_only_without_data_and_open_ports() {
-        let host = |kubeadm, usual_data| ServiceSeen {
+        let host = |kubeadm, usual_data| ServiceState {
             traces: Traces { kubeadm, usual_data, ..Traces::default() },
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
         assert_eq!(host(true, false).absence(), Some(Absence::Reset));
         assert_eq!(host(true, true).absence(), Some(Absence::ManifestMissing));
         assert_eq!(host(false, false).absence(), Some(Absence::NotInstalled));
         assert_eq!(host(false, true).absence(), None);
-        assert_eq!(ServiceSeen { ports_open: vec![2379], ..host(true, false) }.absence(), None);
-        assert_eq!(ServiceSeen { exists: true, ..host(true, false) }.absence(), None);
+        assert_eq!(ServiceState { ports_open: vec![2379], ..host(true, false) }.absence(), None);
+        assert_eq!(ServiceState { exists: true, ..host(true, false) }.absence(), None);
     }
 }

@@ -1,6 +1,6 @@
 //! What systemd reports about starts that fail or repeat.
 
-use super::ServiceSeen;
+use super::ServiceState;
 use crate::cluster::host::ServiceKind;
 
 /// systemd's messages about a start that it did not attempt.
@@ -22,7 +22,7 @@ const EXITED: &str = " process exited, code=";
 /// A process that systemd restarted counts as stable from this age in seconds.
 const STABLE_AFTER: u64 = 5;
 
-impl ServiceSeen {
+impl ServiceState {
     /// etcd keeps exiting and being restarted. This also holds for the moments in which it has a process.
     pub fn is_in_restart_loop(&self) -> bool {
         let is_unstable = self.active == "activating" || self.age.is_some_and(|age| age < STABLE_AFTER);
@@ -64,23 +64,23 @@ mod tests {
 
     #[test]
     fn a_restart_loop_is_recognized_while_etcd_has_a_process() {
-        let running = |restarts, age| ServiceSeen {
+        let running = |restarts, age| ServiceState {
             active: "active".to_owned(),
             main_pid: Some(7),
             restarts,
             age: Some(age),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
         assert!(running(9, 0).is_in_restart_loop());
-        assert!(ServiceSeen { active: "activating".to_owned(), ..running(9, 20) }.is_in_restart_loop());
+        assert!(ServiceState { active: "activating".to_owned(), ..running(9, 20) }.is_in_restart_loop());
         assert!(!running(9, 60).is_in_restart_loop() && !running(0, 0).is_in_restart_loop());
     }
 
     #[test]
     fn an_old_refusal_does_not_count_while_a_start_is_queued() {
         let last_log = vec!["Assertion failed for etcd.service.".to_owned()];
-        let service = ServiceSeen { active: "inactive".to_owned(), last_log, ..ServiceSeen::default() };
+        let service = ServiceState { active: "inactive".to_owned(), last_log, ..ServiceState::default() };
         assert!(service.start_not_attempted().is_some());
-        assert_eq!(ServiceSeen { has_job: true, ..service }.start_not_attempted(), None);
+        assert_eq!(ServiceState { has_job: true, ..service }.start_not_attempted(), None);
     }
 }

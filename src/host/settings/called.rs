@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::{ConfigSeen, variable_of};
+use super::{ConfigState, variable_of};
 use crate::cluster::inventory::address::{Address, parse_url};
 
 /// The setting with the addresses for peers.
@@ -42,7 +42,7 @@ impl<'a> AdvertisedUrl<'a> {
     }
 
     /// The reason why connections would fail, and the line that corrects it.
-    pub fn why_not(&self, config: &ConfigSeen) -> Option<(String, String)> {
+    pub fn why_not(&self, config: &ConfigState) -> Option<(String, String)> {
         let set = config.known(self.setting).value()?;
         if self.is_served_by(Some(set)) {
             return None;

@@ -1,7 +1,7 @@
 //! The keys of etcd's YAML configuration file. Most are named like the flags. etcd silently ignores any other spelling, so a TLS flag that is
 //! written at the top level has no effect.
 
-use super::{ConfigSeen, Setting};
+use super::{ConfigState, Setting};
 
 const CLIENT_SECTION: &str = "client-transport-security.";
 const PEER_SECTION: &str = "peer-transport-security.";
@@ -42,7 +42,7 @@ fn flag_of(key: &str) -> Option<String> {
     (key_of(&flag) == key && !flag.contains('.')).then_some(flag)
 }
 
-impl ConfigSeen {
+impl ConfigState {
     /// etcd reads a configuration file, and ignores its environment and its other flags.
     pub fn uses_config_file(&self) -> bool {
         self.settings.contains_key("config-file")

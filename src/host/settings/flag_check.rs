@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::renamed::{FEATURE_GATES, gates_in};
-use super::{ConfigSeen, reader};
+use super::{ConfigState, reader};
 use crate::cluster::version::Version;
 
 /// The result of passing flags to one binary.
@@ -46,7 +46,7 @@ struct Required {
 pub struct RequiredFlags(BTreeMap<String, Required>);
 
 impl RequiredFlags {
-    pub fn of(config: &ConfigSeen) -> Self {
+    pub fn of(config: &ConfigState) -> Self {
         // etcd parses its command line even if it then reads only a configuration file.
         let given = reader::flags(&config.arguments, |word| word);
         let is_given = |flag: &str| given.iter().any(|given| given.key == flag);
@@ -83,7 +83,7 @@ impl RequiredFlags {
     }
 
     /// The settings that the binary rejects, each with its location.
-    pub fn rejected_by(&self, binary: &FlagReport, config: &ConfigSeen) -> Vec<String> {
+    pub fn rejected_by(&self, binary: &FlagReport, config: &ConfigState) -> Vec<String> {
         let rejected = self.0.iter().filter(|(flag, _)| binary.rejected.contains_key(*flag));
         let describe = |(flag, required): (&String, &Required)| match config.place_of(&required.key) {
             Some(place) => format!("{flag} ({place})"),
@@ -98,12 +98,12 @@ mod tests {
     use super::*;
     use crate::host::settings::{Setting, SettingFrom};
 
-    fn config(arguments: &str, settings: &[(&str, &str)]) -> ConfigSeen {
+    fn config(arguments: &str, settings: &[(&str, &str)]) -> ConfigState {
         let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Process };
-        ConfigSeen {
+        ConfigState {
             arguments: arguments.split(' ').map(str::to_owned).collect(),
             settings: settings.iter().map(|(key, value)| ((*key).to_owned(), setting(value))).collect(),
-            ..ConfigSeen::default()
+            ..ConfigState::default()
         }
     }
 

@@ -10,7 +10,7 @@ use self::volumes::Volumes;
 use super::container::{file_name, version_of_image};
 use super::reader::{Flag, Variables, finish, flags, settings};
 use super::writer::Edit;
-use super::{Blocked, ConfigKind, ConfigSeen, ConfigText, Doubt, Place, SettingFrom, literal, unclear, variable_of};
+use super::{Blocked, ConfigKind, ConfigState, ConfigText, Doubt, Place, SettingFrom, literal, unclear, variable_of};
 use crate::base::yaml::edit::{self, pointer};
 use crate::cluster::version::Version;
 use crate::host::systemd::Argument;
@@ -114,13 +114,13 @@ pub fn read(
     manifest: ConfigText,
     version: Option<Version>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
-) -> ConfigSeen {
+) -> ConfigState {
     let text = manifest.text.clone().unwrap_or_default();
     let path = manifest.path.clone();
-    let mut seen = ConfigSeen { exists: manifest.there, files: vec![manifest], ..ConfigSeen::default() };
+    let mut config = ConfigState { exists: manifest.there, files: vec![manifest], ..ConfigState::default() };
     let Some(container) = PodContainer::of(&text) else {
-        seen.doubts.push(Doubt::of_all(format!("{path} does not start etcd itself")));
-        return seen;
+        config.doubts.push(Doubt::of_all(format!("{path} does not start etcd itself")));
+        return config;
     };
     let mut environment = Variables::new();
     for (name, value, at) in container.variables() {
@@ -128,7 +128,7 @@ pub fn read(
             Some(value) => {
                 environment.insert(name, (value, SettingFrom::UnitEnvironment));
             }
-            None => seen.doubts.push(Doubt {
+            None => config.doubts.push(Doubt {
                 place: Some(Place::new(&path, edit::line_of(&text, at.trim_end_matches("/value")))),
                 why: format!("{name} gets its value from elsewhere"),
                 about: About::Variable(name),
@@ -140,18 +140,18 @@ pub fn read(
     let (mut inside, _) = settings(&environment, &arguments, version, Some(&pod), file, &mut unread);
     pod.resolve_data_dir(&mut inside);
     if let Some(doubt) = unread.first() {
-        seen.unmapped_data = Some(Blocked {
+        config.unmapped_data = Some(Blocked {
             says: format!("the data directory is unknown ({doubt})"),
             remedy: format!("in {path}, mount a valid configuration file at the path that it has on the host"),
         });
     } else {
         let directories = ["wal-dir", "data-dir"].into_iter().filter_map(|key| inside.get(key));
         for directory in directories.filter(|directory| !directory.value.is_empty()) {
-            container.volumes.check(&directory.value, &path, &mut seen);
+            container.volumes.check(&directory.value, &path, &mut config);
         }
     }
-    seen.pod = Some(pod);
-    finish(seen, &environment, &arguments, version, file)
+    config.pod = Some(pod);
+    finish(config, &environment, &arguments, version, file)
 }
 
 /// The line that gives a setting its value.

@@ -31,7 +31,7 @@ use container::Container;
 
 /// The configuration of etcd on a host: the settings for the next start, and their source files.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct ConfigSeen {
+pub struct ConfigState {
     /// The unit exists.
     pub exists: bool,
     /// In systemd's order: the unit, its drop-ins, environment files, etcd's config file. Includes files that do not exist yet.
@@ -187,7 +187,7 @@ impl Doubt {
     }
 }
 
-impl ConfigSeen {
+impl ConfigState {
     /// The value of a setting at the next start.
     pub fn value(&self, key: &str) -> Option<&str> {
         Some(self.settings.get(key)?.value.as_str())

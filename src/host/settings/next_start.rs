@@ -17,7 +17,7 @@ pub use files::{in_use as tls_files, names_any as uses_certificates};
 pub use listen::{LISTENERS, SharedPort, excludes};
 
 use self::needs::Needs;
-use super::{ConfigSeen, Place, Setting, SettingFrom, is_true, reader, renamed, variable_of};
+use super::{ConfigState, Place, Setting, SettingFrom, is_true, reader, renamed, variable_of};
 use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::findings::problem::Code;
@@ -72,7 +72,7 @@ pub struct KnownCluster {
 /// Everything that decides the next start.
 #[derive(Clone, Copy, Debug)]
 pub struct Start<'a> {
-    pub config: &'a ConfigSeen,
+    pub config: &'a ConfigState,
     pub ground: &'a Ground,
     pub around: &'a KnownCluster,
     /// The settings of the running etcd. `None`: it is stopped, or they cannot be read.
@@ -164,7 +164,7 @@ const LOG: &str = "wal-dir";
 const ONE_PLACE_ONLY: Version = Version::new(3, 4, 0);
 
 /// Judges the next start without comparing it with the settings of a running etcd.
-pub fn judge(config: &ConfigSeen, ground: &Ground, around: &KnownCluster) -> NextStart {
+pub fn judge(config: &ConfigState, ground: &Ground, around: &KnownCluster) -> NextStart {
     judge_start(&Start { config, ground, around, running: None, overridden: false })
 }
 
@@ -221,7 +221,7 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
 }
 
 /// The name of a setting as its source writes it.
-fn name_in_source(config: &ConfigSeen, key: &str) -> String {
+fn name_in_source(config: &ConfigState, key: &str) -> String {
     match config.settings.get(key).map(|setting| &setting.from) {
         Some(SettingFrom::Flag | SettingFrom::ArgsVariable { .. }) => format!("--{key}"),
         Some(SettingFrom::ConfigFile(_)) => format!("`{key}:`"),
@@ -229,7 +229,7 @@ fn name_in_source(config: &ConfigSeen, key: &str) -> String {
     }
 }
 
-fn forces_new_cluster(config: &ConfigSeen, around: &KnownCluster) -> Option<StartTrouble> {
+fn forces_new_cluster(config: &ConfigState, around: &KnownCluster) -> Option<StartTrouble> {
     let setting = config.settings.get(FORCE)?;
     if !is_true(&setting.value, &setting.from) {
         return None;
@@ -255,7 +255,7 @@ fn join_names(names: &[String]) -> String {
 }
 
 /// The next start reads data or write-ahead log from another directory than the one that has them.
-fn other_data_dir(config: &ConfigSeen, ground: &Ground) -> Option<StartTrouble> {
+fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartTrouble> {
     let begins = match config.value("initial-cluster-state") {
         Some("existing") => "with an empty log, it would vote and know nothing",
         _ => "it would found a new, empty cluster",
@@ -293,7 +293,7 @@ fn other_data_dir(config: &ConfigSeen, ground: &Ground) -> Option<StartTrouble> 
     Some(StartTrouble::fatal(config.place_of(DATA), says, remedy).with_outcome(StartOutcome::Founds))
 }
 
-fn other_wal_dir(config: &ConfigSeen, ground: &Ground) -> Option<StartTrouble> {
+fn other_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartTrouble> {
     let next = ground.log.as_ref().map(|log| &log.path);
     if next == ground.logs_to.as_ref() {
         return None;
@@ -344,7 +344,7 @@ fn skips_version(start: &Start<'_>) -> Option<StartTrouble> {
 }
 
 /// Flags that keep etcd from starting.
-fn unusable_flags(config: &ConfigSeen, ground: &Ground) -> Vec<StartTrouble> {
+fn unusable_flags(config: &ConfigState, ground: &Ground) -> Vec<StartTrouble> {
     let Some(version) = ground.version.filter(|_| config.value("config-file").is_none()) else {
         return Vec::new();
     };

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use super::container::{Container, Wrapper};
 use super::value::Kind;
-use super::{ConfigSeen, SettingFrom, catalog, escape_for_command, file_keys, manifest, variable_of, writer};
+use super::{ConfigState, SettingFrom, catalog, escape_for_command, file_keys, manifest, variable_of, writer};
 use crate::base::yaml;
 use crate::host::systemd::{command_of, env_file, flags};
 
@@ -89,49 +89,53 @@ impl Override {
 }
 
 /// The override for these settings. If it would be a guess, the error has the flags to set by hand.
-pub fn draft(seen: &ConfigSeen, to: OverridePath<'_>, settings: &BTreeMap<String, String>) -> Result<Override, String> {
+pub fn draft(
+    config: &ConfigState,
+    to: OverridePath<'_>,
+    settings: &BTreeMap<String, String>,
+) -> Result<Override, String> {
     for (key, value) in settings {
         if value.contains(['\n', '\0']) || !key.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
             return Err(format!("`{key}` cannot be set to `{value}`"));
         }
     }
-    attempt(seen, to, settings).map_err(|why| by_hand(&why, seen, settings))
+    attempt(config, to, settings).map_err(|why| by_hand(&why, config, settings))
 }
 
 /// Like `draft` for valid settings, with only the reason as its error.
 pub fn attempt(
-    seen: &ConfigSeen,
+    config: &ConfigState,
     to: OverridePath<'_>,
     settings: &BTreeMap<String, String>,
 ) -> Result<Override, String> {
-    if let Some(standalone) = seen.container.as_ref().and_then(Container::standalone) {
+    if let Some(standalone) = config.container.as_ref().and_then(Container::standalone) {
         return Err(standalone.why_fixed());
     }
-    if let Some(doubt) = settings.keys().find_map(|key| seen.doubt_about(key)) {
+    if let Some(doubt) = settings.keys().find_map(|key| config.doubt_about(key)) {
         return Err(doubt.to_string());
     }
     let mut draft = Override::default();
-    if let Some(manifest) = seen.manifest()
-        && !seen.settings.contains_key("config-file")
+    if let Some(manifest) = config.manifest()
+        && !config.settings.contains_key("config-file")
     {
         let edit = manifest::edits(manifest, &settings.iter().collect(), &[], None)?.pop();
         draft.config = edit.map(|edit| (manifest.path.clone(), edit.after));
         return Ok(draft);
     }
     // With a config file, etcd silently ignores flags and environment.
-    let Some(file) = seen.value("config-file") else {
-        draft.set_all(seen, to, settings, None)?;
+    let Some(file) = config.value("config-file") else {
+        draft.set_all(config, to, settings, None)?;
         return Ok(draft);
     };
     if to.process {
         return Err("etcd is started with a config file".to_owned());
     }
-    let mut text = seen.text(file).ok_or_else(|| format!("{file} cannot be read"))?.to_owned();
+    let mut text = config.text(file).ok_or_else(|| format!("{file} cannot be read"))?.to_owned();
     for (key, value) in settings {
         text = set_in_config(&text, key, value).ok_or_else(|| format!("{file} is not simple YAML"))?;
     }
     let copy = BTreeMap::from([("config-file".to_owned(), to.config_file())]);
-    draft.set_all(seen, to, &copy, Some(format!("--volume={0}:{0}:ro,z", to.config_file())))?;
+    draft.set_all(config, to, &copy, Some(format!("--volume={0}:{0}:ro,z", to.config_file())))?;
     draft.config = Some((file.to_owned(), text));
     Ok(draft)
 }
@@ -164,53 +168,59 @@ impl Override {
     /// `option` is for the engine, if etcd runs in a container.
     fn set_all(
         &mut self,
-        seen: &ConfigSeen,
+        config: &ConfigState,
         to: OverridePath<'_>,
         settings: &BTreeMap<String, String>,
         option: Option<String>,
     ) -> Result<(), String> {
-        if let Some(wrapper) = seen.container.as_ref().and_then(Container::wrapper) {
+        if let Some(wrapper) = config.container.as_ref().and_then(Container::wrapper) {
             let script = wrapper.path.as_deref().unwrap_or("ExecStart=");
-            let text = wrapper.changed(seen, settings, option.into_iter().collect());
+            let text = wrapper.changed(config, settings, option.into_iter().collect());
             return text
-                .and_then(|text| self.copy_wrapper(seen, to, wrapper, text))
+                .and_then(|text| self.copy_wrapper(config, to, wrapper, text))
                 .ok_or_else(|| super::unclear(script));
         }
         for (key, value) in settings {
-            self.set(seen, to, key, value)?;
+            self.set(config, to, key, value)?;
         }
-        if let Some((container, option)) = seen.container.as_ref().zip(option) {
-            self.edit_command(seen, |command| container.add_option(command, &option))
+        if let Some((container, option)) = config.container.as_ref().zip(option) {
+            self.edit_command(config, |command| container.add_option(command, &option))
                 .ok_or("the unit's command line cannot be edited safely")?;
         }
         Ok(())
     }
 
     /// Starts a changed copy of the script. Neither a flag nor a variable of the unit could override the engine's environment file.
-    fn copy_wrapper(&mut self, seen: &ConfigSeen, to: OverridePath<'_>, wrapper: &Wrapper, text: String) -> Option<()> {
-        self.exec = Some(wrapper.command_for(seen.command.as_ref()?, &to.wrapper_file())?);
+    fn copy_wrapper(
+        &mut self,
+        config: &ConfigState,
+        to: OverridePath<'_>,
+        wrapper: &Wrapper,
+        text: String,
+    ) -> Option<()> {
+        self.exec = Some(wrapper.command_for(config.command.as_ref()?, &to.wrapper_file())?);
         self.wrapper = Some((wrapper.path.clone().unwrap_or_default(), text));
         Some(())
     }
 
     /// Sets a flag or variable where it is set now. If it is not set yet, it becomes a variable of the environment.
-    fn set(&mut self, seen: &ConfigSeen, to: OverridePath<'_>, key: &str, value: &str) -> Result<(), String> {
+    fn set(&mut self, config: &ConfigState, to: OverridePath<'_>, key: &str, value: &str) -> Result<(), String> {
         let unclear = || super::unclear(format!("--{key}"));
-        let from = seen.settings.get(key).map(|setting| &setting.from);
-        let container = seen.container.as_ref();
+        let from = config.settings.get(key).map(|setting| &setting.from);
+        let container = config.container.as_ref();
         if let Some(container) = container.filter(|container| container.decides(key, from)) {
             return self
-                .edit_command(seen, |command| container.set(command, key, value, from.is_some()))
+                .edit_command(config, |command| container.set(command, key, value, from.is_some()))
                 .ok_or_else(unclear);
         }
         match from {
             Some(SettingFrom::Flag) if to.process => self.flags.push(format!("--{key}={value}")),
             Some(SettingFrom::Flag) => {
-                self.edit_command(seen, |command| flags::set(command, key, &escape_for_command(value)))
+                self.edit_command(config, |command| flags::set(command, key, &escape_for_command(value)))
                     .ok_or_else(unclear)?;
             }
             Some(SettingFrom::ArgsVariable { variable, .. }) => {
-                let now = self.environment.get(variable).or_else(|| seen.variables.get(variable));
+                let now = self.environment.get(variable).or_else(|| config.variables.get(variable));
                 let mut arguments = now.ok_or_else(unclear)?.clone();
                 let (place, flag) = flags::set(&arguments, key, value).ok_or_else(unclear)?;
                 arguments.replace_range(place, &flag);
@@ -224,8 +234,12 @@ impl Override {
     }
 
     /// Changes the unit's command line. `None`: `edit` does not understand it.
-    fn edit_command(&mut self, seen: &ConfigSeen, edit: impl Fn(&str) -> Option<(Range<usize>, String)>) -> Option<()> {
-        let mut exec = self.exec.as_ref().or(seen.command.as_ref())?.clone();
+    fn edit_command(
+        &mut self,
+        config: &ConfigState,
+        edit: impl Fn(&str) -> Option<(Range<usize>, String)>,
+    ) -> Option<()> {
+        let mut exec = self.exec.as_ref().or(config.command.as_ref())?.clone();
         let (command, _) = command_of(&exec);
         // Marks of systemd such as `-` precede the command.
         let marks = exec.len() - command.len();
@@ -236,9 +250,9 @@ impl Override {
     }
 }
 
-fn by_hand(why: &str, seen: &ConfigSeen, settings: &BTreeMap<String, String>) -> String {
-    if seen.container.is_some() && seen.not_understood().is_none() {
-        let lines = writer::by_hand(seen, &settings.iter().collect(), &[]);
+fn by_hand(why: &str, config: &ConfigState, settings: &BTreeMap<String, String>) -> String {
+    if config.container.is_some() && config.not_understood().is_none() {
+        let lines = writer::by_hand(config, &settings.iter().collect(), &[]);
         return format!("{why}. Set by hand, and revert it afterwards:\n{}", lines.join("\n"));
     }
     let wanted: Vec<String> = settings.iter().map(|(key, value)| format!("--{key}={value}")).collect();
@@ -256,23 +270,23 @@ mod tests {
         BTreeMap::from([(key.to_owned(), value.to_owned())])
     }
 
-    fn with(key: &str, value: &str, from: SettingFrom, exec: &str) -> ConfigSeen {
+    fn with(key: &str, value: &str, from: SettingFrom, exec: &str) -> ConfigState {
         let value = value.to_owned();
-        ConfigSeen {
+        ConfigState {
             command: Some(exec.to_owned()),
             settings: BTreeMap::from([(key.to_owned(), Setting { value, from })]),
             variables: single("DAEMON_ARGS", "--log-level info --x"),
-            ..ConfigSeen::default()
+            ..ConfigState::default()
         }
     }
 
-    fn drafted(seen: &ConfigSeen) -> Override {
-        draft(seen, TO, &single("log-level", "debug")).unwrap()
+    fn drafted(config: &ConfigState) -> Override {
+        draft(config, TO, &single("log-level", "debug")).unwrap()
     }
 
     #[test]
     fn an_override_changes_the_setting_where_it_is_set() {
-        let nowhere = drafted(&ConfigSeen::default());
+        let nowhere = drafted(&ConfigState::default());
         assert_eq!(nowhere.environment, single("ETCD_LOG_LEVEL", "debug"));
         let variable = SettingFrom::ArgsVariable { variable: "DAEMON_ARGS".to_owned(), file: None };
         let through = drafted(&with("log-level", "info", variable, "/usr/bin/etcd $DAEMON_ARGS"));
@@ -288,9 +302,9 @@ mod tests {
     #[test]
     fn a_config_file_is_copied_and_changed_there() {
         let path = "/etc/etcd.yaml";
-        let mut seen = with("config-file", path, SettingFrom::Flag, "/usr/bin/etcd --config-file /etc/etcd.yaml");
-        seen.files.push(ConfigText::new(path, ConfigKind::EtcdFile, Some("name: a\n".to_owned())));
-        let copied = drafted(&seen);
+        let mut config = with("config-file", path, SettingFrom::Flag, "/usr/bin/etcd --config-file /etc/etcd.yaml");
+        config.files.push(ConfigText::new(path, ConfigKind::EtcdFile, Some("name: a\n".to_owned())));
+        let copied = drafted(&config);
         let text = "name: a\nlog-level: 'debug'\n".to_owned();
         assert_eq!(copied.config, Some((path.to_owned(), text)));
         let exec = "/usr/bin/etcd --config-file /run/etcdops/etcd/debug-log.yaml";
@@ -311,9 +325,9 @@ mod tests {
 
     #[test]
     fn an_unreadable_unit_is_refused_with_the_flags_to_set() {
-        let seen =
-            ConfigSeen { doubts: vec![Doubt::of_all("the quote after `A=` never ends")], ..ConfigSeen::default() };
-        let why = draft(&seen, TO, &single("log-level", "debug")).unwrap_err();
+        let config =
+            ConfigState { doubts: vec![Doubt::of_all("the quote after `A=` never ends")], ..ConfigState::default() };
+        let why = draft(&config, TO, &single("log-level", "debug")).unwrap_err();
         assert!(why.contains("never ends") && why.contains("--log-level=debug"), "{why}");
     }
 
@@ -321,8 +335,8 @@ mod tests {
     fn a_manifest_is_copied_and_changed_there() {
         let text = "spec:\n  containers:\n  - command:\n    - etcd\n    - --name=a\n    image: etcd:3.6.4-0\n";
         let file = ConfigText::new("/m/etcd.yaml", ConfigKind::Manifest, Some(text.to_owned()));
-        let seen = manifest::read(file, None, &|_, _| panic!("it names no file"));
+        let config = manifest::read(file, None, &|_, _| panic!("it names no file"));
         let changed = text.replace("--name=a\n", "--name=a\n    - --log-level=debug\n");
-        assert_eq!(drafted(&seen).config, Some(("/m/etcd.yaml".to_owned(), changed)));
+        assert_eq!(drafted(&config).config, Some(("/m/etcd.yaml".to_owned(), changed)));
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use self::in_container::{restarts_itself, unmapped_data};
 use super::container::Container;
-use super::{ConfigKind, ConfigSeen, ConfigText, Doubt, Place, Setting, SettingFrom, literal, shell};
+use super::{ConfigKind, ConfigState, ConfigText, Doubt, Place, Setting, SettingFrom, literal, shell};
 use crate::cluster::version::Version;
 use crate::host::systemd::env_file::{self, About};
 use crate::host::systemd::flags::is_value;
@@ -42,22 +42,22 @@ pub struct Sources<'a> {
 /// A unit being read.
 struct UnitReading<'a> {
     sources: &'a Sources<'a>,
-    seen: ConfigSeen,
+    config: ConfigState,
     environment: Variables,
 }
 
 /// Reads a systemd unit.
-pub fn read(sources: &Sources<'_>) -> ConfigSeen {
+pub fn read(sources: &Sources<'_>) -> ConfigState {
     let texts: Vec<&str> = sources.parts.iter().filter_map(|part| part.text.as_deref()).collect();
     let lines = systemd::section(&texts.join("\n"), "Service");
     let mut reading = UnitReading {
         sources,
-        seen: ConfigSeen {
+        config: ConfigState {
             exists: true,
             command: systemd::list(&lines, "ExecStart").pop(),
             user: systemd::list(&lines, "User").pop(),
             files: sources.parts.clone(),
-            ..ConfigSeen::default()
+            ..ConfigState::default()
         },
         environment: Variables::new(),
     };
@@ -66,7 +66,7 @@ pub fn read(sources: &Sources<'_>) -> ConfigSeen {
         let (path, _) = reading.specifiers().expand(named.trim_start_matches('-'));
         let there = reading.env_file(&path);
         if !there && !named.starts_with('-') {
-            reading.seen.lacks.push(path);
+            reading.config.lacks.push(path);
         }
     }
     for line in systemd::list(&lines, "UnsetEnvironment") {
@@ -79,7 +79,7 @@ pub fn read(sources: &Sources<'_>) -> ConfigSeen {
         let arguments = reading.through_shell(arguments);
         reading.in_container(arguments)
     });
-    finish(reading.seen, &reading.environment, &arguments, sources.version, sources.file)
+    finish(reading.config, &reading.environment, &arguments, sources.version, sources.file)
 }
 
 impl UnitReading<'_> {
@@ -99,7 +99,7 @@ impl UnitReading<'_> {
                 let mut known = resolved.iter().filter_map(|word| word.text.split_once('='));
                 match known.rfind(|(other, _)| *other == name) {
                     Some((_, known)) => known.clone_into(&mut value),
-                    None => self.seen.doubts.push(unknown_specifier(name, &unknown)),
+                    None => self.config.doubts.push(unknown_specifier(name, &unknown)),
                 }
             }
             let value = (value, SettingFrom::UnitEnvironment);
@@ -111,7 +111,7 @@ impl UnitReading<'_> {
     fn env_file(&mut self, path: &str) -> bool {
         let found = (self.sources.file)(path, ConfigKind::EnvFile);
         let read = env_file::read(found.text.as_deref().unwrap_or_default());
-        self.seen.doubts.extend(read.doubtful.into_iter().map(|doubt| Doubt {
+        self.config.doubts.extend(read.doubtful.into_iter().map(|doubt| Doubt {
             place: Some(Place::new(path, Some(doubt.line))),
             why: doubt.why,
             about: doubt.about,
@@ -121,23 +121,23 @@ impl UnitReading<'_> {
             self.environment.insert(one.name, value);
         }
         let there = found.there;
-        self.seen.files.push(found);
+        self.config.files.push(found);
         there
     }
 
     fn arguments(&mut self) -> Vec<Argument> {
-        let written = self.seen.command.clone().unwrap_or_default();
+        let written = self.config.command.clone().unwrap_or_default();
         let (command, expand) = systemd::command_of(&written);
         let (command, unknown) = self.specifiers().expand(command);
         let values_of = values_of(&self.environment);
         let Some(arguments) = systemd::arguments(&command, expand, &values_of) else {
             let why = format!("ExecStart= cannot be read: a quote never ends in `{command}`");
-            self.seen.doubts.push(Doubt::of_all(why));
+            self.config.doubts.push(Doubt::of_all(why));
             return Vec::new();
         };
         for flag in flags(&arguments, |argument| &argument.text) {
             if unknown.iter().any(|unknown| flag.value.contains(unknown)) {
-                self.seen.doubts.push(unknown_specifier(&super::variable_of(flag.key), &unknown));
+                self.config.doubts.push(unknown_specifier(&super::variable_of(flag.key), &unknown));
             }
         }
         arguments
@@ -149,7 +149,7 @@ impl UnitReading<'_> {
             return arguments;
         };
         let script = (self.sources.file)(&program, ConfigKind::Script);
-        let env_files = self.seen.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
+        let env_files = self.config.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
         let env_files: Vec<String> = env_files.map(|file| file.path.clone()).collect();
         let around = shell::ShellContext {
             environment: &values_of(&self.environment),
@@ -163,12 +163,13 @@ impl UnitReading<'_> {
         for (name, value) in started.environment {
             self.environment.insert(name, (value, SettingFrom::Flag));
         }
-        let line = self.seen.place_in_unit(|text| Some(unit_file::last(text, "ExecStart")?.line_with(text, &program)));
-        self.seen.doubts.extend(
+        let line =
+            self.config.place_in_unit(|text| Some(unit_file::last(text, "ExecStart")?.line_with(text, &program)));
+        self.config.doubts.extend(
             started.doubts.into_iter().map(|doubt| Doubt { place: doubt.place.or_else(|| line.clone()), ..doubt }),
         );
-        self.seen.files.extend(Some(script).filter(|script| script.there));
-        self.seen.through = Some(program);
+        self.config.files.extend(Some(script).filter(|script| script.there));
+        self.config.through = Some(program);
         started.arguments
     }
 }
@@ -193,7 +194,7 @@ pub fn read_process(
     added: &str,
     version: Option<Version>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
-) -> ConfigSeen {
+) -> ConfigState {
     let mut environment = Variables::new();
     for one in &env_files {
         let lines = one.text.as_deref().unwrap_or_default().lines();
@@ -205,37 +206,37 @@ pub fn read_process(
     let text = argv.as_ref().and_then(|argv| argv.text.clone()).unwrap_or_default();
     let lines = text.lines().chain(added.lines()).filter(|line| !line.is_empty());
     let arguments: Vec<Argument> = lines.map(literal).collect();
-    let seen = ConfigSeen {
+    let config = ConfigState {
         exists: argv.as_ref().is_some_and(|argv| argv.there),
         files: argv.into_iter().chain(env_files).collect(),
-        ..ConfigSeen::default()
+        ..ConfigState::default()
     };
-    finish(seen, &environment, &arguments, version, file)
+    finish(config, &environment, &arguments, version, file)
 }
 
 /// Adds the settings that etcd reads from its environment, command line and config file.
 pub(super) fn finish(
-    mut seen: ConfigSeen,
+    mut config: ConfigState,
     environment: &Variables,
     arguments: &[Argument],
     version: Option<Version>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
-) -> ConfigSeen {
-    seen.variables = values_of(environment);
-    seen.arguments = arguments.iter().map(|argument| argument.text.clone()).collect();
-    let mounts = seen.mounts().cloned();
-    let (mut settings, own) = settings(environment, arguments, version, mounts.as_ref(), file, &mut seen.doubts);
+) -> ConfigState {
+    config.variables = values_of(environment);
+    config.arguments = arguments.iter().map(|argument| argument.text.clone()).collect();
+    let mounts = config.mounts().cloned();
+    let (mut settings, own) = settings(environment, arguments, version, mounts.as_ref(), file, &mut config.doubts);
     if let Some(container) = &mounts {
         container.resolve_data_dir(&mut settings);
-        if seen.container.is_some() {
-            seen.unmapped_data = settings.get("data-dir").and_then(|data| unmapped_data(container, &data.value));
-            seen.blocked = restarts_itself(container).or_else(|| seen.unmapped_data.clone());
+        if config.container.is_some() {
+            config.unmapped_data = settings.get("data-dir").and_then(|data| unmapped_data(container, &data.value));
+            config.blocked = restarts_itself(container).or_else(|| config.unmapped_data.clone());
         }
         to_outside(container, &mut settings);
     }
-    seen.settings = settings;
-    seen.files.extend(own);
-    seen
+    config.settings = settings;
+    config.files.extend(own);
+    config
 }
 
 /// The settings that etcd uses: with a config file only that one, otherwise flags before the environment. Also returns the config file.

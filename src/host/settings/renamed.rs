@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::writer::{Edit, WantedSettings};
-use super::{ConfigSeen, Setting, SettingFrom, is_true, variable_of};
+use super::{ConfigState, Setting, SettingFrom, is_true, variable_of};
 use crate::cluster::version::Version;
 
 const V3_4: Version = Version::new(3, 4, 0);
@@ -130,9 +130,9 @@ pub(super) fn gates_in(list: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// Whether a feature gate is switched on, by its own name or by the experimental setting that it replaced.
-pub fn has_gate(seen: &ConfigSeen, gate: &str) -> bool {
-    let old = GATES.iter().find(|(_, known)| *known == gate).and_then(|(old, _)| seen.settings.get(*old));
-    let mut gates = gates_in(seen.value(FEATURE_GATES).unwrap_or_default());
+pub fn has_gate(config: &ConfigState, gate: &str) -> bool {
+    let old = GATES.iter().find(|(_, known)| *known == gate).and_then(|(old, _)| config.settings.get(*old));
+    let mut gates = gates_in(config.value(FEATURE_GATES).unwrap_or_default());
     old.is_some_and(|setting| is_true(&setting.value, &setting.from))
         || gates.any(|(name, value)| name == gate && is_true(value, &SettingFrom::Flag))
 }
@@ -146,26 +146,26 @@ pub(super) fn is_unsupported(flag: &str, setting: &Setting, version: Version) ->
 ///
 /// # Errors
 /// A security setting has no equivalent in that version.
-pub fn for_version(seen: &ConfigSeen, to: Version) -> Result<WantedSettings, String> {
+pub fn for_version(config: &ConfigState, to: Version) -> Result<WantedSettings, String> {
     let mut wanted = WantedSettings::default();
     let mut new_gates = Vec::new();
-    for (key, setting) in &seen.settings {
-        let Some(flag) = seen.flag_for(key) else { continue };
+    for (key, setting) in &config.settings {
+        let Some(flag) = config.flag_for(key) else { continue };
         let Some(replacement) = replacement(&flag, setting, to) else { continue };
         let (value, is_on) = (setting.value.trim(), is_true(&setting.value, &setting.from));
         wanted.without.push(key.clone());
         let mut set_if_absent = |new: &str, value: &str| {
-            if seen.setting_for(new).is_none() {
+            if config.setting_for(new).is_none() {
                 wanted.set.insert(new.to_owned(), value.to_owned());
             }
         };
         match replacement {
-            Replacement::Renamed(_) if flag == SKIP_SAN && seen.uses_config_file() => {
+            Replacement::Renamed(_) if flag == SKIP_SAN && config.uses_config_file() => {
                 if is_on {
                     return Err(format!(
                         "{} has no equivalent in the configuration file of etcd {to}. Add the peers' addresses to their certificates, \
                          and remove the setting",
-                        located(seen, key)
+                        located(config, key)
                     ));
                 }
             }
@@ -180,35 +180,35 @@ pub fn for_version(seen: &ConfigSeen, to: Version) -> Result<WantedSettings, Str
                     }
                 }
             }
-            Replacement::TrustedCa(prefix) => wanted.set.extend(trusted_ca(seen, key, prefix, to)?),
+            Replacement::TrustedCa(prefix) => wanted.set.extend(trusted_ca(config, key, prefix, to)?),
         }
     }
     if to >= V3_6 {
-        update_gates(seen, to, new_gates, &mut wanted);
+        update_gates(config, to, new_gates, &mut wanted);
     }
     Ok(wanted)
 }
 
 /// The replacement of `ca-file`, which both trusts a CA and requires client certificates, whatever `client-cert-auth` says.
-fn trusted_ca(seen: &ConfigSeen, key: &str, prefix: &str, to: Version) -> Result<Vec<(String, String)>, String> {
-    let Some(file) = seen.value(key).filter(|file| !file.is_empty()) else {
+fn trusted_ca(config: &ConfigState, key: &str, prefix: &str, to: Version) -> Result<Vec<(String, String)>, String> {
+    let Some(file) = config.value(key).filter(|file| !file.is_empty()) else {
         return Ok(Vec::new());
     };
     let trusted = format!("{prefix}trusted-ca-file");
-    let other = seen.setting_for(&trusted).map(|setting| setting.value.as_str());
+    let other = config.setting_for(&trusted).map(|setting| setting.value.as_str());
     if let Some(other) = other.filter(|other| !other.is_empty() && *other != file) {
         return Err(format!(
             "{} has no equivalent in etcd {to}, because {trusted} names another file. Append {file} to {other}, set \
              {prefix}client-cert-auth to true, and remove {prefix}ca-file",
-            located(seen, key)
+            located(config, key)
         ));
     }
     Ok(vec![(trusted, file.to_owned()), (format!("{prefix}client-cert-auth"), "true".to_owned())])
 }
 
 /// Adds new gates to `feature-gates`, and removes the ones that the version does not have.
-fn update_gates(seen: &ConfigSeen, to: Version, new_gates: Vec<String>, wanted: &mut WantedSettings) {
-    let present = gates_in(seen.value(FEATURE_GATES).unwrap_or_default());
+fn update_gates(config: &ConfigState, to: Version, new_gates: Vec<String>, wanted: &mut WantedSettings) {
+    let present = gates_in(config.value(FEATURE_GATES).unwrap_or_default());
     let (removed, kept): (Vec<_>, Vec<_>) = present.partition(|(gate, _)| to < V3_7 && GATES_OF_3_7.contains(gate));
     if removed.is_empty() && new_gates.is_empty() {
         return;
@@ -222,13 +222,13 @@ fn update_gates(seen: &ConfigSeen, to: Version, new_gates: Vec<String>, wanted: 
 }
 
 /// A setting with its file and line.
-fn located(seen: &ConfigSeen, key: &str) -> String {
-    seen.place_of(key).map_or_else(|| key.to_owned(), |place| format!("{key} ({place})"))
+fn located(config: &ConfigState, key: &str) -> String {
+    config.place_of(key).map_or_else(|| key.to_owned(), |place| format!("{key} ({place})"))
 }
 
 /// The configuration as it will be after these edits.
-pub fn after(seen: &ConfigSeen, wanted: &WantedSettings, edits: &[Edit]) -> ConfigSeen {
-    let mut next = seen.clone();
+pub fn after(config: &ConfigState, wanted: &WantedSettings, edits: &[Edit]) -> ConfigState {
+    let mut next = config.clone();
     for edit in edits {
         for file in next.files.iter_mut().filter(|file| file.target == edit.path) {
             file.text = Some(edit.after.clone());
@@ -240,7 +240,7 @@ pub fn after(seen: &ConfigSeen, wanted: &WantedSettings, edits: &[Edit]) -> Conf
         gone.extend(next.settings.remove_entry(key));
     }
     for (flag, value) in &wanted.set {
-        let key = seen.key_for(flag);
+        let key = config.key_for(flag);
         let place = next.settings.get(&key).or_else(|| gone.values().next());
         let from = place.map(|setting| setting.from.clone());
         next.settings.extend(from.map(|from| {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::reader::{Variables, settings, to_outside};
-use super::{ConfigKind, ConfigSeen, ConfigText, Setting, SettingFrom, literal};
+use super::{ConfigKind, ConfigState, ConfigText, Setting, SettingFrom, literal};
 use crate::cluster::version::Version;
 use crate::host::systemd::Argument;
 
@@ -14,7 +14,7 @@ pub fn read(
     command: &[String],
     version: Option<Version>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
-    next: &ConfigSeen,
+    next: &ConfigState,
 ) -> BTreeMap<String, Setting> {
     let pairs = environment.iter().filter_map(|pair| pair.split_once('='));
     let environment: Variables =

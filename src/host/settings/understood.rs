@@ -1,6 +1,6 @@
 //! Separates the settings that etcdops understands from those that it has merely found. Only the former may name a member or shape advice.
 
-use super::{ConfigSeen, Doubt};
+use super::{ConfigState, Doubt};
 use crate::host::systemd::env_file::About;
 
 /// Stands for a part of a value that a script computes at run time.
@@ -29,7 +29,7 @@ impl<'a> Known<'a> {
     }
 }
 
-impl ConfigSeen {
+impl ConfigState {
     /// The reason why no setting can be relied on.
     pub fn not_understood(&self) -> Option<&Doubt> {
         self.doubts.iter().find(|doubt| doubt.about == About::Anything)

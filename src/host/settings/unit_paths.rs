@@ -1,6 +1,6 @@
 //! The directories that a systemd unit names besides etcd's own settings. Pure.
 
-use super::{ConfigKind, ConfigSeen};
+use super::{ConfigKind, ConfigState};
 use crate::host::systemd::{self, specifier::Specifiers};
 
 /// The keys of directories that systemd creates itself, each with its base directory.
@@ -32,7 +32,7 @@ pub struct WritablePath {
 }
 
 impl UnitPaths {
-    pub fn read(config: &ConfigSeen, specifiers: Specifiers<'_>) -> Self {
+    pub fn read(config: &ConfigState, specifiers: Specifiers<'_>) -> Self {
         let parts = config.files.iter().filter(|file| matches!(file.kind, ConfigKind::Unit | ConfigKind::DropIn));
         let texts: Vec<&str> = parts.filter_map(|file| file.text.as_deref()).collect();
         let lines = systemd::section(&texts.join("\n"), "Service");
@@ -82,7 +82,7 @@ mod tests {
 
     fn read(lines: &str) -> UnitPaths {
         let unit = ConfigText::new("/etc/etcd@.service", ConfigKind::Unit, Some(format!("[Service]\n{lines}\n")));
-        let config = ConfigSeen { files: vec![unit], ..ConfigSeen::default() };
+        let config = ConfigState { files: vec![unit], ..ConfigState::default() };
         UnitPaths::read(&config, Specifiers { unit: "etcd@main", machine: "h" })
     }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::draft::SettingsDraft;
 use super::container::Container;
-use super::{ConfigSeen, SettingFrom, manifest, variable_of};
+use super::{ConfigState, SettingFrom, manifest, variable_of};
 use crate::base::diff;
 
 /// The settings that etcd shall have.
@@ -46,21 +46,21 @@ pub struct Refused {
 }
 
 /// The edits; none if everything is already as wanted.
-pub fn edits(unit: &str, seen: &ConfigSeen, wanted: &WantedSettings) -> Result<Vec<Edit>, Refused> {
+pub fn edits(unit: &str, config: &ConfigState, wanted: &WantedSettings) -> Result<Vec<Edit>, Refused> {
     let by_key: BTreeMap<String, String> =
-        wanted.set.iter().map(|(flag, value)| (seen.key_for(flag), value.clone())).collect();
+        wanted.set.iter().map(|(flag, value)| (config.key_for(flag), value.clone())).collect();
     let differing: BTreeMap<&String, &String> =
-        by_key.iter().filter(|(key, value)| !has_value(seen, wanted, key, value)).collect();
-    let unwanted: Vec<&String> = wanted.without.iter().filter(|key| seen.settings.contains_key(*key)).collect();
-    let text = seen.manifest().and_then(|file| file.text.as_deref());
+        by_key.iter().filter(|(key, value)| !has_value(config, wanted, key, value)).collect();
+    let unwanted: Vec<&String> = wanted.without.iter().filter(|key| config.settings.contains_key(*key)).collect();
+    let text = config.manifest().and_then(|file| file.text.as_deref());
     let within =
         wanted.ready_within.filter(|within| text.is_some_and(|text| manifest::has_other_start_limit(text, *within)));
     if differing.is_empty() && unwanted.is_empty() && within.is_none() {
         return Ok(Vec::new());
     }
-    let refuse = |why: String| Refused { why, lines: by_hand(seen, &differing, &unwanted) };
-    if let Some(standalone) = seen.container.as_ref().and_then(Container::standalone) {
-        let why = match seen.value("config-file") {
+    let refuse = |why: String| Refused { why, lines: by_hand(config, &differing, &unwanted) };
+    if let Some(standalone) = config.container.as_ref().and_then(Container::standalone) {
+        let why = match config.value("config-file") {
             Some(file) => format!(
                 "etcdops cannot change the settings of the container {}, which come from {file}",
                 standalone.name
@@ -71,11 +71,11 @@ pub fn edits(unit: &str, seen: &ConfigSeen, wanted: &WantedSettings) -> Result<V
     }
     // Doubts about other settings are no reason to refuse.
     let mut keys = unwanted.iter().copied().chain(differing.keys().copied());
-    if let Some(doubt) = keys.find_map(|key| seen.doubt_about(key)) {
+    if let Some(doubt) = keys.find_map(|key| config.doubt_about(key)) {
         return Err(refuse(doubt.to_string()));
     }
-    if let Some(manifest) = seen.manifest()
-        && !seen.settings.contains_key("config-file")
+    if let Some(manifest) = config.manifest()
+        && !config.settings.contains_key("config-file")
     {
         if manifest.target != manifest.path {
             let why = format!("etcd has settings for a while, from {}, in place of {}", manifest.target, manifest.path);
@@ -83,7 +83,7 @@ pub fn edits(unit: &str, seen: &ConfigSeen, wanted: &WantedSettings) -> Result<V
         }
         return manifest::edits(manifest, &differing, &unwanted, within).map_err(refuse);
     }
-    let mut draft = SettingsDraft::new(unit, seen);
+    let mut draft = SettingsDraft::new(unit, config);
     // A key in a section is removed last, because an empty section has no place for new keys.
     let (in_section, others): (Vec<&String>, Vec<&String>) = unwanted.iter().partition(|key| key.contains('.'));
     for key in others {
@@ -99,8 +99,8 @@ pub fn edits(unit: &str, seen: &ConfigSeen, wanted: &WantedSettings) -> Result<V
 }
 
 /// Whether a setting already has this value. etcd compares URLs as sets, and in `initial-cluster` no names but the member's own.
-fn has_value(seen: &ConfigSeen, wanted: &WantedSettings, key: &str, value: &str) -> bool {
-    let Some(now) = seen.value(key) else {
+fn has_value(config: &ConfigState, wanted: &WantedSettings, key: &str, value: &str) -> bool {
+    let Some(now) = config.value(key) else {
         return false;
     };
     let parts = |list: &str| -> BTreeSet<String> {
@@ -113,7 +113,7 @@ fn has_value(seen: &ConfigSeen, wanted: &WantedSettings, key: &str, value: &str)
     if key != "initial-cluster" {
         return now == value;
     }
-    let own = wanted.set.get("name").map(String::as_str).or(seen.value("name"));
+    let own = wanted.set.get("name").map(String::as_str).or(config.value("name"));
     let members = |list: &str| -> BTreeSet<(bool, String)> {
         let parts = parts(list);
         let members = parts.iter().filter_map(|part| part.split_once('='));
@@ -123,23 +123,27 @@ fn has_value(seen: &ConfigSeen, wanted: &WantedSettings, key: &str, value: &str)
 }
 
 /// The lines to write by hand, in the form of their place.
-pub(super) fn by_hand(seen: &ConfigSeen, differing: &BTreeMap<&String, &String>, unwanted: &[&String]) -> Vec<String> {
-    let file = seen.settings.get("config-file");
+pub(super) fn by_hand(
+    config: &ConfigState,
+    differing: &BTreeMap<&String, &String>,
+    unwanted: &[&String],
+) -> Vec<String> {
+    let file = config.settings.get("config-file");
     let mut lines = Vec::new();
     for key in unwanted {
-        lines.push(format!("take out {}", as_line(seen, key, None)));
+        lines.push(format!("take out {}", as_line(config, key, None)));
     }
     for (key, value) in differing {
         lines.push(match file {
             Some(_) => format!("{key}: '{}'", value.replace('\'', "''")),
-            None => as_line(seen, key, Some(value)),
+            None => as_line(config, key, Some(value)),
         });
     }
     lines
 }
 
-fn as_line(seen: &ConfigSeen, key: &str, value: Option<&str>) -> String {
-    let is_flag = seen
+fn as_line(config: &ConfigState, key: &str, value: Option<&str>) -> String {
+    let is_flag = config
         .settings
         .get(key)
         .is_some_and(|setting| matches!(setting.from, SettingFrom::Flag | SettingFrom::ArgsVariable { .. }));
@@ -147,7 +151,7 @@ fn as_line(seen: &ConfigSeen, key: &str, value: Option<&str>) -> String {
         (true, Some(value)) => format!("--{key}={value}"),
         (true, None) => format!("--{key}"),
         // An engine would keep the quotes as a part of the value.
-        (false, Some(value)) if seen.container.is_some() => format!("{}={value}", variable_of(key)),
+        (false, Some(value)) if config.container.is_some() => format!("{}={value}", variable_of(key)),
         (false, Some(value)) => format!("{}=\"{value}\"", variable_of(key)),
         (false, None) => variable_of(key),
     }

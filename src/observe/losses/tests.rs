@@ -10,12 +10,12 @@ fn cluster() -> ClusterConfig {
 
 /// Cluster `id` with these members. A linearizable read returned `revision`.
 fn observed(id: u64, members: &[u64], revision: u64) -> Observed {
-    let row = |number: &u64| MemberSeen {
+    let row = |number: &u64| MemberState {
         member: Some(member(*number)),
         host: Some(format!("etcd-{number}")),
         standing: Standing::Healthy,
         revision: Some(revision),
-        ..MemberSeen::without_answer("")
+        ..MemberState::without_answer("")
     };
     Observed {
         cluster_id: Some(Id(id)),
@@ -32,9 +32,9 @@ fn after(before: Option<&LastKnown>, observed: &Observed, keys: u64, is_explaine
     let cluster = cluster();
     let start = "2026-11-20T12:00:00Z".parse().unwrap();
     let last = before.map_or(start, |before| before.at.parse::<jiff::Timestamp>().unwrap());
-    let seen =
+    let current =
         CurrentState { cluster: &cluster, observed, keys: Some(keys), now: last + jiff::SignedDuration::from_hours(1) };
-    LastKnown::after(before, &seen, &|_, _, _| is_explained).unwrap()
+    LastKnown::after(before, &current, &|_, _, _| is_explained).unwrap()
 }
 
 fn lost(record: &LastKnown) -> Vec<&Lost> {
@@ -79,8 +79,8 @@ fn a_member_that_lost_its_data_does_not_erase_what_is_known() {
     let whole = after(None, &observed(7, &[1, 2, 3], 101), 100, false);
     let mut blank = observed(7, &[1, 2, 3], 1);
     (blank.cluster_id, blank.read_revision, blank.quorum_proved) = (None, None, false);
-    for seen in &mut blank.members {
-        seen.revision = None;
+    for state in &mut blank.members {
+        state.revision = None;
     }
     let next = after(Some(&whole), &blank, 0, false);
     assert_eq!((next.cluster_id, next.revision, next.keys), (Some(Id(7)), Some(101), Some(100)));
@@ -103,8 +103,8 @@ fn fewer_members_are_missed_until_they_are_back_also_under_new_ids() {
     let names = vec!["etcd-2".to_owned(), "etcd-3".to_owned()];
     assert_eq!(lost(&alone), [&Lost::Members { names }]);
     let mut again = observed(7, &[1, 2, 3], 110);
-    for seen in &mut again.members[1..] {
-        seen.member.as_mut().unwrap().id.0 += 10;
+    for state in &mut again.members[1..] {
+        state.member.as_mut().unwrap().id.0 += 10;
     }
     assert_eq!(after(Some(&alone), &again, 100, false).findings, []);
     // Moving a member to another host is not a loss.

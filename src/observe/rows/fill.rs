@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::member::Id;
-use crate::cluster::observed::{Cause, CauseKind, MemberSeen, Standing, Symptom};
+use crate::cluster::observed::{Cause, CauseKind, MemberState, Standing, Symptom};
 use crate::cluster::version::Version;
 use crate::observe::alarms::Alarm;
 use crate::observe::answers::EndpointAnswers;
@@ -12,8 +12,8 @@ use crate::op::{Fault, HttpAnswer};
 
 use super::{is_mute, is_not_ready, peer_lives};
 
-pub(super) fn fill(endpoint: &EndpointAnswers) -> MemberSeen {
-    let mut row = MemberSeen::without_answer(&endpoint.url);
+pub(super) fn fill(endpoint: &EndpointAnswers) -> MemberState {
+    let mut row = MemberState::without_answer(&endpoint.url);
     match &endpoint.status {
         Some(Ok((status, took_ms))) => {
             fill_status(&mut row, status, *took_ms);
@@ -62,7 +62,7 @@ pub(super) fn fill(endpoint: &EndpointAnswers) -> MemberSeen {
     row
 }
 
-fn fill_status(row: &mut MemberSeen, status: &StatusAnswer, took_ms: f64) {
+fn fill_status(row: &mut MemberState, status: &StatusAnswer, took_ms: f64) {
     row.standing = Standing::Healthy;
     row.version = status.version;
     row.latency_ms = Some(took_ms);
@@ -95,7 +95,7 @@ fn refused_by_others(endpoint: &EndpointAnswers) -> Option<Cause> {
 
 /// Marks the member as unhealthy if a linearizable read timed out. A status response alone proves little, because it
 /// comes from memory.
-fn check_read(row: &mut MemberSeen, endpoint: &EndpointAnswers) {
+fn check_read(row: &mut MemberState, endpoint: &EndpointAnswers) {
     let Some(Err(error)) = &endpoint.read else { return };
     if row.standing == Standing::Healthy && matches!(error.fault, Fault::Timeout | Fault::Silent) {
         row.standing = Standing::Unhealthy;
@@ -105,7 +105,7 @@ fn check_read(row: &mut MemberSeen, endpoint: &EndpointAnswers) {
 }
 
 /// If etcd rejects the credentials, derives the member's health from unauthenticated requests.
-fn fill_without_login(row: &mut MemberSeen, endpoint: &EndpointAnswers) {
+fn fill_without_login(row: &mut MemberState, endpoint: &EndpointAnswers) {
     row.cause = endpoint.status_error().map(crate::op::CallError::cause);
     row.version = version_over_http(endpoint);
     row.standing = if endpoint.proves_quorum() { Standing::Healthy } else { Standing::Unhealthy };

@@ -74,23 +74,23 @@ fn answering(url: &str, member_id: u64) -> EndpointAnswers {
 
 /// The rows of members 1 to 3 in an inventory with `hosts` hosts. `responses` pairs a host number with the member that
 /// responds there.
-fn rows(answers: &[(u64, u64)], hosts: u64) -> Vec<MemberSeen> {
+fn rows(answers: &[(u64, u64)], hosts: u64) -> Vec<MemberState> {
     let mut cluster = crate::cluster::inventory::ClusterEntry::empty("c").config;
     let url = |host: u64| format!("http://10.0.0.{host}:2379");
     cluster.hosts =
         (1..=hosts).map(|host| Host { client_url: Some(url(host)), ..Host::named(&format!("node-{host}")) }).collect();
     let endpoints = answers.iter().map(|(host, member)| answering(&url(*host), *member));
     let answers = Answers { endpoints: endpoints.collect(), ..Answers::default() };
-    let mut seen = evidence(&cluster, answers).observed.members;
-    seen.retain(|seen| seen.member.is_some());
-    seen
+    let mut states = evidence(&cluster, answers).observed.members;
+    states.retain(|state| state.member.is_some());
+    states
 }
 
 #[test]
 fn a_member_whose_urls_tell_no_host_is_on_the_one_at_whose_endpoint_it_answers() {
     let hosts = |answers, hosts| -> Vec<Option<String>> {
         let rows = rows(answers, hosts);
-        rows.into_iter().map(|seen| seen.host).collect()
+        rows.into_iter().map(|state| state.host).collect()
     };
     let on = |host: u64| Some(format!("node-{host}"));
     assert_eq!(hosts(&[(1, 3), (2, 1)], 3), [on(2), None, on(1)]);
@@ -101,6 +101,6 @@ fn a_member_whose_urls_tell_no_host_is_on_the_one_at_whose_endpoint_it_answers()
 
 #[test]
 fn the_alarm_of_a_member_that_is_down_is_reported_by_the_others() {
-    let alarms: Vec<_> = rows(&[(1, 1), (2, 2)], 3).into_iter().map(|seen| seen.alarms).collect();
+    let alarms: Vec<_> = rows(&[(1, 1), (2, 2)], 3).into_iter().map(|state| state.alarms).collect();
     assert_eq!(alarms, [Some(vec![]), Some(vec![]), Some(vec!["NOSPACE".to_owned()])]);
 }

@@ -128,12 +128,12 @@ mod tests {
 
     #[test]
     fn a_listener_is_asked_at_an_address_that_another_machine_reaches() {
-        let seen = |listener| reachable(listener, "etcd-1");
-        assert_eq!(seen("http://0.0.0.0:2381").as_deref(), Some("http://etcd-1:2381"));
-        assert_eq!(seen("https://[::]:2381").as_deref(), Some("https://etcd-1:2381"));
-        assert_eq!(seen("http://10.0.0.1:2381/").as_deref(), Some("http://10.0.0.1:2381"));
-        assert_eq!(seen("http://127.0.0.1:2381"), None);
-        assert_eq!(seen("http://localhost:2381"), None);
-        assert_eq!(seen("no url"), None);
+        let resolve = |listener| reachable(listener, "etcd-1");
+        assert_eq!(resolve("http://0.0.0.0:2381").as_deref(), Some("http://etcd-1:2381"));
+        assert_eq!(resolve("https://[::]:2381").as_deref(), Some("https://etcd-1:2381"));
+        assert_eq!(resolve("http://10.0.0.1:2381/").as_deref(), Some("http://10.0.0.1:2381"));
+        assert_eq!(resolve("http://127.0.0.1:2381"), None);
+        assert_eq!(resolve("http://localhost:2381"), None);
+        assert_eq!(resolve("no url"), None);
     }
 }

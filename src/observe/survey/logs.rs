@@ -1,7 +1,7 @@
 //! Searches the recent logs if a member runs but does not work, or could not join. The cause may show only in the logs of its peers.
 
 use super::Survey;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::observe::answers::EndpointQuestion;
 use crate::op::{CallError, Reply, SearchLog, answer_in};
 
@@ -12,7 +12,7 @@ impl Survey<'_> {
             return;
         }
         for endpoint in 0..self.answers.endpoints.len() {
-            let is_active = self.service(endpoint).is_some_and(ServiceSeen::is_active);
+            let is_active = self.service(endpoint).is_some_and(ServiceState::is_active);
             let runs = is_active || self.answers.endpoints[endpoint].status_ok().is_some();
             if runs && self.host(endpoint).is_some_and(|host| self.logs_asked.insert(host.name.clone())) {
                 self.ask(endpoint, EndpointQuestion::Log, self.short_timeout());
@@ -35,7 +35,7 @@ impl Survey<'_> {
         }
     }
 
-    fn service(&self, endpoint: usize) -> Option<&ServiceSeen> {
+    fn service(&self, endpoint: usize) -> Option<&ServiceState> {
         self.answers.services.get(&self.host(endpoint)?.name)?.as_ref().ok()
     }
 }

@@ -3,7 +3,7 @@
 //! A restore, a rollback and `force-new-cluster` each start a new history, often under the same cluster ID. The same
 //! revision then names different writes, so the writes themselves and the membership are compared first.
 
-use super::{CopySeen, MemberRole};
+use super::{DataDirState, MemberRole};
 use crate::etcd_files::summary::WriteDigest;
 
 /// The minimum revision bump of a recovery, unless the operator specifies one.
@@ -22,7 +22,7 @@ pub enum Relation {
     Unknown,
 }
 
-impl CopySeen {
+impl DataDirState {
     pub fn relation_to(&self, kept: &Self) -> Relation {
         if !self.there || self.revision + self.unapplied <= 1 {
             return Relation::Contained;
@@ -100,10 +100,10 @@ mod tests {
     use crate::cluster::member::Id;
 
     /// Each letter is a write, from revision 2 on. A dot is one that is compacted or too old.
-    fn data(member: u64, writes: &str) -> CopySeen {
+    fn data(member: u64, writes: &str) -> DataDirState {
         let revision = 1 + writes.len() as u64;
         let known = (2..).zip(writes.chars()).filter(|(_, letter)| *letter != '.');
-        CopySeen {
+        DataDirState {
             there: true,
             member: Some(Id(member)),
             cluster: Some(Id(7)),
@@ -112,7 +112,7 @@ mod tests {
             commit: revision,
             last_index: revision,
             recent_writes: known.map(|(revision, letter)| (revision, 0, letter.into())).collect(),
-            ..CopySeen::default()
+            ..DataDirState::default()
         }
     }
 
@@ -135,11 +135,11 @@ mod tests {
 
     #[test]
     fn membership_decides_if_the_writes_are_too_far_apart() {
-        let forced = |writes| CopySeen { voters: vec![Id(3)], removed: vec![Id(1), Id(2)], ..data(3, writes) };
+        let forced = |writes| DataDirState { voters: vec![Id(3)], removed: vec![Id(1), Id(2)], ..data(3, writes) };
         assert_eq!(data(1, "...de").relation_to(&forced("ax")), Diverged);
         assert_eq!(forced("ax").relation_to(&data(1, "...de")), Diverged);
         assert!(data(1, "ab").may_have_own_writes(&forced("...yz")));
-        let shrunk = CopySeen { voters: vec![Id(2), Id(3)], removed: vec![Id(1)], ..data(3, "...de") };
+        let shrunk = DataDirState { voters: vec![Id(2), Id(3)], removed: vec![Id(1)], ..data(3, "...de") };
         assert!(!data(1, "ab").may_have_own_writes(&shrunk));
     }
 }

@@ -6,7 +6,7 @@ use crate::base::frame::Frame;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::host::service::manager;
-use crate::host::settings::ConfigSeen;
+use crate::host::settings::ConfigState;
 use crate::host::settings::flag_check::RequiredFlags;
 
 /// The shell functions that this machine runs too.
@@ -35,7 +35,7 @@ pub enum EtcdBinary {
 
 impl CheckFlags {
     /// Checks a host's settings against its installed binary.
-    pub fn installed(config: &ConfigSeen) -> Self {
+    pub fn installed(config: &ConfigState) -> Self {
         Self { binary: EtcdBinary::Installed, flags: RequiredFlags::of(config).arguments() }
     }
 }

@@ -22,12 +22,12 @@ impl Op for Clock {
 }
 
 impl HostQuery for Clock {
-    type Answer = ClockSeen;
+    type Answer = ClockState;
 }
 
 /// A host's clock.
 #[derive(Clone, Debug, PartialEq)]
-pub struct ClockSeen {
+pub struct ClockState {
     pub round_trip_ms: f64,
     /// How far it is ahead of the bastion's clock, corrected by half the round trip.
     pub offset_ms: f64,

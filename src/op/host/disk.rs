@@ -5,7 +5,7 @@ use super::{HostPrompt, HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
-use crate::host::service::DiskSeen;
+use crate::host::service::DiskState;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Disk {
@@ -27,9 +27,9 @@ impl Op for Disk {
 }
 
 impl HostQuery for Disk {
-    type Answer = DiskSeen;
+    type Answer = DiskState;
 
-    fn read(records: &Frame) -> Result<DiskSeen, String> {
+    fn read(records: &Frame) -> Result<DiskState, String> {
         let text = records.text("disk").unwrap_or_default();
         let last = text.lines().last().unwrap_or_default();
         let fields: Vec<&str> = last.split_ascii_whitespace().collect();
@@ -39,6 +39,6 @@ impl HostQuery for Disk {
             return Err(format!("unexpected output from `df`: {text}"));
         };
         let device = records.text("device").map(|device| device.trim().to_owned());
-        Ok(DiskSeen { free, total, device: device.filter(|device| !device.is_empty()) })
+        Ok(DiskState { free, total, device: device.filter(|device| !device.is_empty()) })
     }
 }

@@ -20,6 +20,6 @@ impl Op for DropOverride {
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        prompt.service(Intent::DropOverride { name: &self.name })
+        prompt.service_commands(Intent::DropOverride { name: &self.name })
     }
 }

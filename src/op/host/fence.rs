@@ -26,6 +26,6 @@ impl Op for Fence {
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        prompt.service(Intent::Fence)
+        prompt.service_commands(Intent::Fence)
     }
 }

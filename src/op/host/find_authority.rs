@@ -12,7 +12,7 @@ impl Op for FindAuthority {
 }
 
 impl HostQuery for FindAuthority {
-    type Answer = AuthoritySeen;
+    type Answer = CaState;
 }
 
 /// The location of a CA's private key.
@@ -26,7 +26,7 @@ pub struct AuthorityKey {
 
 /// A certificate authority whose private key can be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AuthoritySeen {
+pub struct CaState {
     /// Its certificate, as PEM.
     pub pem: String,
     /// The location of its key, as a local path or `HOST:FILE`.

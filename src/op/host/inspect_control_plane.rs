@@ -14,7 +14,7 @@ pub struct InspectControlPlane {
 
 /// The state of the API server, the controller manager and the scheduler on a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ControlPlaneSeen {
+pub struct ControlPlaneState {
     /// The run that holds their manifests. It is empty if that run is unknown.
     pub held_by: Option<String>,
     /// The run that has started them last since the host booted.
@@ -55,10 +55,10 @@ impl Op for InspectControlPlane {
 }
 
 impl HostQuery for InspectControlPlane {
-    type Answer = ControlPlaneSeen;
+    type Answer = ControlPlaneState;
 
-    fn read(records: &Frame) -> Result<ControlPlaneSeen, String> {
-        Ok(ControlPlaneSeen {
+    fn read(records: &Frame) -> Result<ControlPlaneState, String> {
+        Ok(ControlPlaneState {
             held_by: records.text("held"),
             started_by: records.filled("started"),
             enabled: records.yes("enabled"),

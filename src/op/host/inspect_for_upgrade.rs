@@ -4,7 +4,7 @@
 //! only if the next start depends on it.
 
 use super::{HostPrompt, HostQuery, InspectService, Op};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct InspectForUpgrade;
@@ -20,5 +20,5 @@ impl Op for InspectForUpgrade {
 }
 
 impl HostQuery for InspectForUpgrade {
-    type Answer = ServiceSeen;
+    type Answer = ServiceState;
 }

@@ -2,7 +2,7 @@
 //! verifiably stopped.
 
 use super::{HostPrompt, HostQuery, Op};
-use crate::host::service::{Intent, ServiceSeen};
+use crate::host::service::{Intent, ServiceState};
 use crate::op::Fault;
 
 pub const FUNCTIONS: &str = concat!(
@@ -25,15 +25,15 @@ impl Op for InspectService {
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        prompt.service(Intent::Inspect)
+        prompt.service_commands(Intent::Inspect)
     }
 }
 
 impl HostQuery for InspectService {
-    type Answer = ServiceSeen;
+    type Answer = ServiceState;
 }
 
-impl ServiceSeen {
+impl ServiceState {
     /// The reason why it is unknown whether the host has data.
     pub fn why_data_unknown(&self) -> Option<(Fault, String)> {
         let doubt = self.data_dir_doubt()?;

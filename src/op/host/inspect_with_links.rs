@@ -7,7 +7,7 @@ use super::script::{PEER_PROBE, Script};
 use super::{HostPrompt, HostQuery, InspectService, Op};
 use crate::base::frame::Frame;
 use crate::cluster::inventory::address::parse_url;
-use crate::host::service::{LinkFault, PeerLinkSeen, PeerReply, ServiceSeen};
+use crate::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
 use crate::host::settings::tls::tls_file;
 
 /// With less time than this, a peer that does not respond gets no second attempt.
@@ -34,7 +34,7 @@ impl Op for InspectWithLinks {
 }
 
 impl HostQuery for InspectWithLinks {
-    type Answer = ServiceSeen;
+    type Answer = ServiceState;
 }
 
 impl InspectWithLinks {
@@ -56,7 +56,7 @@ impl InspectWithLinks {
     }
 
     /// The result for each URL, from the records of the script.
-    pub fn links(&self, records: &Frame, service: &ServiceSeen) -> Vec<PeerLinkSeen> {
+    pub fn links(&self, records: &Frame, service: &ServiceState) -> Vec<PeerLinkState> {
         if service.main_pid.is_none() {
             return Vec::new();
         }
@@ -69,7 +69,7 @@ impl InspectWithLinks {
                     Some(_) => PeerReply::Unknown("the host reported no result".to_owned()),
                     None => PeerReply::Untestable("the peer URL is not a TCP address".to_owned()),
                 };
-                PeerLinkSeen { url: url.clone(), address: None, reply }
+                PeerLinkState { url: url.clone(), address: None, reply }
             })
         };
         self.peer_urls.iter().enumerate().map(link).collect()
@@ -85,7 +85,7 @@ fn words(url: &str) -> Option<String> {
 }
 
 /// Reads `NETWORK FILES ADDRESS TOOL STATUS OUTPUT`.
-fn read(url: &str, line: &str, service: &ServiceSeen) -> Option<PeerLinkSeen> {
+fn read(url: &str, line: &str, service: &ServiceState) -> Option<PeerLinkState> {
     let mut fields = line.splitn(4, ' ');
     let (network, files, resolved) = (fields.next()?, fields.next()?, fields.next()?);
     let probe = Probe::parse(fields.next()?)?;
@@ -99,7 +99,7 @@ fn read(url: &str, line: &str, service: &ServiceSeen) -> Option<PeerLinkSeen> {
         reply => reply,
     };
     let address = probe.address("remote=").or_else(|| resolved.parse().ok());
-    Some(PeerLinkSeen { url: url.to_owned(), address, reply })
+    Some(PeerLinkState { url: url.to_owned(), address, reply })
 }
 
 #[cfg(test)]
@@ -110,7 +110,7 @@ mod tests {
     fn replies(urls: &[&str], lines: &str) -> Vec<PeerReply> {
         let setting = Setting { value: "/pki/peer.crt".to_owned(), from: SettingFrom::Flag };
         let settings = [("peer-cert-file".to_owned(), setting)].into();
-        let service = ServiceSeen { main_pid: Some(7), settings, ..ServiceSeen::default() };
+        let service = ServiceState { main_pid: Some(7), settings, ..ServiceState::default() };
         let records = Frame::parse(format!("peer_links:{}\n{lines}\nend x 0\n", lines.len()).as_bytes(), "x").unwrap();
         let op = InspectWithLinks { peer_urls: urls.iter().map(ToString::to_string).collect(), ..Default::default() };
         op.links(&records, &service).into_iter().map(|link| link.reply).collect()

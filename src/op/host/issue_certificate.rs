@@ -1,6 +1,6 @@
 //! Reissues a certificate with a CA's key. Nothing changes on the host.
 
-use super::{AuthorityKey, AuthoritySeen, HostQuery, Op};
+use super::{AuthorityKey, CaState, HostQuery, Op};
 use crate::base::duration::Span;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,5 +18,5 @@ impl Op for IssueCertificate {
 }
 
 impl HostQuery for IssueCertificate {
-    type Answer = AuthoritySeen;
+    type Answer = CaState;
 }

@@ -1,7 +1,7 @@
 //! Reads what runs have left on the host: revert timers, fences, freezes, the marker and run summaries.
 
 use super::script::{COMMAND, Script};
-use super::{HostQuery, LeftoversSeen, Op};
+use super::{HostQuery, LeftoversState, Op};
 use super::{ReadMarker, freeze_check, read_marker};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -25,7 +25,7 @@ impl Leftovers {
     }
 
     /// Parses the response from the output of a script built by [`Self::extend`].
-    pub fn within(records: &Frame) -> Result<LeftoversSeen, String> {
+    pub fn within(records: &Frame) -> Result<LeftoversState, String> {
         let inner = [records.bytes("leftovers").unwrap_or_default(), b"\nend leftovers 0\n"].concat();
         let inner = Frame::parse(&inner, "leftovers").map_err(|error| error.to_string())?;
         if !inner.yes("complete") {
@@ -52,13 +52,13 @@ impl Op for Leftovers {
 }
 
 impl HostQuery for Leftovers {
-    type Answer = LeftoversSeen;
+    type Answer = LeftoversState;
 
-    fn read(records: &Frame) -> Result<LeftoversSeen, String> {
+    fn read(records: &Frame) -> Result<LeftoversState, String> {
         let (leases, leases_given_up) = leases(records);
         let lines = records.text("summaries").unwrap_or_default();
         let summaries: Vec<_> = lines.lines().filter(|line| !line.is_empty()).map(RunSummary::parse).collect();
-        Ok(LeftoversSeen {
+        Ok(LeftoversState {
             fenced: records.yes("fenced"),
             departed: records.yes("departed"),
             no_start_limit: records.yes("no_start_limit"),

@@ -31,21 +31,21 @@ impl Op for Log {
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        prompt.service(Intent::Log { lines: self.lines })
+        prompt.service_commands(Intent::Log { lines: self.lines })
     }
 }
 
 impl HostQuery for Log {
-    type Answer = LogSeen;
+    type Answer = LogState;
 
-    fn read(records: &Frame) -> Result<LogSeen, String> {
-        Ok(seen(records))
+    fn read(records: &Frame) -> Result<LogState, String> {
+        Ok(parse_log(records))
     }
 }
 
 /// The logs of a host: the journal, and the files of the unit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LogSeen {
+pub struct LogState {
     /// Each with its time in RFC 3339 if it has one, the newest last.
     pub lines: Vec<String>,
     /// The time of the earliest searched line; `None`: the log is empty.
@@ -57,7 +57,7 @@ pub struct LogSeen {
 }
 
 /// The newest lines are last. A line begins with its time in RFC 3339; a line without a time stays after the one before it.
-pub(super) fn seen(frame: &Frame) -> LogSeen {
+pub(super) fn parse_log(frame: &Frame) -> LogState {
     let zone = frame.text("zone").and_then(|text| zone(&text));
     let (mut found, mut reach) = (Vec::new(), Vec::new());
     for source in frame.all("searched") {
@@ -75,7 +75,7 @@ pub(super) fn seen(frame: &Frame) -> LogSeen {
     found.sort_by_key(|(at, _)| *at);
     // If any sources were truncated, the log is complete only from the latest of their start times.
     let (cut, from) = reach.into_iter().max().unwrap_or_default();
-    LogSeen {
+    LogState {
         lines: found.into_iter().map(|(_, line)| line).collect(),
         from,
         cut,
@@ -118,13 +118,13 @@ fn zone(text: &str) -> Option<TimeZone> {
 mod tests {
     use super::*;
 
-    fn searched(zone: &str, sources: &[&str]) -> LogSeen {
+    fn searched(zone: &str, sources: &[&str]) -> LogState {
         let mut output = format!("zone:{}\n{zone}\n", zone.len());
         for source in sources {
             output.push_str(&format!("searched:{}\n{source}\n", source.len()));
         }
         output.push_str("end n 0\n");
-        seen(&Frame::parse(output.as_bytes(), "n").unwrap())
+        parse_log(&Frame::parse(output.as_bytes(), "n").unwrap())
     }
 
     fn read(zone: &str, sources: &[&str]) -> Vec<String> {
@@ -137,8 +137,8 @@ mod tests {
     fn a_truncated_source_decides_how_far_back_the_log_was_searched() {
         let quiet = "1763640300.000000 Started\nwhole 1763640300.000000 Started\n";
         let reach = |sources: &[&str]| {
-            let seen = searched("+0000", sources);
-            (seen.lines.len(), seen.from.map(Timestamp::as_second), seen.cut)
+            let state = searched("+0000", sources);
+            (state.lines.len(), state.from.map(Timestamp::as_second), state.cut)
         };
         assert_eq!(reach(&[quiet]), (1, Some(1_763_640_300), false));
         let long = "cut 2025-11-20 12:00:00.123456 I | etcdserver: ready\n";

@@ -4,7 +4,7 @@ use super::script::{FILE, Script};
 use super::{HostPrompt, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
-use crate::host::service::{NewDirectory, ServiceSeen};
+use crate::host::service::{NewDirectory, ServiceState};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct MakeDirectories {
@@ -18,7 +18,7 @@ pub struct MakeDirectories {
 
 impl MakeDirectories {
     /// Creates the missing directories that `is_wanted` accepts. `None`: there are none.
-    pub fn of(service: &ServiceSeen, is_wanted: impl Fn(&str) -> bool) -> Option<Self> {
+    pub fn of(service: &ServiceState, is_wanted: impl Fn(&str) -> bool) -> Option<Self> {
         let missing = service.directories.to_create().iter();
         let directories: Vec<NewDirectory> = missing.filter(|one| is_wanted(&one.path)).cloned().collect();
         let (user, group) = (service.user.clone(), service.directories.group.clone());

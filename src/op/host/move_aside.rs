@@ -5,7 +5,7 @@ use super::script::{FILE, Script, Values};
 use super::{HostPrompt, Inspection, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 pub(super) const FUNCTIONS: &str = include_str!("move_aside.sh");
 
@@ -30,8 +30,8 @@ impl Op for MoveAside {
         Some(Inspection::Recent)
     }
 
-    fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
-        let is_etcds = [&seen.data_dir, &seen.wal_dir].into_iter().flatten().any(|own| *own == self.path);
+    fn values(&self, _host: &Host, service: &ServiceState) -> Result<Values, String> {
+        let is_etcds = [&service.data_dir, &service.wal_dir].into_iter().flatten().any(|own| *own == self.path);
         Ok(is_etcds.then(|| ("etcds", "yes".to_owned())).into_iter().collect())
     }
 

@@ -5,8 +5,8 @@ use super::script::{COPIES, FILE, OWNER, Script, Values};
 use super::{HostQuery, Inspection, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
-use crate::host::service::{ServiceSeen, manager};
-use crate::op::CopySeen;
+use crate::host::service::{ServiceState, manager};
+use crate::op::DataDirState;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct OldCopies {
@@ -27,23 +27,23 @@ impl Op for OldCopies {
         Some(Inspection::Recent)
     }
 
-    fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
-        Ok(folders(seen))
+    fn values(&self, _host: &Host, service: &ServiceState) -> Result<Values, String> {
+        Ok(folders(service))
     }
 }
 
 impl HostQuery for OldCopies {
-    type Answer = OldCopiesSeen;
+    type Answer = OldDataDirList;
 
-    fn read(records: &Frame) -> Result<OldCopiesSeen, String> {
+    fn read(records: &Frame) -> Result<OldDataDirList, String> {
         let copies = records.all("copy").iter().map(|text| copy(text)).collect::<Option<_>>();
-        Ok(OldCopiesSeen { copies: copies.ok_or("the host returned an invalid list of old data directories")? })
+        Ok(OldDataDirList { copies: copies.ok_or("the host returned an invalid list of old data directories")? })
     }
 }
 
 /// The old data and etcd binaries that runs have left on a host.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct OldCopiesSeen {
+pub struct OldDataDirList {
     pub copies: Vec<OldCopy>,
 }
 
@@ -66,7 +66,7 @@ pub struct OldCopy {
     /// The cluster continued from other data, so no member shares this history.
     pub dead_end: bool,
     /// Its content, if requested and if it has a database.
-    pub holds: Option<CopySeen>,
+    pub holds: Option<DataDirState>,
 }
 
 impl OldCopy {
@@ -100,10 +100,10 @@ pub(super) fn on_copies(host: &Host, functions: &'static str, call: &'static str
 }
 
 /// The script variables for etcd's user and directories. Old data is searched for next to these directories.
-pub(super) fn folders(seen: &ServiceSeen) -> Values {
+pub(super) fn folders(service: &ServiceState) -> Values {
     vec![
-        ("data", seen.data_dir.clone().unwrap_or_default()),
-        ("log", seen.wal_dir.clone().unwrap_or_default()),
-        ("user", seen.user.clone().unwrap_or_default()),
+        ("data", service.data_dir.clone().unwrap_or_default()),
+        ("log", service.wal_dir.clone().unwrap_or_default()),
+        ("user", service.user.clone().unwrap_or_default()),
     ]
 }

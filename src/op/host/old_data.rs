@@ -30,10 +30,10 @@ impl Op for OldData {
 }
 
 impl HostQuery for OldData {
-    type Answer = OldDataSeen;
+    type Answer = OldDataState;
 
-    fn read(records: &Frame) -> Result<OldDataSeen, String> {
-        Ok(OldDataSeen {
+    fn read(records: &Frame) -> Result<OldDataState, String> {
+        Ok(OldDataState {
             holds: records.yes("holds"),
             packed: records.number("packed").unwrap_or(0),
             data_used: records.number("data_used").unwrap_or(0),
@@ -45,7 +45,7 @@ impl HostQuery for OldData {
 
 /// The size of the data and WAL to move off the host, excluding etcdops' own files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct OldDataSeen {
+pub struct OldDataState {
     pub holds: bool,
     /// The size of its archive in bytes.
     pub packed: u64,

@@ -3,7 +3,7 @@
 use super::peer_probe::Probe;
 use super::script::Values;
 use crate::base::frame::Frame;
-use crate::host::service::{LinkFault, PeerReply, ServiceSeen};
+use crate::host::service::{LinkFault, PeerReply, ServiceState};
 use crate::host::settings::tls::{tls_file, tls_switch};
 
 /// The level to which a peer connection was verified.
@@ -22,7 +22,7 @@ pub enum PeerProof {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PeerSeen {
+pub struct PeerState {
     pub proof: PeerProof,
     /// Why the connection failed.
     pub fault: Option<LinkFault>,
@@ -30,7 +30,7 @@ pub struct PeerSeen {
     pub trouble: Option<String>,
 }
 
-impl PeerSeen {
+impl PeerState {
     /// Packets arrive, but nothing listens.
     pub fn is_refused(&self) -> bool {
         self.fault == Some(LinkFault::Refused)
@@ -56,7 +56,7 @@ pub(super) enum End {
     Server,
 }
 
-pub(super) fn read(records: &Frame) -> PeerSeen {
+pub(super) fn read(records: &Frame) -> PeerState {
     let proof = match records.text("proof").as_deref() {
         Some("tls") => PeerProof::Tls,
         Some("tcp") => PeerProof::Tcp,
@@ -65,19 +65,19 @@ pub(super) fn read(records: &Frame) -> PeerSeen {
         _ => PeerProof::None,
     };
     let fault = records.yes("leads_here").then(|| LinkFault::OtherMember("this host".to_owned()));
-    let seen = PeerSeen { proof, fault, trouble: records.text("trouble") };
+    let state = PeerState { proof, fault, trouble: records.text("trouble") };
     match records.text("probe").as_deref().and_then(Probe::parse) {
-        Some(probe) => seen.with_reply(probe.reply(proof == PeerProof::Tls)),
-        None => seen,
+        Some(probe) => state.with_reply(probe.reply(proof == PeerProof::Tls)),
+        None => state,
     }
 }
 
 /// The script variables for testing a connection with the same user and TLS settings as the host's etcd.
-pub(super) fn values(seen: &ServiceSeen, tls: bool, end: End) -> Values {
-    let settings = &seen.config.settings;
+pub(super) fn values(service: &ServiceState, tls: bool, end: End) -> Values {
+    let settings = &service.config.settings;
     let set = |name: &str| tls_file(settings, "peer-", name).unwrap_or_default().to_owned();
     let prefix = if end == End::Client && !set("client-cert-file").is_empty() { "client-" } else { "" };
-    let mut variables = vec![("user", seen.user.clone().unwrap_or_default())];
+    let mut variables = vec![("user", service.user.clone().unwrap_or_default())];
     let cert = set(&format!("{prefix}cert-file"));
     let way = match (tls, cert.is_empty(), tls_switch(settings, "peer-", "auto-tls")) {
         (false, ..) | (true, true, true) => "plain",
@@ -101,16 +101,16 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
+    use crate::host::settings::{ConfigState, Setting, SettingFrom};
 
     fn variables(settings: &[(&str, &str)], end: End) -> Values {
-        let mut config = ConfigSeen::default();
+        let mut config = ConfigState::default();
         for (key, value) in settings {
             let setting = Setting { value: (*value).to_owned(), from: SettingFrom::Flag };
             config.settings.insert((*key).to_owned(), setting);
         }
-        let seen = ServiceSeen { config: Arc::new(config), ..ServiceSeen::default() };
-        values(&seen, true, end)
+        let service = ServiceState { config: Arc::new(config), ..ServiceState::default() };
+        values(&service, true, end)
     }
 
     /// Whether the listener asks for certificates.

@@ -2,11 +2,11 @@
 //! expected number of connections, after a few seconds, or when etcdops disconnects.
 
 use super::script::{PEER, Script, Values};
-use super::{HostQuery, Inspection, Op, PeerSeen, peer};
+use super::{HostQuery, Inspection, Op, PeerState, peer};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::{Address, parse_url};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::next_start::{LISTENERS, excludes};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -33,28 +33,28 @@ impl Op for PeerListen {
         Some(Inspection::Simultaneous)
     }
 
-    fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
-        let mut values = peer::values(seen, self.tls, peer::End::Server);
-        values.push(("free", free_address(self, seen).unwrap_or_default()));
+    fn values(&self, _host: &Host, service: &ServiceState) -> Result<Values, String> {
+        let mut values = peer::values(service, self.tls, peer::End::Server);
+        values.push(("free", free_address(self, service).unwrap_or_default()));
         Ok(values)
     }
 }
 
 impl HostQuery for PeerListen {
-    type Answer = PeerSeen;
+    type Answer = PeerState;
 
-    fn read(records: &Frame) -> Result<PeerSeen, String> {
+    fn read(records: &Frame) -> Result<PeerState, String> {
         Ok(peer::read(records))
     }
 }
 
 /// The address and port for the test listener, if the host has that address and etcd does not listen on it.
-fn free_address(PeerListen { address, port, .. }: &PeerListen, seen: &ServiceSeen) -> Option<String> {
+fn free_address(PeerListen { address, port, .. }: &PeerListen, service: &ServiceState) -> Option<String> {
     let called = address.parse().ok()?;
     let wanted = Address { is_https: false, host: address.clone(), port: *port };
-    let urls = LISTENERS.iter().flat_map(|(key, default)| seen.setting(key).unwrap_or(default).split(','));
+    let urls = LISTENERS.iter().flat_map(|(key, default)| service.setting(key).unwrap_or(default).split(','));
     let is_taken = urls.filter_map(parse_url).any(|place| excludes(&place, &wanted));
-    let is_own = seen.ground.addresses.as_ref().is_some_and(|own| own.contains(&called));
+    let is_own = service.ground.addresses.as_ref().is_some_and(|own| own.contains(&called));
     (is_own && !is_taken).then(|| wanted.host_and_port())
 }
 
@@ -71,9 +71,9 @@ mod tests {
     fn the_temporary_listener_leaves_the_addresses_of_etcd_alone() {
         let setting = Setting { value: "https://10.0.0.1:2379".to_owned(), from: SettingFrom::Flag };
         let settings = [("listen-client-urls".to_owned(), setting)].into();
-        let mut seen = ServiceSeen { settings, ..ServiceSeen::default() };
-        seen.ground.addresses = Some(vec!["10.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()]);
-        let free = |address: &str| free_address(&listen(address, 2379), &seen);
+        let mut service = ServiceState { settings, ..ServiceState::default() };
+        service.ground.addresses = Some(vec!["10.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()]);
+        let free = |address: &str| free_address(&listen(address, 2379), &service);
         assert_eq!(free("10.0.0.2").as_deref(), Some("10.0.0.2:2379"));
         assert_eq!(free("10.0.0.1"), None, "etcd itself listens there");
         assert_eq!(free("192.0.2.1"), None, "calls to it are forwarded to the host");

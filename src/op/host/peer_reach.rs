@@ -4,11 +4,11 @@ use std::net::IpAddr;
 
 use super::peer;
 use super::script::{PEER, PEER_PROBE, Script, Values};
-use super::{HostQuery, Inspection, Op, PeerSeen};
+use super::{HostQuery, Inspection, Op, PeerState};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::called::FOR_PEERS;
 
 /// The address to which Debian resolves the host's own name.
@@ -39,31 +39,31 @@ impl Op for PeerReach {
         Some(Inspection::Simultaneous)
     }
 
-    fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
-        let mut values = peer::values(seen, self.tls, peer::End::Client);
-        values.push(("mine", own_addresses(self, seen)));
+    fn values(&self, _host: &Host, service: &ServiceState) -> Result<Values, String> {
+        let mut values = peer::values(service, self.tls, peer::End::Client);
+        values.push(("mine", own_addresses(self, service)));
         Ok(values)
     }
 }
 
 impl HostQuery for PeerReach {
-    type Answer = PeerSeen;
+    type Answer = PeerState;
 
-    fn read(records: &Frame) -> Result<PeerSeen, String> {
+    fn read(records: &Frame) -> Result<PeerState, String> {
         Ok(peer::read(records))
     }
 }
 
 /// The addresses on which this host's etcd listens on the tested port. A new peer URL that resolves to one of them
 /// would not reach the other member.
-fn own_addresses(op: &PeerReach, seen: &ServiceSeen) -> String {
+fn own_addresses(op: &PeerReach, service: &ServiceState) -> String {
     let PeerReach { port, patient: true, .. } = op else { return String::new() };
-    let listeners = seen.setting(FOR_PEERS).unwrap_or_default().split(',').filter_map(|url| parse_url(url.trim()));
+    let listeners = service.setting(FOR_PEERS).unwrap_or_default().split(',').filter_map(|url| parse_url(url.trim()));
     let mut own = Vec::new();
     for listener in listeners.filter(|listener| listener.port == *port) {
         if listener.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
             own.push(OWN_NAME.to_owned());
-            own.extend(seen.ground.addresses.iter().flatten().map(IpAddr::to_string));
+            own.extend(service.ground.addresses.iter().flatten().map(IpAddr::to_string));
         } else {
             own.push(listener.host);
         }
@@ -80,10 +80,11 @@ mod tests {
     fn a_host_knows_where_its_own_etcd_answers() {
         let own = |listens: &str, patient: bool| {
             let setting = Setting { value: listens.to_owned(), from: SettingFrom::Flag };
-            let mut seen = ServiceSeen { settings: [(FOR_PEERS.to_owned(), setting)].into(), ..ServiceSeen::default() };
-            seen.ground.addresses = Some(vec!["127.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()]);
+            let mut service =
+                ServiceState { settings: [(FOR_PEERS.to_owned(), setting)].into(), ..ServiceState::default() };
+            service.ground.addresses = Some(vec!["127.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()]);
             let address = "10.0.0.2".to_owned();
-            own_addresses(&PeerReach { address, port: 2380, tls: true, patient }, &seen)
+            own_addresses(&PeerReach { address, port: 2380, tls: true, patient }, &service)
         };
         assert_eq!(own("https://0.0.0.0:2380", true), "127.0.1.1 127.0.0.1 10.0.0.2");
         assert_eq!(own("https://10.0.0.2:2380,https://127.0.0.1:2390", true), "10.0.0.2");

@@ -5,7 +5,7 @@ use super::script::Script;
 use super::{HostPrompt, HostQuery, Op};
 use crate::cluster::host::Host;
 use crate::host::service::{Intent, manager};
-use crate::host::settings::ConfigSeen;
+use crate::host::settings::ConfigState;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReadConfig;
@@ -23,10 +23,10 @@ impl Op for ReadConfig {
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        prompt.service(Intent::ReadConfig)
+        prompt.service_commands(Intent::ReadConfig)
     }
 }
 
 impl HostQuery for ReadConfig {
-    type Answer = ConfigSeen;
+    type Answer = ConfigState;
 }

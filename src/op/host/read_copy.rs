@@ -1,7 +1,7 @@
 //! Reads the WAL, the Raft snapshots and some database pages, even while etcd is running.
 
 use super::{HostQuery, Op};
-use crate::op::CopySeen;
+use crate::op::DataDirState;
 
 pub const FUNCTIONS: &str = include_str!("read_copy.sh");
 
@@ -15,7 +15,7 @@ impl Op for ReadCopy {
 }
 
 impl HostQuery for ReadCopy {
-    type Answer = CopySeen;
+    type Answer = DataDirState;
 }
 
 /// Like [`ReadDataDir`], but verifies every page. If the reader cannot run on the host, the database is downloaded.
@@ -29,5 +29,5 @@ impl Op for ReadWholeCopy {
 }
 
 impl HostQuery for ReadWholeCopy {
-    type Answer = CopySeen;
+    type Answer = DataDirState;
 }

@@ -18,6 +18,6 @@ impl Op for Reload {
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        prompt.service(Intent::Reload)
+        prompt.service_commands(Intent::Reload)
     }
 }

@@ -4,7 +4,7 @@ use super::old_copies::{folders, on_copies};
 use super::script::{Script, Values};
 use super::{Inspection, Op};
 use crate::cluster::host::Host;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct RemoveCopies {
@@ -24,7 +24,7 @@ impl Op for RemoveCopies {
         Some(Inspection::Recent)
     }
 
-    fn values(&self, _host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
-        Ok(folders(seen))
+    fn values(&self, _host: &Host, service: &ServiceState) -> Result<Values, String> {
+        Ok(folders(service))
     }
 }

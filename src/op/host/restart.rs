@@ -18,6 +18,6 @@ impl Op for Restart {
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        prompt.service(Intent::Restart)
+        prompt.service_commands(Intent::Restart)
     }
 }

@@ -20,6 +20,12 @@ impl Op for RestartWithout {
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        Some([prompt.service(Intent::DropOverride { name: &self.name })?, prompt.service(Intent::Restart)?].concat())
+        Some(
+            [
+                prompt.service_commands(Intent::DropOverride { name: &self.name })?,
+                prompt.service_commands(Intent::Restart)?,
+            ]
+            .concat(),
+        )
     }
 }

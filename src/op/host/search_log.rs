@@ -6,7 +6,7 @@ use super::script::Script;
 use super::{HostPrompt, HostQuery, Op, log};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
-use crate::host::service::{Intent, ServiceSeen, manager, signs};
+use crate::host::service::{Intent, ServiceState, manager, signs};
 
 /// The functions that select lines of a log.
 pub(super) const FUNCTIONS: &str = include_str!("log_search.sh");
@@ -34,7 +34,7 @@ impl SearchLog {
     pub const PEER_STREAMS: Self = Self { within: 900, streams: true };
 
     /// The search that can diagnose an unhealthy member. `None` if the logs would add nothing to the inspection.
-    pub fn about(service: &ServiceSeen) -> Option<Self> {
+    pub fn about(service: &ServiceState) -> Option<Self> {
         if service.could_not_join() {
             return Some(Self { within: SINCE_FAILED_JOIN, streams: false });
         }
@@ -71,7 +71,7 @@ impl Op for SearchLog {
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        prompt.service(Intent::Log { lines: 200 })
+        prompt.service_commands(Intent::Log { lines: 200 })
     }
 }
 
@@ -87,7 +87,7 @@ impl HostQuery for SearchLog {
             let age = u64::try_from(now.saturating_sub(logged)).ok()?;
             Some(RecentLine { age, text: without_process(text).to_owned() })
         };
-        Ok(RecentLog { lines: log::seen(records).lines.iter().filter_map(recent).collect() })
+        Ok(RecentLog { lines: log::parse_log(records).lines.iter().filter_map(recent).collect() })
     }
 }
 

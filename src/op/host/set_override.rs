@@ -7,7 +7,7 @@ use super::script::{Script, Values};
 use super::{HostPrompt, Inspection, Op};
 use crate::base::frame::encode_base64;
 use crate::cluster::host::Host;
-use crate::host::service::{Intent, ServiceSeen, override_conflict, override_target};
+use crate::host::service::{Intent, ServiceState, override_conflict, override_target};
 use crate::host::settings::overriding::draft;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -29,13 +29,13 @@ impl Op for SetOverride {
         Some(Inspection::Recent)
     }
 
-    fn values(&self, host: &Host, seen: &ServiceSeen) -> Result<Values, String> {
+    fn values(&self, host: &Host, service: &ServiceState) -> Result<Values, String> {
         let Self { name, settings } = self;
-        if let Some(why) = override_conflict(&seen.overrides, name) {
+        if let Some(why) = override_conflict(&service.overrides, name) {
             return Err(why);
         }
         let to = override_target(host, name);
-        let draft = draft(&seen.config, to, settings)?;
+        let draft = draft(&service.config, to, settings)?;
         let encoded = |text: &str| encode_base64(text.as_bytes());
         let lines: Vec<String> = settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let mut variables = vec![
@@ -52,7 +52,7 @@ impl Op for SetOverride {
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        prompt.service(Intent::Override { name: &self.name, settings: &self.settings })
+        prompt.service_commands(Intent::Override { name: &self.name, settings: &self.settings })
     }
 }
 
@@ -62,26 +62,26 @@ mod tests {
 
     use super::*;
     use crate::base::frame::decode_base64;
-    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
+    use crate::host::settings::{ConfigState, Setting, SettingFrom};
 
     #[test]
     fn an_override_that_would_be_overruled_is_refused() {
         let flag = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Flag };
         let settings = [("log-level", "debug"), ("heartbeat-interval", "100")];
-        let config = ConfigSeen {
+        let config = ConfigState {
             command: Some("/usr/bin/etcd --log-level=debug --heartbeat-interval=100".to_owned()),
             settings: settings.map(|(key, value)| (key.to_owned(), flag(value))).into(),
-            ..ConfigSeen::default()
+            ..ConfigState::default()
         };
         let beside = |there: &str, name: &str| {
             let level = BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
-            let seen = ServiceSeen {
+            let service = ServiceState {
                 overrides: BTreeMap::from([(there.to_owned(), level)]),
                 config: Arc::new(config.clone()),
-                ..ServiceSeen::default()
+                ..ServiceState::default()
             };
             let wanted = BTreeMap::from([("heartbeat-interval".to_owned(), "10".to_owned())]);
-            SetOverride { name: name.to_owned(), settings: wanted }.values(&Host::named("h"), &seen)
+            SetOverride { name: name.to_owned(), settings: wanted }.values(&Host::named("h"), &service)
         };
         let forced = beside("debug-log", "force-new-cluster").unwrap();
         let text = String::from_utf8(decode_base64(forced[1].1.as_bytes()).unwrap()).unwrap();

@@ -1,6 +1,6 @@
 //! Reads the certificates that etcd's ports present to new connections.
 
-use super::{CertificateSeen, HostQuery, Op};
+use super::{CertificateState, HostQuery, Op};
 use crate::cluster::certificate::Certificate;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -13,12 +13,12 @@ impl Op for ShownCertificates {
 }
 
 impl HostQuery for ShownCertificates {
-    type Answer = Vec<ShownSeen>;
+    type Answer = Vec<ServedCertificate>;
 }
 
 /// The certificate that a port of etcd presents to a new connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ShownSeen {
+pub struct ServedCertificate {
     /// The setting that names its file: `cert-file` or `peer-cert-file`.
     pub setting: String,
     pub url: String,
@@ -29,7 +29,7 @@ pub struct ShownSeen {
 }
 
 /// Describes the first port that is unusable, or whose certificate differs from the configured file.
-pub fn certificate_mismatch(files: &[CertificateSeen], shown: &[ShownSeen]) -> Option<String> {
+pub fn certificate_mismatch(files: &[CertificateState], shown: &[ServedCertificate]) -> Option<String> {
     shown.iter().find_map(|port| {
         let file = files.iter().find(|file| file.setting == port.setting)?;
         if let Some(trouble) = &port.trouble {
@@ -49,13 +49,13 @@ mod tests {
     #[test]
     fn every_port_must_show_the_certificate_of_its_file() {
         let made = rcgen::generate_simple_self_signed(["etcd-1".to_owned()]).unwrap().cert;
-        let file = CertificateSeen {
+        let file = CertificateState {
             setting: "cert-file".to_owned(),
             path: "/server.crt".to_owned(),
             pem: made.pem(),
-            ..CertificateSeen::default()
+            ..CertificateState::default()
         };
-        let port = |fingerprint: Option<String>, trouble: Option<&str>| ShownSeen {
+        let port = |fingerprint: Option<String>, trouble: Option<&str>| ServedCertificate {
             setting: "cert-file".to_owned(),
             url: "https://etcd-1:2379".to_owned(),
             fingerprint,

@@ -22,6 +22,6 @@ impl Op for Start {
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        prompt.service(Intent::Start { enable: self.enable, unfence: self.unfence })
+        prompt.service_commands(Intent::Start { enable: self.enable, unfence: self.unfence })
     }
 }

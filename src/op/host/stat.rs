@@ -26,11 +26,11 @@ impl Op for Stat {
 }
 
 impl HostQuery for Stat {
-    type Answer = StatSeen;
+    type Answer = PathState;
 
-    fn read(records: &Frame) -> Result<StatSeen, String> {
+    fn read(records: &Frame) -> Result<PathState, String> {
         let content = records.bytes("content").map(<[u8]>::to_vec);
-        Ok(StatSeen {
+        Ok(PathState {
             kind: records.text("kind"),
             size: records.number("size").unwrap_or(0),
             mode: records.text("mode").unwrap_or_default(),
@@ -46,7 +46,7 @@ impl HostQuery for Stat {
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct StatSeen {
+pub struct PathState {
     /// `file`, `dir`, `link`, `other`; `None`: not there.
     pub kind: Option<String>,
     /// The size in bytes. For a directory, the total size of its files.

@@ -24,6 +24,6 @@ impl Op for Stop {
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        prompt.service(Intent::Stop { disable: self.disable })
+        prompt.service_commands(Intent::Stop { disable: self.disable })
     }
 }

@@ -7,7 +7,7 @@ use crate::base::frame::encode_base64;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Host, Install};
 use crate::host::service::manager;
-use crate::host::settings::ConfigSeen;
+use crate::host::settings::ConfigState;
 use crate::host::settings::writer::Edit;
 
 pub const FUNCTIONS: &str = include_str!("upgrade.sh");
@@ -39,7 +39,7 @@ pub struct SettingsEdit {
 }
 
 impl SettingsEdit {
-    pub fn new(edit: Edit, config: &ConfigSeen) -> Self {
+    pub fn new(edit: Edit, config: &ConfigState) -> Self {
         let exists = config.files.iter().any(|file| file.target == edit.path && file.there);
         Self { was: FileState::of(exists.then_some(edit.before.as_str())), path: edit.path, content: edit.after }
     }

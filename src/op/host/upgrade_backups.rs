@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::{HostQuery, Op};
-use crate::op::CopySeen;
+use crate::op::DataDirState;
 
 pub const FUNCTIONS: &str = include_str!("upgrade_backups.sh");
 
@@ -42,7 +42,7 @@ pub struct UpgradeBackup {
     /// The database file in it.
     pub database: String,
     pub taken: Timestamp,
-    pub copy: CopySeen,
+    pub copy: DataDirState,
 }
 
 impl UpgradeBackup {

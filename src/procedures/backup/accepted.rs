@@ -14,7 +14,7 @@ pub fn has_accepted_data(manifest: &Manifest, evidence: &Evidence) -> bool {
         .as_ref()
         .filter(|found| found.differs())
         .is_none_or(|found| found.majority().is_some_and(|(most, _)| most.places.contains(&place_of(member))));
-    let listed = observed.members.iter().filter_map(|seen| seen.member.as_ref());
+    let listed = observed.members.iter().filter_map(|state| state.member.as_ref());
     // A backup from the time when the keys were missing does not have the keys that were put back since.
     let keys = observed.permanent_keys.map(|keys| keys.at_least).or(evidence.keys());
     source.agreement == Some(Agreement::Disputed)

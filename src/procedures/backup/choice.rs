@@ -172,9 +172,9 @@ mod tests {
             kept.manifest.content.members = vec![member(name, url)];
             kept.manifest
         };
-        let seen = ["http://10.9.9.9:2380".to_owned()];
+        let observed = ["http://10.9.9.9:2380".to_owned()];
         let doubted = |manifest: &Manifest, id: Option<u64>| {
-            let whose = ClusterIdentity { id: id.map(Id), peer_urls: &seen, ..ClusterIdentity::default() };
+            let whose = ClusterIdentity { id: id.map(Id), peer_urls: &observed, ..ClusterIdentity::default() };
             doubt(manifest, &cluster, whose)
         };
         for (name, url) in

@@ -10,7 +10,7 @@ use crate::cluster::certificate::{Certificate, all, chain};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
 use crate::op::host::certificates::OF_CLIENT;
-use crate::op::host::{CertificateSeen, CertificatesSeen};
+use crate::op::host::{CertificateState, CertificatesState};
 
 /// The name of this machine in lists of hosts.
 pub const HERE: &str = "this machine";
@@ -77,17 +77,17 @@ impl FoundCertificate {
 
 impl Overview {
     /// Takes the certificates of each host, and those of this machine, whose settings are `cert` and `ca`.
-    pub fn of(seen: &[(String, Result<CertificatesSeen, CallError>)]) -> Self {
+    pub fn of(states: &[(String, Result<CertificatesState, CallError>)]) -> Self {
         let mut overview = Self::default();
-        for (host, seen) in seen {
-            match seen {
-                Ok(seen) => {
-                    for file in &seen.files {
+        for (host, state) in states {
+            match state {
+                Ok(state) => {
+                    for file in &state.files {
                         overview.add(host, file);
                     }
                     // A certificate that cannot be read at all is reported already.
                     for (cause, fix) in
-                        seen.unusable.iter().filter(|_| seen.files.iter().all(|file| file.trouble.is_none()))
+                        state.unusable.iter().filter(|_| state.files.iter().all(|file| file.trouble.is_none()))
                     {
                         overview.troubles.push(format!("{host}: {cause}. On {host}: {fix}"));
                         overview.has_unusable = true;
@@ -101,8 +101,8 @@ impl Overview {
         overview
     }
 
-    fn add(&mut self, host: &str, file: &CertificateSeen) {
-        let CertificateSeen { setting, path, .. } = file;
+    fn add(&mut self, host: &str, file: &CertificateState) {
+        let CertificateState { setting, path, .. } = file;
         if let Some(trouble) = &file.trouble {
             self.troubles.push(format!("{host}: {path}, its {setting}, {trouble}"));
             self.has_unusable = true;
@@ -219,12 +219,12 @@ mod tests {
         params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem()
     }
 
-    fn file(setting: &str, path: &str, pem: &str) -> CertificateSeen {
-        CertificateSeen {
+    fn file(setting: &str, path: &str, pem: &str) -> CertificateState {
+        CertificateState {
             setting: setting.to_owned(),
             path: path.to_owned(),
             pem: pem.to_owned(),
-            ..CertificateSeen::default()
+            ..CertificateState::default()
         }
     }
 
@@ -237,12 +237,12 @@ mod tests {
                 file("cert-file", "/server.crt", own),
                 file("trusted-ca-file", "/ca.crt", &ca),
             ];
-            let seen = CertificatesSeen { files, ..CertificatesSeen::default() };
-            (name.to_owned(), Ok(seen))
+            let state = CertificatesState { files, ..CertificatesState::default() };
+            (name.to_owned(), Ok(state))
         };
-        let here = CertificatesSeen {
+        let here = CertificatesState {
             files: vec![file("cert", "client.crt", &client), file("ca", "ca.crt", &ca)],
-            ..CertificatesSeen::default()
+            ..CertificatesState::default()
         };
         let overview = Overview::of(&[host("etcd-2", &two), host("etcd-1", &one), (HERE.to_owned(), Ok(here))]);
         let rows: Vec<(&str, String)> =
@@ -272,7 +272,7 @@ mod tests {
     fn a_client_certificate_is_renewed_on_its_host_and_separately_as_a_copy() {
         let pem = made("kube-apiserver-etcd-client", 2025);
         let hints = |own: &str| {
-            let seen = |file| Ok(CertificatesSeen { files: vec![file], ..CertificatesSeen::default() });
+            let seen = |file| Ok(CertificatesState { files: vec![file], ..CertificatesState::default() });
             let overview = Overview::of(&[
                 ("cp-1".to_owned(), seen(file(OF_CLIENT, "/pki/client.crt", &pem))),
                 (HERE.to_owned(), seen(file("cert", own, &pem))),
@@ -292,7 +292,7 @@ mod tests {
             file("cert-file", "/server.crt", &made("etcd-1", 2040)),
         ];
         let overview =
-            Overview::of(&[("etcd-1".to_owned(), Ok(CertificatesSeen { files, ..CertificatesSeen::default() }))]);
+            Overview::of(&[("etcd-1".to_owned(), Ok(CertificatesState { files, ..CertificatesState::default() }))]);
         let due = overview.due("2025-12-20T00:00:00Z".parse().unwrap(), SignedDuration::from_hours(24 * 30));
         assert_eq!(due[0].hint.to_string(), "etcdops certs renew etcd-1 --ending-in 31d");
     }
@@ -300,8 +300,8 @@ mod tests {
     #[test]
     fn a_host_that_was_not_looked_at_is_named_and_no_reason_for_care() {
         let (now, month) = ("2025-12-20T00:00:00Z".parse().unwrap(), SignedDuration::from_hours(24 * 30));
-        let seen = |file: CertificateSeen| {
-            ("etcd-1".to_owned(), Ok(CertificatesSeen { files: vec![file], ..CertificatesSeen::default() }))
+        let seen = |file: CertificateState| {
+            ("etcd-1".to_owned(), Ok(CertificatesState { files: vec![file], ..CertificatesState::default() }))
         };
         let down = || {
             let error = CallError::new(crate::op::Fault::Timeout, "look", "etcd-2", "no answer within 5 s");
@@ -313,7 +313,7 @@ mod tests {
         let soon = Overview::of(&[seen(file("cert-file", "/server.crt", &made("etcd-1", 2026))), down()]);
         assert!(soon.needs_care(now, month));
         let gone =
-            CertificateSeen { trouble: Some("does not exist".to_owned()), ..file("cert-file", "/server.crt", "") };
+            CertificateState { trouble: Some("does not exist".to_owned()), ..file("cert-file", "/server.crt", "") };
         assert!(Overview::of(&[seen(gone)]).needs_care(now, month));
     }
 }

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use self::signer::{Signer, issuers};
 use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::{Certificate, Terms, pem};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::host::{
-    AuthorityKey, AuthoritySeen, CertificatesSeen, Command, FileState, Issuer, Renewed, ShownSeen, StatSeen,
+    AuthorityKey, CaState, CertificatesState, Command, FileState, Issuer, PathState, Renewed, ServedCertificate,
     certificate_mismatch,
 };
 use crate::op::{self, CallError, Fault, HostAnswer, HostOp, HostQuery, THIS_MACHINE, Tag};
@@ -30,7 +30,7 @@ impl HostAccess<'_> {
             HostOp::ShownCertificates(_) => self.served_certificates().await.map(HostAnswer::ShownCertificates),
             HostOp::FindAuthority(op::FindAuthority(key)) => self.signer(key, "").await.map(|signer| {
                 let pem = pem(&[signer.authority.certificate]);
-                HostAnswer::Authority(AuthoritySeen { pem, key: signer.key_location })
+                HostAnswer::Authority(CaState { pem, key: signer.key_location })
             }),
             HostOp::IssueCertificate(issue) => self.issued(issue).await.map(HostAnswer::Authority),
             HostOp::RenewCertificates(renewal) => Box::pin(self.renew(renewal, tag)).await.map(|()| HostAnswer::Done),
@@ -55,26 +55,28 @@ impl HostAccess<'_> {
     }
 
     /// The certificates that the ports of a running etcd send.
-    async fn served_certificates(&self) -> Result<Vec<ShownSeen>, CallError> {
+    async fn served_certificates(&self) -> Result<Vec<ServedCertificate>, CallError> {
         let service = self.ask(op::InspectService).await?;
         let urls = ports(&service);
         let each = urls.into_iter().map(async |(setting, url)| {
-            let seen = ShownSeen { setting: setting.to_owned(), url, ..ShownSeen::default() };
+            let state = ServedCertificate { setting: setting.to_owned(), url, ..ServedCertificate::default() };
             if !service.is_active() {
-                return seen;
+                return state;
             }
-            match self.dialer.server_certificate(&seen.url, self.host).await {
-                Ok(certificate) => ShownSeen {
+            match self.dialer.server_certificate(&state.url, self.host).await {
+                Ok(certificate) => ServedCertificate {
                     fingerprint: Some(sha256_hex(&certificate)),
                     trouble: if setting == "cert-file" {
-                        self.dialer.why_rejected(&seen.url, self.host).await
+                        self.dialer.why_rejected(&state.url, self.host).await
                     } else {
                         None
                     },
-                    ..seen
+                    ..state
                 },
                 // A port that cannot be reached from here says nothing about its certificate.
-                Err(error) => ShownSeen { trouble: (error.fault == Fault::Tls).then_some(error.message), ..seen },
+                Err(error) => {
+                    ServedCertificate { trouble: (error.fault == Fault::Tls).then_some(error.message), ..state }
+                }
             }
         });
         Ok(futures_util::future::join_all(each).await)
@@ -106,11 +108,11 @@ impl HostAccess<'_> {
         Err(CallError::new(Fault::Missing, what, self.host, why))
     }
 
-    async fn issued(&self, issue: &op::IssueCertificate) -> Result<AuthoritySeen, CallError> {
+    async fn issued(&self, issue: &op::IssueCertificate) -> Result<CaState, CallError> {
         let signer = self.signer(&issue.authority, &issue.old).await?;
         let terms = Terms { names: &[], now: self.ask(op::Certificates).await?.now, valid_for: issue.valid_for };
         let pem = signer.renew_file(&issue.old, terms).map_err(|why| self.refused("issue a certificate", why))?;
-        Ok(AuthoritySeen { pem, key: signer.key_location })
+        Ok(CaState { pem, key: signer.key_location })
     }
 
     async fn key(&self, place: &str) -> Result<Vec<u8>, CallError> {
@@ -127,14 +129,14 @@ impl HostAccess<'_> {
 
     /// Replaces the certificates that were not replaced yet, and puts the old ones back if etcd does not use the new ones.
     async fn renew(&self, renewal: &op::RenewCertificates, tag: Option<&Tag>) -> Result<(), CallError> {
-        let seen = self.ask(op::Certificates).await?;
-        let open: Vec<&Renewed> = renewal.files.iter().filter(|file| is_old(file, &seen)).collect();
+        let state = self.ask(op::Certificates).await?;
+        let open: Vec<&Renewed> = renewal.files.iter().filter(|file| is_old(file, &state)).collect();
         match &renewal.by {
             _ if open.is_empty() => {}
             Issuer::Authority(key) => {
                 let signer = self.signer(key, "").await?;
                 for (number, file) in open.into_iter().enumerate() {
-                    let write = self.renewed(&signer, file, &seen, renewal).await?;
+                    let write = self.renewed(&signer, file, &state, renewal).await?;
                     self.change(&write, sub_tag(tag, number).as_ref()).await?;
                 }
             }
@@ -153,12 +155,12 @@ impl HostAccess<'_> {
         &self,
         signer: &Signer,
         file: &Renewed,
-        seen: &CertificatesSeen,
+        state: &CertificatesState,
         renewal: &op::RenewCertificates,
     ) -> Result<HostOp, CallError> {
         let what = format!("renew {}", file.path);
         let query = op::Stat { path: file.path.clone() };
-        let StatSeen { content: Some(text), sha256: Some(sha256), .. } = self.ask(query).await? else {
+        let PathState { content: Some(text), sha256: Some(sha256), .. } = self.ask(query).await? else {
             return Err(self.refused(&what, "it is not a text file"));
         };
         if text.contains("PRIVATE KEY") {
@@ -166,7 +168,7 @@ impl HostAccess<'_> {
                 "it holds the private key too, which does not leave the host: renew it with a command of your own";
             return Err(self.refused(&what, why));
         }
-        let terms = Terms { names: &file.names, now: seen.now, valid_for: renewal.valid_for };
+        let terms = Terms { names: &file.names, now: state.now, valid_for: renewal.valid_for };
         Ok(op::WriteFile {
             path: file.path.clone(),
             content: signer.renew_file(&text, terms).map_err(|why| self.refused(&what, why))?,
@@ -188,8 +190,8 @@ impl HostAccess<'_> {
         let run = op::Run { command: Command::Script(command.to_owned()), become_root: true };
         let why = match self.change(&run.into(), sub_tag(tag, 1).as_ref()).await? {
             HostAnswer::Ran(ran) if ran.code == 0 => {
-                let seen = self.ask(op::Certificates).await?;
-                match renewal.files.iter().find(|file| is_old(file, &seen)) {
+                let state = self.ask(op::Certificates).await?;
+                match renewal.files.iter().find(|file| is_old(file, &state)) {
                     None => return Ok(()),
                     Some(file) => {
                         format!("the command succeeded, but {} holds the same certificate as before", file.path)
@@ -212,8 +214,8 @@ impl HostAccess<'_> {
     async fn why_not_in_use(&self) -> Result<Option<String>, CallError> {
         let until = Instant::now() + PROOF;
         loop {
-            let (seen, shown) = (self.ask(op::Certificates).await?, self.served_certificates().await?);
-            let why = certificate_mismatch(&seen.files, &shown);
+            let (state, shown) = (self.ask(op::Certificates).await?, self.served_certificates().await?);
+            let why = certificate_mismatch(&state.files, &shown);
             if why.is_none() || Instant::now() >= until {
                 return Ok(why);
             }
@@ -223,8 +225,8 @@ impl HostAccess<'_> {
 }
 
 /// Whether the file still contains the certificate that is to be replaced.
-fn is_old(renewed: &Renewed, seen: &CertificatesSeen) -> bool {
-    let file = seen.files.iter().find(|file| file.path == renewed.path);
+fn is_old(renewed: &Renewed, state: &CertificatesState) -> bool {
+    let file = state.files.iter().find(|file| file.path == renewed.path);
     let now = file.and_then(|file| Certificate::first(&file.pem));
     now.is_some_and(|certificate| certificate.fingerprint == renewed.fingerprint)
 }
@@ -241,7 +243,7 @@ fn sub_tag(tag: Option<&Tag>, name: impl std::fmt::Display) -> Option<Tag> {
 }
 
 /// The URLs with TLS for clients and for other members, each with the setting that names its certificate.
-fn ports(service: &ServiceSeen) -> Vec<(&'static str, String)> {
+fn ports(service: &ServiceState) -> Vec<(&'static str, String)> {
     let settings = [("cert-file", "advertise-client-urls"), ("peer-cert-file", "initial-advertise-peer-urls")];
     let url = |(setting, urls): (&'static str, &str)| {
         let urls = &service.settings.get(urls)?.value;

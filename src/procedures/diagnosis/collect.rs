@@ -12,7 +12,7 @@ use super::samples::{MemberSamples, Outcome, Probe, Samples, Scrape, Source};
 use crate::base::duration::Span;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::metrics::Metrics;
-use crate::cluster::observed::{MemberSeen, Observed, Role};
+use crate::cluster::observed::{MemberState, Observed, Role};
 use crate::op::etcd::StatusAnswer;
 use crate::op::host::sample::HostSample;
 use crate::op::{self, Call, CallError, EtcdAnswer, EtcdOp, Fault, HttpRequest, Reply, To, Unwatched};
@@ -56,28 +56,30 @@ struct Sampler<'a> {
 
 /// Samples every member of `observed`, or every endpoint if no member is known.
 pub async fn collect(transport: &dyn Transport, observed: &Observed, request: Request) -> Samples {
-    let knows_members = observed.members.iter().any(|seen| seen.member.is_some());
-    let is_sampled = |seen: &&MemberSeen| seen.role != Some(Role::Unstarted) && seen.member.is_some() == knows_members;
-    let rows: Vec<&MemberSeen> = observed.members.iter().filter(is_sampled).collect();
-    let peer_urls = rows.iter().flat_map(|seen| &seen.member).flat_map(|member| &member.peer_urls);
+    let knows_members = observed.members.iter().any(|state| state.member.is_some());
+    let is_sampled =
+        |state: &&MemberState| state.role != Some(Role::Unstarted) && state.member.is_some() == knows_members;
+    let rows: Vec<&MemberState> = observed.members.iter().filter(is_sampled).collect();
+    let peer_urls = rows.iter().flat_map(|state| &state.member).flat_map(|member| &member.peer_urls);
     let peer_ports: BTreeSet<u16> = peer_urls.filter_map(|url| Some(parse_url(url)?.port)).collect();
     let began = transport.now();
     let sampler = Sampler { transport, request, began, peer_ports: peer_ports.into_iter().collect() };
     // Connecting and logging in must not count as the latency of a probe.
-    let first = rows.iter().map(async |seen| {
-        let (scrape, _) = tokio::join!(sampler.scrape(seen), sampler.perform(etcd(seen, EtcdOp::Status), TIMEOUT));
+    let first = rows.iter().map(async |state| {
+        let (scrape, _) = tokio::join!(sampler.scrape(state), sampler.perform(etcd(state, EtcdOp::Status), TIMEOUT));
         scrape.ok()
     });
     let before = join_all(first).await;
-    let results = join_all(rows.iter().zip(before).map(|(seen, before)| Box::pin(sampler.member(seen, before)))).await;
+    let results =
+        join_all(rows.iter().zip(before).map(|(state, before)| Box::pin(sampler.member(state, before)))).await;
     let (members, statuses): (Vec<MemberSamples>, Vec<Option<StatusAnswer>>) = results.into_iter().unzip();
     // A blocked member still reports the leader of an old term.
     let latest =
         statuses.iter().flatten().filter(|status| status.leader.is_some()).max_by_key(|status| status.raft_term);
-    let first_term = rows.iter().filter(|seen| seen.leader.is_some()).filter_map(|seen| seen.raft_term).max();
+    let first_term = rows.iter().filter(|state| state.leader.is_some()).filter_map(|state| state.raft_term).max();
     let mut writers = rows.iter().zip(&members).filter(|(_, member)| member.rate(CLIENT_IN) >= Some(MANY_WRITES));
     let written_prefix = match writers.next() {
-        Some((seen, _)) => sampler.written_prefix(seen).await,
+        Some((state, _)) => sampler.written_prefix(state).await,
         None => None,
     };
     Samples {
@@ -91,8 +93,8 @@ pub async fn collect(transport: &dyn Transport, observed: &Observed, request: Re
     }
 }
 
-fn etcd(seen: &MemberSeen, op: EtcdOp) -> To {
-    To::Etcd { endpoint: seen.endpoint.clone(), op }
+fn etcd(state: &MemberState, op: EtcdOp) -> To {
+    To::Etcd { endpoint: state.endpoint.clone(), op }
 }
 
 /// The probes of one kind, with the last reply and the last error.
@@ -113,23 +115,23 @@ impl Sampler<'_> {
     }
 
     /// The samples of one member, and its last status.
-    async fn member(&self, seen: &MemberSeen, before: Option<Scrape>) -> (MemberSamples, Option<StatusAnswer>) {
-        let learner = seen.role == Some(Role::Learner);
+    async fn member(&self, state: &MemberState, before: Option<Scrape>) -> (MemberSamples, Option<StatusAnswer>) {
+        let learner = state.role == Some(Role::Learner);
         let window = async {
             let (pings, statuses, reads) = tokio::join!(
-                self.probe(To::Http(HttpRequest::get(&seen.endpoint, PING))),
-                self.probe(etcd(seen, EtcdOp::Status)),
+                self.probe(To::Http(HttpRequest::get(&state.endpoint, PING))),
+                self.probe(etcd(state, EtcdOp::Status)),
                 // A learner rejects linearizable reads.
                 async {
-                    if learner { Series::default() } else { self.probe(etcd(seen, EtcdOp::LinearizableRead)).await }
+                    if learner { Series::default() } else { self.probe(etcd(state, EtcdOp::LinearizableRead)).await }
                 }
             );
-            let peer_port = async { !has_responded(&pings.probes) && self.peer_port_responds(seen).await };
-            let (after, peer_port) = tokio::join!(self.scrape(seen), peer_port);
+            let peer_port = async { !has_responded(&pings.probes) && self.peer_port_responds(state).await };
+            let (after, peer_port) = tokio::join!(self.scrape(state), peer_port);
             (pings, statuses, reads, after, peer_port)
         };
         let ((pings, statuses, reads, after, peer_port_responds), (on_host, events)) =
-            tokio::join!(window, self.host(seen));
+            tokio::join!(window, self.host(state));
         let denied = reads.error.filter(|error| error.fault == Fault::Auth && !has_responded(&reads.probes));
         let no_access = statuses.error.filter(|error| matches!(error.fault, Fault::Tls | Fault::Name));
         let no_ss = on_host.as_ref().is_ok_and(|host| !host.lists_connections);
@@ -145,10 +147,10 @@ impl Sampler<'_> {
             _ => None,
         };
         let samples = MemberSamples {
-            name: name(seen),
-            id: seen.member.as_ref().map(|member| member.id),
-            host: seen.host.clone().filter(|_| self.request.inventory),
-            version: seen.version,
+            name: name(state),
+            id: state.member.as_ref().map(|member| member.id),
+            host: state.host.clone().filter(|_| self.request.inventory),
+            version: state.version,
             learner,
             before,
             after: after.ok(),
@@ -164,8 +166,8 @@ impl Sampler<'_> {
         (samples, status)
     }
 
-    async fn scrape(&self, seen: &MemberSeen) -> Result<Scrape, String> {
-        match self.perform(To::Http(HttpRequest::get(&seen.endpoint, "/metrics")), METRICS_TIMEOUT).await {
+    async fn scrape(&self, state: &MemberState) -> Result<Scrape, String> {
+        match self.perform(To::Http(HttpRequest::get(&state.endpoint, "/metrics")), METRICS_TIMEOUT).await {
             Ok(Reply::Http(answer)) if answer.status == 200 => {
                 Ok(Scrape { at: self.elapsed(self.began).as_secs_f64(), metrics: Metrics::parse(&answer.body) })
             }
@@ -203,24 +205,24 @@ impl Sampler<'_> {
         }
     }
 
-    async fn peer_port_responds(&self, seen: &MemberSeen) -> bool {
-        let Some(url) = seen.member.as_ref().and_then(|member| member.peer_urls.first()) else { return false };
+    async fn peer_port_responds(&self, state: &MemberState) -> bool {
+        let Some(url) = state.member.as_ref().and_then(|member| member.peer_urls.first()) else { return false };
         // A peer port that rejects the certificate of a client has responded too.
         let reply = self.perform(To::Http(HttpRequest::get(url, "/raft/probing")), TIMEOUT).await;
         reply.err().is_none_or(|error| error.fault == Fault::Tls)
     }
 
     /// The sample of the member's host, and then the events in its log.
-    async fn host(&self, seen: &MemberSeen) -> (Result<HostSample, String>, Result<Vec<Event>, String>) {
+    async fn host(&self, state: &MemberState) -> (Result<HostSample, String>, Result<Vec<Event>, String>) {
         let unseen = |reason: &str| (Err(reason.to_owned()), Err(reason.to_owned()));
-        let host = match &seen.host {
+        let host = match &state.host {
             _ if !self.request.inventory => return unseen("no inventory"),
             _ if !self.transport.reaches_hosts() => return unseen("--no-ssh"),
             None => return unseen("the host is not in the inventory"),
             Some(host) => host,
         };
         let Request { window, logs, timeout, .. } = self.request;
-        let client_port = parse_url(&seen.endpoint).map_or(2379, |address| address.port);
+        let client_port = parse_url(&state.endpoint).map_or(2379, |address| address.port);
         let query = op::Sample { length: window, client_port, peer_ports: self.peer_ports.clone() };
         let sample = ask_host(host, query, self.transport, Span(window.0.saturating_add(timeout.0))).await;
         if let Err(error) = &sample
@@ -242,8 +244,8 @@ impl Sampler<'_> {
         (sample.map_err(|error| error.message), events.map_err(|error| error.message))
     }
 
-    async fn written_prefix(&self, seen: &MemberSeen) -> Option<String> {
-        let reply = self.perform(etcd(seen, EtcdOp::SampleWrites { length: WATCH }), Span(WATCH + TIMEOUT.0)).await;
+    async fn written_prefix(&self, state: &MemberState) -> Option<String> {
+        let reply = self.perform(etcd(state, EtcdOp::SampleWrites { length: WATCH }), Span(WATCH + TIMEOUT.0)).await;
         let Ok(Reply::Etcd(EtcdAnswer::Writes(writes))) = reply else { return None };
         let mut totals: BTreeMap<String, u64> = BTreeMap::new();
         for (key, bytes) in writes {

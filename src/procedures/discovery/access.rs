@@ -8,7 +8,7 @@ use crate::base::duration::Span;
 use crate::cluster::inventory::address::{Address, HOST_LOOPBACK, parse_url};
 use crate::cluster::member::Id;
 use crate::cluster::observed::Symptom;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Reply, To, Unwatched};
 
 const DIRECT_BOUND: Span = Span::seconds(4);
@@ -31,13 +31,13 @@ pub(crate) struct Addresses<'a> {
     /// The client URLs that may be used. All have the same scheme.
     pub(crate) advertised: Vec<Address>,
     pub(crate) peers: Vec<Address>,
-    pub(crate) service: Option<&'a ServiceSeen>,
+    pub(crate) service: Option<&'a ServiceState>,
     /// The cluster has other members, so a URL such as `127.0.0.1:2379` would not identify this one.
     pub(crate) has_others: bool,
 }
 
 /// The URLs in a setting of etcd.
-pub(crate) fn urls_in(service: &ServiceSeen, setting: &str) -> Vec<Address> {
+pub(crate) fn urls_in(service: &ServiceState, setting: &str) -> Vec<Address> {
     service.setting(setting).unwrap_or_default().split(',').filter_map(parse_url).collect()
 }
 
@@ -174,7 +174,7 @@ mod tests {
     fn tried(advertised: &str, listens: &str, has_others: bool) -> [Vec<String>; 2] {
         let setting = Setting { value: listens.to_owned(), from: SettingFrom::Flag };
         let service =
-            ServiceSeen { settings: [("listen-client-urls".to_owned(), setting)].into(), ..ServiceSeen::default() };
+            ServiceState { settings: [("listen-client-urls".to_owned(), setting)].into(), ..ServiceState::default() };
         let addresses = Addresses {
             name: "Node_2",
             ssh: Some("etcd-2"),

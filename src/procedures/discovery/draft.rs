@@ -129,7 +129,7 @@ impl ClusterDraft {
 
     /// Replaces the given endpoints with one advertised URL for each member, unless that leaves fewer endpoints.
     pub(crate) fn take_advertised_endpoints(&mut self, observed: &Observed, policy: &UrlPolicy) {
-        let members = observed.members.iter().filter_map(|seen| seen.member.as_ref());
+        let members = observed.members.iter().filter_map(|state| state.member.as_ref());
         let urls: Vec<String> = members
             .filter_map(|member| policy.pick(&member.client_urls))
             .filter(|url| parse_url(url).is_some_and(|address| !address.is_local()))
@@ -204,7 +204,7 @@ pub(crate) fn common_name(members: &[String]) -> Option<String> {
 mod tests {
     use super::*;
     use crate::cluster::member::Member;
-    use crate::cluster::observed::MemberSeen;
+    use crate::cluster::observed::MemberState;
 
     #[test]
     fn the_written_inventory_can_be_read_back() {
@@ -280,7 +280,7 @@ mod tests {
             let seen = |urls: &&[&str]| {
                 let client_urls = urls.iter().map(ToString::to_string).collect();
                 let member = Member { id: Id(1), name: "m".to_owned(), peer_urls: vec![], client_urls, learner: false };
-                MemberSeen { member: Some(member), ..MemberSeen::without_answer("") }
+                MemberState { member: Some(member), ..MemberState::without_answer("") }
             };
             let observed = Observed { members: advertised.iter().map(seen).collect(), ..Observed::default() };
             let mut draft =

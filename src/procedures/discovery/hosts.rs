@@ -15,7 +15,7 @@ use crate::cluster::inventory::address::{host_name, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::service::identity::ServiceName;
 use crate::observe::see;
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -30,7 +30,7 @@ pub(crate) struct FoundHost {
     pub(crate) name: String,
     /// The name under which ssh reaches it, or why it does not.
     pub(crate) ssh: Result<String, CallError>,
-    pub(crate) service: Option<Box<ServiceSeen>>,
+    pub(crate) service: Option<Box<ServiceState>>,
     /// ssh reaches it, and sudo refuses.
     pub(crate) no_sudo: Option<CallError>,
     pub(crate) certificate: Option<Timestamp>,
@@ -46,7 +46,7 @@ impl FoundHost {
 }
 
 /// What runs etcd on a host, or why that is not known.
-type ServiceAnswer = Result<Box<ServiceSeen>, CallError>;
+type ServiceAnswer = Result<Box<ServiceState>, CallError>;
 
 /// Names under which ssh may know a member's host, the best first. `is_unique`: no other member has this name.
 fn names_of(member: &Member, is_unique: bool) -> Vec<String> {
@@ -83,12 +83,12 @@ impl WantedHost {
 }
 
 fn wanted(observed: &Observed, spares: &[String]) -> Vec<WantedHost> {
-    let members = || observed.members.iter().filter_map(|seen| Some((seen.member.as_ref()?, seen)));
+    let members = || observed.members.iter().filter_map(|state| Some((state.member.as_ref()?, state)));
     let is_unique = |name: &str| members().filter(|(member, _)| member.name == name).count() == 1;
-    let of_members = members().map(|(member, seen)| WantedHost {
+    let of_members = members().map(|(member, state)| WantedHost {
         member: Some(member.clone()),
         names: names_of(member, is_unique(&member.name)),
-        certificate: seen.certificate_not_after,
+        certificate: state.certificate_not_after,
     });
     let later = spares.iter().map(|host| WantedHost { member: None, names: vec![host.clone()], certificate: None });
     of_members.chain(later).collect()
@@ -105,7 +105,7 @@ pub(crate) async fn locate(
         routes::name_seed(draft, observed, seed);
     }
     let aliases = SshAliases::read(draft.ssh_config.as_deref().map(Path::new));
-    for member in observed.members.iter().filter_map(|seen| seen.member.as_ref()) {
+    for member in observed.members.iter().filter_map(|state| state.member.as_ref()) {
         if !draft.other_names.contains_key(&member.id) {
             let alias = aliases.find(&names_of(member, false), seed.map(|seed| seed.host.as_str())).await;
             draft.other_names.extend(alias.filter(|alias| host_name(alias).is_ok()).map(|alias| (member.id, alias)));
@@ -133,11 +133,11 @@ pub(crate) async fn find(
     }
     let names: Vec<String> = wanted.iter().flat_map(|one| one.names.clone()).collect();
     let cluster = with_hosts(draft, &names)?;
-    let seen = inspect(&cluster, connector, &names).await?;
-    let mut seen = names.iter().cloned().zip(seen);
+    let states = inspect(&cluster, connector, &names).await?;
+    let mut service = names.iter().cloned().zip(states);
     let mut found: Vec<FoundHost> = Vec::new();
     for one in wanted {
-        let answers: Vec<_> = seen.by_ref().take(one.names.len()).collect();
+        let answers: Vec<_> = service.by_ref().take(one.names.len()).collect();
         let is_free = |name: &str| found.iter().all(|other| other.name != name);
         let next = from_answers(one, answers, &is_free);
         found.push(next);
@@ -268,8 +268,8 @@ async fn inspect(
 ) -> Result<Vec<ServiceAnswer>, DiscoveryError> {
     let transport = connector.connect(cluster)?;
     let asked = names.iter().map(async |name| {
-        let seen = see(&Query::service(name), cluster, &*transport, HOST_QUERY_TIMEOUT).await;
-        seen.read::<ServiceSeen>().cloned().map(Box::new).map_err(Clone::clone)
+        let observation = see(&Query::service(name), cluster, &*transport, HOST_QUERY_TIMEOUT).await;
+        observation.read::<ServiceState>().cloned().map(Box::new).map_err(Clone::clone)
     });
     Ok(join_all(asked).await)
 }

@@ -13,7 +13,7 @@ pub(crate) mod tls_search;
 
 use crate::base::files::FileError;
 use crate::cluster::host::ClusterConfig;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::CallError;
 use crate::transport::Transport;
 use crate::transport::tls::TlsError;
@@ -36,5 +36,5 @@ pub(crate) enum DiscoveryError {
 pub(crate) struct Seed {
     /// The SSH destination.
     pub(crate) host: String,
-    pub(crate) service: Box<ServiceSeen>,
+    pub(crate) service: Box<ServiceState>,
 }

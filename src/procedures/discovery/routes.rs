@@ -11,7 +11,7 @@ use super::tls_search::Search;
 use super::{Connect, DiscoveryError};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
-use crate::cluster::observed::{CauseKind, MemberSeen, Observed, Symptom};
+use crate::cluster::observed::{CauseKind, MemberState, Observed, Symptom};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op;
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -23,21 +23,22 @@ fn addresses(urls: &[String]) -> Vec<Address> {
 }
 
 fn members(observed: &Observed) -> impl Iterator<Item = &Member> {
-    observed.members.iter().filter_map(|seen| seen.member.as_ref())
+    observed.members.iter().filter_map(|state| state.member.as_ref())
 }
 
 /// Whether the member responded at the URL that it advertises, and that URL can be written to the inventory.
 pub(crate) fn works_as_advertised(
     draft: &ClusterDraft,
     observed: &Observed,
-    seen: &MemberSeen,
+    state: &MemberState,
     policy: &UrlPolicy,
 ) -> bool {
-    let picked = seen.member.as_ref().and_then(|member| parse_url(policy.pick(&member.client_urls)?));
+    let picked = state.member.as_ref().and_then(|member| parse_url(policy.pick(&member.client_urls)?));
     let Some(picked) = picked else { return true };
     let is_ambiguous = draft.through_ssh && picked.is_local() && members(observed).count() > 1;
-    let responded = seen.raft_term.is_some() || seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth);
-    responded && !is_ambiguous && parse_url(&seen.endpoint) == Some(picked)
+    let responded =
+        state.raft_term.is_some() || state.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth);
+    responded && !is_ambiguous && parse_url(&state.endpoint) == Some(picked)
 }
 
 /// Records the host that was named as an SSH name of the members that run there.
@@ -73,7 +74,7 @@ pub(super) async fn resolve_on_seed(
     let query = op::InspectWithLinks { peer_urls, ..Default::default() };
     let links = ask_host(&seed.host, query, &*transport, HOST_QUERY_TIMEOUT)
         .await
-        .map(|seen| seen.peer_links)
+        .map(|service| service.peer_links)
         .unwrap_or_default();
     let mut has_new = false;
     for member in unknown {
@@ -123,10 +124,11 @@ impl Survey<'_> {
         let policy = UrlPolicy::of(&draft.cluster().map_err(DiscoveryError::Draft)?);
         let row = |one: &FoundHost| {
             let member = one.member.as_ref()?;
-            self.observed.members.iter().find(|seen| seen.member.as_ref() == Some(member))
+            self.observed.members.iter().find(|state| state.member.as_ref() == Some(member))
         };
         let lost = self.found.iter().filter_map(|one| Some((one, row(one)?)));
-        let lost: Vec<_> = lost.filter(|(_, seen)| !works_as_advertised(draft, self.observed, seen, &policy)).collect();
+        let lost: Vec<_> =
+            lost.filter(|(_, state)| !works_as_advertised(draft, self.observed, state, &policy)).collect();
         for (one, _) in &lost {
             if let (Ok(ssh), Some(service), true) = (&one.ssh, one.service.as_deref(), borrowed.has_ca(draft)) {
                 let files = HostFiles::of(draft, self.connector, ssh)?;
@@ -137,7 +139,7 @@ impl Survey<'_> {
             }
         }
         let draft = &*draft;
-        let outcomes = join_all(lost.iter().map(|(one, seen)| self.outcome(draft, one, seen, &policy))).await;
+        let outcomes = join_all(lost.iter().map(|(one, state)| self.outcome(draft, one, state, &policy))).await;
         let mut routes = Routes::default();
         for ((one, _), outcome) in lost.iter().zip(outcomes) {
             match outcome? {
@@ -153,7 +155,7 @@ impl Survey<'_> {
         &self,
         draft: &ClusterDraft,
         one: &FoundHost,
-        seen: &MemberSeen,
+        state: &MemberState,
         policy: &UrlPolicy,
     ) -> Result<Outcome, DiscoveryError> {
         let Some(member) = &one.member else { return Ok(Outcome::Unchanged) };
@@ -170,7 +172,7 @@ impl Survey<'_> {
         let prober = Prober { draft, connector: self.connector, ssh: known.ssh, member: Some(member.id) };
         let is_stopped = known.service.is_some_and(|service| service.exists && !service.is_active());
         // With several members, the URL that responded may be a load balancer's.
-        let responded = seen.raft_term.map(|_| Access { url: seen.endpoint.clone(), through_ssh: draft.through_ssh });
+        let responded = state.raft_term.map(|_| Access { url: state.endpoint.clone(), through_ssh: draft.through_ssh });
         let mut access = responded.clone().filter(|_| !known.has_others);
         let mut is_blocked = false;
         if access.is_none() && !is_stopped && !draft.through_ssh {
@@ -198,8 +200,9 @@ impl Survey<'_> {
     }
 
     fn is_on_this_machine(&self, draft: &ClusterDraft) -> bool {
-        let is_local =
-            |seen: &MemberSeen| seen.raft_term.is_some() && parse_url(&seen.endpoint).is_some_and(|at| at.is_local());
+        let is_local = |state: &MemberState| {
+            state.raft_term.is_some() && parse_url(&state.endpoint).is_some_and(|at| at.is_local())
+        };
         !draft.through_ssh && self.observed.members.iter().any(is_local)
     }
 }

@@ -4,7 +4,7 @@ use super::hosts::FoundHost;
 use crate::cluster::host::Service;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::misplaced::{ports_in, runs_another};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::service::identity::{Identity, MemberUrls, Server, ServiceName};
 
 /// What a host shows about the service that was inspected there.
@@ -18,8 +18,8 @@ pub(super) enum Choice {
 }
 
 /// For the host that was named, before the members are known: any etcd is right, preferably one at the port of an endpoint.
-pub(super) fn of_first(listed: &Service, seen: &ServiceSeen, endpoints: &[String]) -> Choice {
-    let servers = &seen.identity.servers;
+pub(super) fn of_first(listed: &Service, service: &ServiceState, endpoints: &[String]) -> Choice {
+    let servers = &service.identity.servers;
     let ports: Vec<u16> = endpoints.iter().filter_map(|url| Some(parse_url(url)?.port)).collect();
     let open = |server: &Server| [server.listens.as_slice(), server.published.as_slice()].concat();
     let at_port = servers.iter().filter(|server| open(server).iter().any(|at| ports.contains(&at.port())));
@@ -28,11 +28,11 @@ pub(super) fn of_first(listed: &Service, seen: &ServiceSeen, endpoints: &[String
     let own = servers.iter().find(|server| server.is_own);
     // The usual port may be a guess. A package's unit that nobody has configured serves only the loopback address.
     let usual = own.filter(|own| ports == [2379] && open(own).iter().any(|at| !at.ip().is_loopback()));
-    let named = || seen.server_at(&MemberUrls::new([], endpoints));
+    let named = || service.server_at(&MemberUrls::new([], endpoints));
     match usual.or_else(named).or(own).or_else(|| at_port.chain(reachable).next()) {
-        Some(server) if seen.runs(listed, server) => Choice::Keep,
+        Some(server) if service.runs(listed, server) => Choice::Keep,
         Some(server) => server.service.clone().map_or(Choice::Unmanaged, Choice::Use),
-        None => of_stopped(seen, false),
+        None => of_stopped(service, false),
     }
 }
 
@@ -49,41 +49,44 @@ pub(super) fn of_all(listed: &Service, found: &[FoundHost]) -> Vec<Choice> {
             Choice::Use(Identity::default().counterpart(service, name, &one.name))
         }
         (None, _) => Choice::Keep,
-        (Some(seen), Some((name, service))) => {
-            let same = seen.identity.counterpart(service, name, &one.name);
-            let is_here =
-                seen.identity.candidates.iter().any(|candidate| candidate.service == same && candidate.enabled);
-            if !is_confirmed || is_here && seen.enabled != Some(true) {
+        (Some(service_state), Some((name, service))) => {
+            let same = service_state.identity.counterpart(service, name, &one.name);
+            let is_here = service_state
+                .identity
+                .candidates
+                .iter()
+                .any(|candidate| candidate.service == same && candidate.enabled);
+            if !is_confirmed || is_here && service_state.enabled != Some(true) {
                 Choice::Use(same)
             } else {
-                of_stopped(seen, true)
+                of_stopped(service_state, true)
             }
         }
         // The unit of a spare host is called like those of the members.
         (Some(_), None) if one.member.is_none() && !listed.assumed => Choice::Keep,
-        (Some(seen), None) => of_stopped(seen, is_confirmed || one.member.is_none()),
+        (Some(service), None) => of_stopped(service, is_confirmed || one.member.is_none()),
     };
     found.iter().zip(&running).map(|(one, choice)| choice.clone().unwrap_or_else(|| stopped(one))).collect()
 }
 
 /// `None`: the host's member is not running, or the host cannot be inspected.
 fn of_running(listed: &Service, found: &FoundHost) -> Option<Choice> {
-    let (member, seen) = (found.member.as_ref()?, found.service.as_deref()?);
-    let Some(server) = seen.server_at(&MemberUrls::new(&member.peer_urls, &member.client_urls)) else {
+    let (member, service) = (found.member.as_ref()?, found.service.as_deref()?);
+    let Some(server) = service.server_at(&MemberUrls::new(&member.peer_urls, &member.client_urls)) else {
         let ports = ports_in(member.peer_urls.iter().chain(&member.client_urls));
-        let has_server = seen.identity.servers.iter().any(|server| server.is_own);
-        return (has_server && !runs_another(seen, &ports)).then_some(Choice::Keep);
+        let has_server = service.identity.servers.iter().any(|server| server.is_own);
+        return (has_server && !runs_another(service, &ports)).then_some(Choice::Keep);
     };
-    if seen.runs(listed, server) {
+    if service.runs(listed, server) {
         return Some(Choice::Keep);
     }
     Some(server.service.clone().map_or(Choice::Unmanaged, Choice::Use))
 }
 
 /// `is_confirmed`: another member runs in a service with the inspected name.
-fn of_stopped(seen: &ServiceSeen, is_confirmed: bool) -> Choice {
-    let is_better = |enabled: bool| !seen.exists || !is_confirmed && enabled && seen.is_disabled_unit();
-    let candidate = seen.identity.best_candidate().filter(|candidate| is_better(candidate.enabled));
+fn of_stopped(service: &ServiceState, is_confirmed: bool) -> Choice {
+    let is_better = |enabled: bool| !service.exists || !is_confirmed && enabled && service.is_disabled_unit();
+    let candidate = service.identity.best_candidate().filter(|candidate| is_better(candidate.enabled));
     candidate.map_or(Choice::Keep, |candidate| Choice::Use(candidate.service.clone()))
 }
 
@@ -99,20 +102,20 @@ mod tests {
     }
 
     /// A disabled unit `etcd`, next to these running units with their ports, and an enabled unit that is stopped.
-    fn leftover(running: &[(&str, u16)], stopped: Option<&str>) -> ServiceSeen {
+    fn leftover(running: &[(&str, u16)], stopped: Option<&str>) -> ServiceState {
         let server = |(name, port): &(&str, u16)| Server {
             listens: vec![([0, 0, 0, 0], *port).into()],
             service: Some(unit(name)),
             ..Server::default()
         };
-        let mut seen = ServiceSeen { exists: true, enabled: Some(false), ..ServiceSeen::default() };
-        seen.identity.servers = running.iter().map(server).collect();
-        seen.identity.candidates.extend(stopped.map(|name| Candidate { service: unit(name), enabled: true }));
-        seen
+        let mut service = ServiceState { exists: true, enabled: Some(false), ..ServiceState::default() };
+        service.identity.servers = running.iter().map(server).collect();
+        service.identity.candidates.extend(stopped.map(|name| Candidate { service: unit(name), enabled: true }));
+        service
     }
 
-    fn choices(hosts: Vec<Option<ServiceSeen>>) -> Vec<Choice> {
-        let found = hosts.into_iter().zip(1..).map(|(seen, number)| {
+    fn choices(hosts: Vec<Option<ServiceState>>) -> Vec<Choice> {
+        let found = hosts.into_iter().zip(1..).map(|(service_state, number)| {
             let name = format!("node-{number}");
             let urls = |port: u16| vec![format!("http://{name}:{port}")];
             let member = Member {
@@ -122,7 +125,7 @@ mod tests {
                 client_urls: urls(2379),
                 learner: false,
             };
-            let (ssh, service) = (Ok(name.clone()), seen.map(Box::new));
+            let (ssh, service) = (Ok(name.clone()), service_state.map(Box::new));
             FoundHost {
                 member: Some(member),
                 name,
@@ -138,7 +141,7 @@ mod tests {
 
     #[test]
     fn the_first_host_prefers_the_server_at_the_endpoint() {
-        let first = |seen: &ServiceSeen, url: &str| of_first(&Host::named("").service, seen, &[url.to_owned()]);
+        let first = |service: &ServiceState, url: &str| of_first(&Host::named("").service, service, &[url.to_owned()]);
         let two = leftover(&[("etcd@events", 2479), ("etcd@main", 2379)], None);
         assert_eq!(first(&two, "https://a:2379"), Choice::Use(unit("etcd@main")));
         assert_eq!(first(&two, "https://a:2479"), Choice::Use(unit("etcd@events")));

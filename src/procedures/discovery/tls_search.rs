@@ -7,7 +7,7 @@ use rustls::pki_types::CertificateDer;
 
 use crate::cluster::certificate::path::allows_clients;
 use crate::cluster::certificate::{Certificate, all, chains_to, pem};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::tls::{tls_file, tls_switch};
 
 /// The most that is read of a file. A system's CA bundle is smaller.
@@ -58,7 +58,7 @@ pub(crate) struct Pair {
 
 /// The TLS files of one host.
 pub(crate) struct Search<'a, R> {
-    pub(crate) service: &'a ServiceSeen,
+    pub(crate) service: &'a ServiceState,
     /// Reads the start of a file, up to the given length.
     pub(crate) read: R,
 }

@@ -8,7 +8,7 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::{Observed, Standing};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::findings::{CheckResult, Links, Outcome};
-use crate::host::service::{AddressChange, ServiceSeen};
+use crate::host::service::{AddressChange, ServiceState};
 use crate::step::explain::for_member;
 
 pub(super) fn check(
@@ -17,10 +17,10 @@ pub(super) fn check(
     hosts: &[UnitOnHost],
     links: &Links,
 ) -> Vec<CheckResult> {
-    let is_alone = observed.members.iter().filter(|seen| seen.member.is_some()).count() == 1;
+    let is_alone = observed.members.iter().filter(|state| state.member.is_some()).count() == 1;
     let names: Vec<&str> = hosts.iter().map(|(host, _)| host.as_str()).collect();
     let found = own_units(cluster, observed, hosts).into_iter().filter_map(|(host, service)| {
-        let member = observed.on_host(host).filter(|seen| seen.standing == Standing::Healthy)?.member.as_ref()?;
+        let member = observed.on_host(host).filter(|state| state.standing == Standing::Healthy)?.member.as_ref()?;
         // A peer URL that the other members reach is correct, whatever addresses the host has.
         let is_cut = || matches!(links.reached(host, &names), Outcome::Failed(_));
         let peer = || stale_peer_url(host, service, member).filter(|_| is_alone || is_cut());
@@ -30,7 +30,7 @@ pub(super) fn check(
     found.collect()
 }
 
-fn stale_client_url(host: &str, service: &ServiceSeen, member: &Member) -> Option<Problem> {
+fn stale_client_url(host: &str, service: &ServiceState, member: &Member) -> Option<Problem> {
     let AddressChange { old, new } = service.address_change(&member.client_urls.join(","))?;
     let restart = etcdops("restart").arg(host);
     let hint = match service.address_change(service.config.value("advertise-client-urls").unwrap_or_default()) {
@@ -42,7 +42,7 @@ fn stale_client_url(host: &str, service: &ServiceSeen, member: &Member) -> Optio
     Some(warning(Code::ClientUrlWrong, text, for_member(&hint, host, host)))
 }
 
-fn stale_peer_url(host: &str, service: &ServiceSeen, member: &Member) -> Option<Problem> {
+fn stale_peer_url(host: &str, service: &ServiceState, member: &Member) -> Option<Problem> {
     let [listed] = member.peer_urls.as_slice() else { return None };
     let new = service.address_change(listed)?.new;
     let url = Address { host: new.to_string(), ..parse_url(listed)? }.url();
@@ -57,30 +57,34 @@ fn stale_peer_url(host: &str, service: &ServiceSeen, member: &Member) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::observed::MemberSeen;
-    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
+    use crate::cluster::observed::MemberState;
+    use crate::host::settings::{ConfigState, Setting, SettingFrom};
     use crate::observe::sample;
     use crate::step::explain::explain;
 
     /// A static pod on a host that has only the address 10.0.0.21.
-    fn pod(listens: &str, advertises: &str) -> ServiceSeen {
-        let mut config = ConfigSeen::default();
+    fn pod(listens: &str, advertises: &str) -> ServiceState {
+        let mut config = ConfigState::default();
         for (key, address) in [("listen-client-urls", listens), ("advertise-client-urls", advertises)] {
             let setting = Setting { value: format!("https://{address}:2379"), from: SettingFrom::Process };
             config.settings.insert(key.to_owned(), setting);
         }
-        let mut service =
-            ServiceSeen { kind: ServiceKind::StaticPod, exists: true, config: config.into(), ..ServiceSeen::default() };
+        let mut service = ServiceState {
+            kind: ServiceKind::StaticPod,
+            exists: true,
+            config: config.into(),
+            ..ServiceState::default()
+        };
         service.ground.addresses = Some(vec!["10.0.0.21".parse().unwrap()]);
         service
     }
 
-    fn problems(service: ServiceSeen, client: &str, peer: &str) -> Vec<(Code, String)> {
+    fn problems(service: ServiceState, client: &str, peer: &str) -> Vec<(Code, String)> {
         let (client_urls, peer_urls) = (vec![format!("https://{client}:2379")], vec![format!("https://{peer}:2380")]);
         let member = Some(Member { peer_urls, client_urls, ..sample::member(1) });
-        let seen =
-            MemberSeen { member, host: Some("cp".to_owned()), standing: Standing::Healthy, ..MemberSeen::default() };
-        let observed = Observed { members: vec![seen], ..Observed::default() };
+        let state =
+            MemberState { member, host: Some("cp".to_owned()), standing: Standing::Healthy, ..MemberState::default() };
+        let observed = Observed { members: vec![state], ..Observed::default() };
         let results = check(&ClusterConfig::default(), &observed, &[("cp".to_owned(), service)], &Links::default());
         let problem = |result: CheckResult| match result.outcome {
             Outcome::Failed(problem) => Some((problem.code, problem.hint.to_string())),
@@ -107,7 +111,7 @@ mod tests {
         let public = "198.51.100.7";
         assert_eq!(problems(pod("10.0.0.21", public), public, public), []);
         assert_eq!(problems(pod("0.0.0.0", "10.0.0.11"), "10.0.0.11", "10.0.0.11"), []);
-        let unit = ServiceSeen { kind: ServiceKind::Systemd, ..pod("10.0.0.21", "172.16.0.5") };
+        let unit = ServiceState { kind: ServiceKind::Systemd, ..pod("10.0.0.21", "172.16.0.5") };
         assert_eq!(problems(unit, "172.16.0.5", "172.16.0.5"), []);
     }
 }

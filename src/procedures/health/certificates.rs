@@ -11,10 +11,10 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::certificate::{Certificate, all, chains_to, find_limiting_ca};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::findings::{Check, CheckResult};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::next_start::tls_files;
 use crate::host::settings::tls::tls_file;
 use crate::procedures::certs::listing::replace_ca_command;
@@ -28,8 +28,8 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitO
     let mut found = results(Check::Certificates, observed, &units);
     // An unhealthy member has a problem of its own.
     let healthy = units.iter().filter_map(|(host, service)| {
-        let seen = observed.on_host(host).filter(|seen| seen.standing == Standing::Healthy)?;
-        Some(Peer { host, service, seen })
+        let member = observed.on_host(host).filter(|state| state.standing == Standing::Healthy)?;
+        Some(Peer { host, service, member })
     });
     let peers: Vec<Peer<'_>> = healthy.collect();
     for peer in &peers {
@@ -45,23 +45,23 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitO
 
 /// For the endpoint of each member, the first expiry among the certificate that it serves, its CA, and the files on its host.
 pub(super) fn ends(observed: &Observed, hosts: &[UnitOnHost]) -> BTreeMap<String, Timestamp> {
-    let first = |seen: &MemberSeen| {
-        let mut ends: Vec<Timestamp> = seen.certificate_not_after.into_iter().collect();
-        ends.extend(seen.trusted_ca.as_ref().map(|ca| ca.not_after));
-        if let Some((host, service)) = hosts.iter().find(|(host, _)| seen.host.as_ref() == Some(host)) {
-            ends.extend(Peer { host, service, seen }.file_ends().into_iter().map(|(end, ..)| end));
+    let first = |member: &MemberState| {
+        let mut ends: Vec<Timestamp> = member.certificate_not_after.into_iter().collect();
+        ends.extend(member.trusted_ca.as_ref().map(|ca| ca.not_after));
+        if let Some((host, service)) = hosts.iter().find(|(host, _)| member.host.as_ref() == Some(host)) {
+            ends.extend(Peer { host, service, member }.file_ends().into_iter().map(|(end, ..)| end));
             let of_api_server = service.client_certificates().into_iter().filter(|one| one.is_of_api_server);
             ends.extend(of_api_server.map(|one| one.certificate.not_after));
         }
-        Some((seen.endpoint.clone(), ends.into_iter().min()?))
+        Some((member.endpoint.clone(), ends.into_iter().min()?))
     };
     observed.members.iter().filter_map(first).collect()
 }
 
 struct Peer<'a> {
     host: &'a str,
-    service: &'a ServiceSeen,
-    seen: &'a MemberSeen,
+    service: &'a ServiceState,
+    member: &'a MemberState,
 }
 
 impl Peer<'_> {
@@ -86,13 +86,13 @@ impl Peer<'_> {
             let wildcard = host.split_once('.').map(|(_, domain)| format!("*.{domain}"));
             names.iter().any(|name| name.eq_ignore_ascii_case(host) || Some(name) == wildcard.as_ref())
         };
-        let urls = self.seen.member.iter().flat_map(|member| &member.peer_urls);
+        let urls = self.member.member.iter().flat_map(|member| &member.peer_urls);
         let hosts: Vec<String> = urls.filter_map(|url| Some(parse_url(url)?.host)).collect();
         hosts.first().filter(|_| !hosts.iter().any(covers)).cloned()
     }
 
     fn uses_peer_tls(&self) -> bool {
-        self.seen.member.iter().flat_map(|member| &member.peer_urls).any(|url| url.starts_with("https:"))
+        self.member.member.iter().flat_map(|member| &member.peer_urls).any(|url| url.starts_with("https:"))
     }
 
     /// The time of the host's clock.
@@ -156,7 +156,7 @@ impl Peer<'_> {
     fn validity(&self) -> Option<Problem> {
         let now = self.now()?;
         let mut ends = self.file_ends();
-        ends.retain(|(end, _, ca)| Some(*end) != self.seen.certificate_not_after || ca.is_some() && *end < now);
+        ends.retain(|(end, _, ca)| Some(*end) != self.member.certificate_not_after || ca.is_some() && *end < now);
         // Renewing a certificate does not help if its CA expires with it.
         let (end, path, ca) = ends.into_iter().min_by_key(|(end, path, ca)| (*end, ca.is_none(), *path))?;
         let (code, verb) = match end.duration_since(now) {
@@ -217,7 +217,7 @@ mod tests {
     use crate::findings::Report;
     use crate::findings::problem::Severity;
     use crate::host::settings::next_start::needs::PemFile;
-    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
+    use crate::host::settings::{ConfigState, Setting, SettingFrom};
     use crate::observe::sample;
 
     fn self_signed(until: i32) -> String {
@@ -233,15 +233,15 @@ mod tests {
             let host = format!("etcd-{number}");
             let member = Member { peer_urls: vec![format!("https://{host}:2380")], ..sample::member(number) };
             let (member, standing) = (Some(member), Standing::Healthy);
-            observed.members.push(MemberSeen { member, host: Some(host.clone()), standing, ..MemberSeen::default() });
-            let mut config = ConfigSeen::default();
-            let mut service = ServiceSeen { started_at: Some(2_000_000_000), age: Some(0), ..ServiceSeen::default() };
+            observed.members.push(MemberState { member, host: Some(host.clone()), standing, ..MemberState::default() });
+            let mut config = ConfigState::default();
+            let mut service = ServiceState { started_at: Some(2_000_000_000), age: Some(0), ..ServiceState::default() };
             for (key, pem) in [("peer-cert-file", own), ("peer-trusted-ca-file", trusted)] {
                 config.settings.insert(key.to_owned(), Setting { value: format!("/{key}"), from: SettingFrom::Flag });
                 let file = PemFile { certificates: pem.to_owned(), ..PemFile::default() };
                 service.ground.needs.pem.insert(format!("/{key}"), file);
             }
-            hosts.push((host, ServiceSeen { config: config.into(), ..service }));
+            hosts.push((host, ServiceState { config: config.into(), ..service }));
         }
         let results = check(&ClusterEntry::empty("lab").config, &observed, &hosts);
         Report { results, ..Report::default() }.problems().cloned().collect()
@@ -257,19 +257,19 @@ mod tests {
             params.not_after = rcgen::date_time_ymd(year, month, 1);
             let client = params.signed_by(&rcgen::KeyPair::generate().unwrap(), &ca).unwrap().pem();
             let file = |certificates| PemFile { certificates, ..PemFile::default() };
-            let mut config = ConfigSeen::default();
+            let mut config = ConfigState::default();
             let trusted = Setting { value: "/ca.crt".to_owned(), from: SettingFrom::Flag };
             config.settings.insert("peer-trusted-ca-file".to_owned(), trusted);
-            let mut service = ServiceSeen { started_at: Some(2_000_000_000), age: Some(0), ..ServiceSeen::default() };
+            let mut service = ServiceState { started_at: Some(2_000_000_000), age: Some(0), ..ServiceState::default() };
             service.config = config.into();
             service.ground.needs.pem.insert("/ca.crt".to_owned(), file(ca.pem()));
             let nearby = [("/apiserver-etcd-client.crt", client), ("/apiserver.crt", self_signed(2020))];
             service.traces.certificates = nearby.map(|(path, pem)| (path.to_owned(), file(pem))).into();
-            let problem = Peer { host: "cp", service: &service, seen: &MemberSeen::default() }.of_clients()?;
+            let problem = Peer { host: "cp", service: &service, member: &MemberState::default() }.of_clients()?;
             assert!(problem.text.contains("certificate /apiserver-etcd-client.crt on cp"), "{}", problem.text);
             assert_eq!(problem.severity == Severity::Critical, problem.code == Code::ClientCertificateExpired);
             service.traces.api_server_certificate = Some("/another.crt".to_owned());
-            let unused = Peer { host: "cp", service: &service, seen: &MemberSeen::default() }.of_clients()?;
+            let unused = Peer { host: "cp", service: &service, member: &MemberState::default() }.of_clients()?;
             assert_eq!(unused.severity, Severity::Warning);
             Some(problem.code)
         };

@@ -7,7 +7,7 @@ use crate::cluster::host::ServiceKind;
 use crate::cluster::metrics::whole;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, warning};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::quota;
 use crate::observe::Evidence;
 
@@ -41,7 +41,7 @@ impl History {
 }
 
 /// Whether etcd is known to have no auto-compaction, and no Kubernetes API server that compacts for it.
-fn has_no_compactor(service: &ServiceSeen) -> bool {
+fn has_no_compactor(service: &ServiceState) -> bool {
     let is_kubernetes = matches!(service.kind, ServiceKind::StaticPod | ServiceKind::K3s)
         || service.traces.kubeadm
         || !service.api_server_endpoints.is_empty();
@@ -50,19 +50,19 @@ fn has_no_compactor(service: &ServiceSeen) -> bool {
     is_known && !is_kubernetes && !retention.contains(|digit: char| ('1'..='9').contains(&digit))
 }
 
-pub(super) fn check(evidence: &Evidence, hosts: &[(String, ServiceSeen)]) -> Option<CheckResult> {
+pub(super) fn check(evidence: &Evidence, hosts: &[(String, ServiceState)]) -> Option<CheckResult> {
     let observed = &evidence.observed;
     let services: Vec<_> = hosts.iter().filter(|(host, _)| observed.on_host(host).is_some()).collect();
     if services.is_empty() || !services.iter().all(|(_, service)| has_no_compactor(service)) {
         return None;
     }
-    let history = observed.members.iter().filter(|seen| seen.member.is_some()).find_map(|seen| {
+    let history = observed.members.iter().filter(|state| state.member.is_some()).find_map(|state| {
         Some(History {
-            revision: seen.revision?,
-            compacted: whole(evidence.metrics.get(&seen.endpoint)?.value(COMPACT_REVISION)?),
+            revision: state.revision?,
+            compacted: whole(evidence.metrics.get(&state.endpoint)?.value(COMPACT_REVISION)?),
             keys: evidence.keys().unwrap_or(0),
-            in_use: seen.db_size_in_use.or(seen.db_size)?,
-            quota: seen.db_quota.unwrap_or(quota::DEFAULT),
+            in_use: state.db_size_in_use.or(state.db_size)?,
+            quota: state.db_quota.unwrap_or(quota::DEFAULT),
         })
     });
     let history = history.filter(|history| history.keeps_growing())?;
@@ -96,13 +96,13 @@ mod tests {
     fn kubernetes_and_auto_compaction_count_as_compactors() {
         let with_retention = |value: &str| {
             let setting = Setting { value: value.to_owned(), from: SettingFrom::Flag };
-            ServiceSeen {
+            ServiceState {
                 settings: [("auto-compaction-retention".to_owned(), setting)].into(),
-                ..ServiceSeen::default()
+                ..ServiceState::default()
             }
         };
-        assert!(has_no_compactor(&ServiceSeen::default()) && has_no_compactor(&with_retention("0s")));
+        assert!(has_no_compactor(&ServiceState::default()) && has_no_compactor(&with_retention("0s")));
         assert!(!has_no_compactor(&with_retention("72h")));
-        assert!(!has_no_compactor(&ServiceSeen { kind: ServiceKind::StaticPod, ..ServiceSeen::default() }));
+        assert!(!has_no_compactor(&ServiceState { kind: ServiceKind::StaticPod, ..ServiceState::default() }));
     }
 }

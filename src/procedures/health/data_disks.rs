@@ -6,7 +6,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::findings::{Check, CheckResult, Gap, Outcome};
-use crate::host::service::{DiskSeen, ServiceSeen};
+use crate::host::service::{DiskState, ServiceState};
 use crate::procedures::maintenance::steps::etcd_defragment::remove_left;
 
 /// A disk with less free space than this, in percent, is nearly full.
@@ -16,13 +16,13 @@ const LEAST: u64 = 10;
 const ENOUGH: u64 = 4 << 30;
 
 /// The disk, if it is nearly full. A member that has ended because of it is explained elsewhere.
-fn nearly_full(service: &ServiceSeen) -> Option<(&'static str, &DiskSeen)> {
+fn nearly_full(service: &ServiceState) -> Option<(&'static str, &DiskState)> {
     let disks = [("data", &service.data_disk), ("WAL", &service.wal_disk)].into_iter();
     let mut disks = disks.filter_map(|(name, disk)| Some((name, disk.as_ref().filter(|_| runs(service))?)));
     disks.find(|(_, disk)| disk.free < ENOUGH && disk.free < disk.total / 100 * LEAST)
 }
 
-fn runs(service: &ServiceSeen) -> bool {
+fn runs(service: &ServiceState) -> bool {
     service.main_pid.is_some() || service.ground.runs_on.is_some()
 }
 
@@ -70,11 +70,11 @@ mod tests {
     use super::*;
 
     fn told(free: u64, total: u64, left: &[(&str, u64)], runs: bool) -> Option<(String, String)> {
-        let service = ServiceSeen {
+        let service = ServiceState {
             main_pid: runs.then_some(7),
-            data_disk: Some(DiskSeen { free, total, device: None }),
+            data_disk: Some(DiskState { free, total, device: None }),
             defrag_left: left.iter().map(|(path, size)| ((*path).to_owned(), *size)).collect(),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
         let problems = problems(&[("etcd-2".to_owned(), service)]);
         problems.into_iter().next().map(|problem| (problem.text, problem.hint.to_string()))

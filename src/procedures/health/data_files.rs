@@ -7,7 +7,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{Observed, Standing};
 use crate::findings::problem::{Code, Problem, critical};
 use crate::findings::{Check, CheckResult, Gap, Outcome};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 /// Checks the data files on each host.
 pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
@@ -21,7 +21,7 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitO
         found.push(CheckResult::failed(hosts, problem(&lost, observed)));
     }
     for (host, service) in units {
-        let is_healthy = observed.on_host(host).is_some_and(|seen| seen.standing == Standing::Healthy);
+        let is_healthy = observed.on_host(host).is_some_and(|state| state.standing == Standing::Healthy);
         let gap = gap(service, is_healthy).filter(|_| lost.iter().all(|one| one.host != host));
         found.extend(gap.map(|gap| CheckResult::of_host(Check::DataFiles, host, Outcome::NotChecked(gap))));
     }
@@ -29,7 +29,7 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitO
 }
 
 /// Why the open files could not be compared with those on disk.
-fn gap(service: &ServiceSeen, is_healthy: bool) -> Option<Gap> {
+fn gap(service: &ServiceState, is_healthy: bool) -> Option<Gap> {
     let files = service.ground.needs.stored.as_ref().filter(|_| is_healthy && service.is_active())?;
     match &files.open {
         None => Some(Gap::Unavailable("the process that has the WAL open was not found".to_owned())),
@@ -39,7 +39,7 @@ fn gap(service: &ServiceSeen, is_healthy: bool) -> Option<Gap> {
 
 struct Lost<'a> {
     host: &'a str,
-    service: &'a ServiceSeen,
+    service: &'a ServiceState,
     cause: String,
 }
 
@@ -57,7 +57,7 @@ fn problem(lost: &[Lost<'_>], observed: &Observed) -> Problem {
     let text =
         format!("{} {runs} on {state} files: {causes}. Take a backup now, and do not restart {it}.", and_list(&hosts));
     let mut hint = Hint::from(etcdops("backup"));
-    if observed.members.iter().filter(|seen| seen.member.is_some()).count() == 1 {
+    if observed.members.iter().filter(|state| state.member.is_some()).count() == 1 {
         hint = hint.line(Hint::when("Then restore that backup", etcdops("recover").arg("--from-backup")));
     } else {
         for host in &hosts {

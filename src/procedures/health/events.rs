@@ -6,7 +6,7 @@ use super::alert::Alert;
 use super::problems::name;
 use super::summary::predicate;
 use super::verdict::Health;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 
 /// The number of events that are kept.
 const KEPT: usize = 20;
@@ -33,7 +33,7 @@ impl Events {
             let mut changes = member_changes(before, observed);
             if observed.leader != before.leader {
                 let leader = observed.leader.and_then(|id| observed.by_id(id));
-                changes.extend(leader.map(|seen| format!("{} became the leader", name(seen))));
+                changes.extend(leader.map(|state| format!("{} became the leader", name(state))));
             }
             if state != *state_before {
                 changes.push(format!("{cluster} {state}"));
@@ -46,25 +46,25 @@ impl Events {
 }
 
 /// The row of the same member, or of the same endpoint if no member is known there.
-pub fn same_member<'a>(observed: &'a Observed, seen: &MemberSeen) -> Option<&'a MemberSeen> {
-    observed.members.iter().find(|other| match (&other.member, &seen.member) {
+pub fn same_member<'a>(observed: &'a Observed, state: &MemberState) -> Option<&'a MemberState> {
+    observed.members.iter().find(|other| match (&other.member, &state.member) {
         (Some(one), Some(other)) => one.id == other.id,
-        _ => other.endpoint == seen.endpoint,
+        _ => other.endpoint == state.endpoint,
     })
 }
 
 fn member_changes(before: &Observed, now: &Observed) -> Vec<String> {
     let lists_known = before.member_list_known && now.member_list_known;
-    let change = |seen: &MemberSeen| match same_member(before, seen) {
-        None => (lists_known && seen.member.is_some()).then_some("was added"),
-        Some(earlier) if earlier.standing == seen.standing => None,
-        Some(_) => Some(match seen.standing {
+    let change = |state: &MemberState| match same_member(before, state) {
+        None => (lists_known && state.member.is_some()).then_some("was added"),
+        Some(earlier) if earlier.standing == state.standing => None,
+        Some(_) => Some(match state.standing {
             Standing::Healthy => "is up",
             Standing::Unhealthy => "is unhealthy",
             Standing::Unreachable => "is unreachable",
         }),
     };
-    let is_removed = |seen: &&MemberSeen| lists_known && seen.member.is_some() && same_member(now, seen).is_none();
-    let removed = before.members.iter().filter(is_removed).map(|seen| format!("{} was removed", name(seen)));
-    removed.chain(now.members.iter().filter_map(|seen| Some(format!("{} {}", name(seen), change(seen)?)))).collect()
+    let is_removed = |state: &&MemberState| lists_known && state.member.is_some() && same_member(now, state).is_none();
+    let removed = before.members.iter().filter(is_removed).map(|state| format!("{} was removed", name(state)));
+    removed.chain(now.members.iter().filter_map(|state| Some(format!("{} {}", name(state), change(state)?)))).collect()
 }

@@ -26,7 +26,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::Standing;
 use crate::findings::Gap;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::quota;
 use crate::observe::compare::{Hashing, compare};
 use crate::observe::known_runs::KnownRuns;
@@ -170,7 +170,7 @@ pub fn examine<'a>(
             inspection.during(etcd).await
         };
         // The first list may have been outdated, or that of a separate cluster.
-        let listed: Vec<Member> = live(&state.evidence.observed).filter_map(|seen| seen.member.clone()).collect();
+        let listed: Vec<Member> = live(&state.evidence.observed).filter_map(|state| state.member.clone()).collect();
         inspection.start(if listed.is_empty() { &members } else { &listed });
         loop {
             if let Some(progress) = request.progress {
@@ -208,11 +208,11 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
         trial_write::run(&mut evidence, transport, remaining()).await;
     }
     let voters = evidence.recall(cluster, request.before.map_or(&[][..], |record| &record.members));
-    let seen = CurrentState { cluster, observed: &evidence.observed, keys: evidence.keys(), now: transport.now() };
-    let mut record = if request.accept && seen.observed.is_identified() && !seen.observed.is_forked() {
-        Some(LastKnown::accepted(request.before, &seen))
+    let current = CurrentState { cluster, observed: &evidence.observed, keys: evidence.keys(), now: transport.now() };
+    let mut record = if request.accept && current.observed.is_identified() && !current.observed.is_forked() {
+        Some(LastKnown::accepted(request.before, &current))
     } else {
-        request.runs.unwrap_or(&KnownRuns::default()).record_after(request.before, &seen, request.is_explained)
+        request.runs.unwrap_or(&KnownRuns::default()).record_after(request.before, &current, request.is_explained)
     };
     compare(&mut evidence, &mut record, cluster, transport, (remaining(), request.hashing)).await;
     let around = Circumstances { now: transport.now(), inventory: request.inventory, voters };
@@ -222,7 +222,7 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
 /// Runs every check. Pure.
 fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer], streams: &[Stream]) -> (Evidence, Health) {
     let answered = answers.iter().filter_map(|(host, answer)| Some((host.clone(), answer.as_ref().ok()?.clone())));
-    let mut hosts: Vec<(String, ServiceSeen)> = answered.collect();
+    let mut hosts: Vec<(String, ServiceState)> = answered.collect();
     peer_links::overrule_probes(&state.evidence.observed, &mut hosts, streams);
     let gaps = answers.iter().filter_map(|(host, answer)| Some((host.as_str(), answer.as_ref().err()?)));
     let gaps: Vec<(&str, &Gap)> = gaps.collect();
@@ -249,15 +249,15 @@ fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer], str
 }
 
 /// Adds what only the hosts know: the services that explain unhealthy members, and quotas that etcd did not report.
-fn with_services(mut evidence: Evidence, hosts: &[(String, ServiceSeen)]) -> Evidence {
+fn with_services(mut evidence: Evidence, hosts: &[(String, ServiceState)]) -> Evidence {
     // The remedy for a split cluster needs the settings of the member that is kept.
     let is_split = evidence.separate.iter().any(|separate| separate.twin);
     for (host, service) in hosts {
         let configured = service.setting(quota::SETTING).map(|value| quota::in_force(Some(value)));
-        for seen in evidence.observed.members.iter_mut().filter(|seen| seen.host.as_ref() == Some(host)) {
-            seen.db_quota = seen.db_quota.or(configured);
+        for state in evidence.observed.members.iter_mut().filter(|state| state.host.as_ref() == Some(host)) {
+            state.db_quota = state.db_quota.or(configured);
         }
-        let is_unhealthy = evidence.observed.on_host(host).is_some_and(|seen| seen.standing != Standing::Healthy);
+        let is_unhealthy = evidence.observed.on_host(host).is_some_and(|state| state.standing != Standing::Healthy);
         if (is_unhealthy || is_split) && !matches!(evidence.services.get(host), Some(Ok(_))) {
             evidence.services.insert(host.clone(), Ok(service.clone()));
         } else if let Some(Ok(known)) = evidence.services.get_mut(host) {

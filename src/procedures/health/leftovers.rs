@@ -11,7 +11,7 @@ use crate::findings::Gap;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::observe::ask_hosts;
 use crate::op::host::upgrade::OFTEN;
-use crate::op::host::{LeftoversSeen, Marker};
+use crate::op::host::{LeftoversState, Marker};
 use crate::op::{self, CallError, Fault};
 use crate::transport::Transport;
 
@@ -88,7 +88,7 @@ impl Leftover {
 /// Reports the hosts that did not respond: their leftovers are unknown. A host whose member is unreachable has a
 /// problem already.
 pub fn unanswered_host(found: &[LeftOnHost], observed: &Observed) -> Vec<Problem> {
-    let is_reported = |host: &str| observed.on_host(host).is_some_and(|seen| seen.standing == Standing::Unreachable);
+    let is_reported = |host: &str| observed.on_host(host).is_some_and(|state| state.standing == Standing::Unreachable);
     let silent: Vec<String> = found
         .iter()
         .filter(|(host, _)| !is_reported(host))
@@ -101,7 +101,7 @@ pub fn unanswered_host(found: &[LeftOnHost], observed: &Observed) -> Vec<Problem
     vec![warning(Code::HostUnreachable, text, etcdops("config check"))]
 }
 
-fn on_host(left: &LeftoversSeen, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Leftover> {
+fn on_host(left: &LeftoversState, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Leftover> {
     let run = left.marker.as_ref().map(|marker| &marker.run);
     let run_hint_or = |otherwise: Hint| run.map_or(otherwise, commands);
     let mut all = Vec::new();
@@ -162,10 +162,10 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::cluster::observed::MemberSeen;
+    use crate::cluster::observed::MemberState;
     use crate::observe::sample::{assert_contains, member};
 
-    fn texts(left: LeftoversSeen) -> Vec<String> {
+    fn texts(left: LeftoversState) -> Vec<String> {
         problems(&[("etcd-1".to_owned(), Ok(left))], &|run| etcdops("resume").arg(run.to_string()).into())
             .into_iter()
             .map(|problem| format!("{} -> {}", problem.text, problem.hint))
@@ -174,26 +174,26 @@ mod tests {
 
     #[test]
     fn a_host_that_could_not_be_asked_is_named() {
-        let asked = ("etcd-1".to_owned(), Ok(LeftoversSeen::default()));
+        let asked = ("etcd-1".to_owned(), Ok(LeftoversState::default()));
         assert_eq!(unanswered_host(std::slice::from_ref(&asked), &Observed::default()), Vec::new());
         let error = CallError::new(Fault::Timeout, "look for what was left", "etcd-2", "no answer in time");
         let found = [asked, ("etcd-2".to_owned(), Err(error))];
         assert_contains(&unanswered_host(&found, &Observed::default())[0].text, "on etcd-2 (no answer in time)");
         let down =
-            MemberSeen { host: Some("etcd-2".to_owned()), member: Some(member(2)), ..MemberSeen::without_answer("") };
+            MemberState { host: Some("etcd-2".to_owned()), member: Some(member(2)), ..MemberState::without_answer("") };
         let observed = Observed { members: vec![down], ..Observed::default() };
         assert_eq!(unanswered_host(&found, &observed), [], "it is reported as down");
     }
 
     #[test]
     fn each_leftover_has_the_command_that_removes_it() {
-        let left = LeftoversSeen {
+        let left = LeftoversState {
             fenced: true,
             frozen: Some(true),
             leases: BTreeMap::from([("debug-log".to_owned(), "2026-11-20T13:30:00Z".to_owned())]),
             overrides: vec!["debug-log".to_owned()],
             no_start_limit: true,
-            ..LeftoversSeen::default()
+            ..LeftoversState::default()
         };
         assert_eq!(
             texts(left),
@@ -209,10 +209,10 @@ mod tests {
     /// Since 3.5 the override is removed first: no other trace shows that the member still logs more.
     #[test]
     fn a_lease_that_the_host_gave_up_is_reported_without_an_override_too() {
-        let left = LeftoversSeen {
+        let left = LeftoversState {
             leases: BTreeMap::from([("debug-log".to_owned(), "2026-11-20T13:30:00Z".to_owned())]),
             leases_given_up: BTreeMap::from([("debug-log".to_owned(), "2026-11-20T19:30:30Z".to_owned())]),
-            ..LeftoversSeen::default()
+            ..LeftoversState::default()
         };
         assert_eq!(
             texts(left),
@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn a_restart_ends_what_an_upgrade_has_left() {
-        let left = LeftoversSeen { overrides: vec![OFTEN.to_owned()], ..LeftoversSeen::default() };
+        let left = LeftoversState { overrides: vec![OFTEN.to_owned()], ..LeftoversState::default() };
         let told = "The raft-snapshot override is active on etcd-1 and does not expire. -> etcdops restart etcd-1";
         assert_eq!(texts(left), [told]);
     }
@@ -243,7 +243,7 @@ mod tests {
             doing: "Stop etcd on etcd-1".to_owned(),
             unit: None,
         };
-        let left = LeftoversSeen { frozen: Some(true), marker: Some(marker.clone()), ..LeftoversSeen::default() };
+        let left = LeftoversState { frozen: Some(true), marker: Some(marker.clone()), ..LeftoversState::default() };
         let found = ["etcd-1", "etcd-3"].map(|host| (host.to_owned(), Ok(left.clone())));
         assert_eq!(markers(&found), [(&marker, vec!["etcd-1", "etcd-3"])]);
         assert_eq!(
@@ -256,7 +256,7 @@ mod tests {
     fn the_same_leftover_on_several_hosts_is_reported_once() {
         let left = |fenced| {
             let frozen = Some(true);
-            Ok(LeftoversSeen { fenced, frozen, ..LeftoversSeen::default() })
+            Ok(LeftoversState { fenced, frozen, ..LeftoversState::default() })
         };
         let found = [("etcd-1", false), ("etcd-2", true), ("etcd-3", false)]
             .map(|(host, fenced)| (host.to_owned(), left(fenced)));
@@ -269,9 +269,9 @@ mod tests {
 
     #[test]
     fn a_host_that_is_not_frozen_is_clean() {
-        let left = LeftoversSeen { frozen: Some(false), ..LeftoversSeen::default() };
+        let left = LeftoversState { frozen: Some(false), ..LeftoversState::default() };
         assert!(texts(left.clone()).is_empty());
-        let removed = LeftoversSeen { fenced: true, departed: true, ..left };
+        let removed = LeftoversState { fenced: true, departed: true, ..left };
         assert!(texts(removed).is_empty(), "remove-member leaves the fence in place");
     }
 }

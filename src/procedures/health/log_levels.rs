@@ -5,7 +5,7 @@ use jiff::Timestamp;
 
 use crate::base::duration::Span;
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::{self, CallError};
 use crate::step::actions::service_inspect::{debug_until_restart, level};
 use crate::step::log_level;
@@ -57,7 +57,7 @@ async fn on_host(host: &str, transport: &dyn Transport, bound: Span) -> Result<L
     Ok(Logging { level, until: until(&service) })
 }
 
-fn until(service: &ServiceSeen) -> Option<Until> {
+fn until(service: &ServiceState) -> Option<Until> {
     if service.leases_given_up.contains_key(DEBUG_LOG) {
         return Some(Until::RevertFailed);
     }

@@ -34,7 +34,7 @@ pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResu
 /// The members that serve although systemd still waits for their start.
 fn check_readiness(observed: &Observed, units: &[&UnitOnHost]) -> Option<CheckResult> {
     let stuck = units.iter().filter(|(host, service)| {
-        let serves = observed.on_host(host).is_some_and(|seen| seen.standing == Standing::Healthy);
+        let serves = observed.on_host(host).is_some_and(|state| state.standing == Standing::Healthy);
         serves && service.awaits_readiness() && service.age.is_some_and(|age| age >= READY_SECONDS)
     });
     let hosts: Vec<String> = stuck.map(|(host, _)| host.clone()).collect();

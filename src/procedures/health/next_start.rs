@@ -13,7 +13,7 @@ use crate::cluster::version::Version;
 use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::findings::{Check, CheckResult, Gap, Outcome, Report};
 use crate::host::misplaced::{Homes, Misplaced};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::Doubt;
 use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
 use crate::observe::ask_hosts;
@@ -22,14 +22,14 @@ use crate::step::checks::next_start::around;
 use crate::transport::Transport;
 
 /// A host and its unit.
-pub type UnitOnHost = (String, ServiceSeen);
+pub type UnitOnHost = (String, ServiceState);
 
 /// Inspects the etcd units on these hosts, skipping hosts that fail or time out.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Duration) -> Vec<UnitOnHost> {
     answered(ask_hosts(hosts, op::InspectService, transport, Span(bound)).await)
 }
 
-fn answered(answers: Vec<(String, Result<ServiceSeen, CallError>)>) -> Vec<UnitOnHost> {
+fn answered(answers: Vec<(String, Result<ServiceState, CallError>)>) -> Vec<UnitOnHost> {
     answers.into_iter().filter_map(|(host, service)| Some((host, service.ok()?))).collect()
 }
 
@@ -83,7 +83,7 @@ pub(super) fn own_units<'h>(
 }
 
 /// Why etcd's settings are not fully known. A setup such as a wrapper script never reveals them all.
-fn unread(service: &ServiceSeen) -> Option<Gap> {
+fn unread(service: &ServiceState) -> Option<Gap> {
     let doubt = service.config.doubt_about_start().map(Doubt::to_string);
     let process = || service.process_unread.as_ref().map(|_| "reading etcd's process needs root".to_owned());
     doubt.or_else(process).map(Gap::Unavailable)
@@ -128,7 +128,7 @@ pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) 
 }
 
 /// A member that does not listen at the port that the others connect to. It still connects to them, so the cluster looks healthy.
-fn listens_elsewhere(host: &str, service: &ServiceSeen, observed: &Observed) -> Option<Problem> {
+fn listens_elsewhere(host: &str, service: &ServiceState, observed: &Observed) -> Option<Problem> {
     let setting = |key: &str| {
         let urls = service.config.value(key)?.split(',');
         Some(urls.map(|url| url.trim().trim_end_matches('/')).collect::<Vec<&str>>())
@@ -204,24 +204,24 @@ mod tests {
     use super::*;
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::Member;
-    use crate::cluster::observed::MemberSeen;
-    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
+    use crate::cluster::observed::MemberState;
+    use crate::host::settings::{ConfigState, Setting, SettingFrom};
     use crate::observe::sample;
 
-    fn running(config: ConfigSeen) -> ServiceSeen {
-        ServiceSeen {
+    fn running(config: ConfigState) -> ServiceState {
+        ServiceState {
             main_pid: Some(7),
             settings: config.settings.clone(),
             config: config.into(),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         }
     }
 
-    fn reported(hosts: &[&str], config: &ConfigSeen) -> Vec<(String, String)> {
-        let member = |number: u64| MemberSeen {
+    fn reported(hosts: &[&str], config: &ConfigState) -> Vec<(String, String)> {
+        let member = |number: u64| MemberState {
             member: Some(sample::member(number)),
             host: Some(format!("etcd-{number}")),
-            ..MemberSeen::without_answer("")
+            ..MemberState::without_answer("")
         };
         let observed =
             Observed { member_list_known: true, members: (1..=3).map(member).collect(), ..Observed::default() };
@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn one_fault_in_the_settings_of_several_hosts_is_one_line() {
         let why_not_restorable =
-            ConfigSeen { exists: true, lacks: vec!["/etc/etcd.env".to_owned()], ..ConfigSeen::default() };
+            ConfigState { exists: true, lacks: vec!["/etc/etcd.env".to_owned()], ..ConfigState::default() };
         let both = reported(&["etcd-1", "etcd-2"], &why_not_restorable);
         assert_eq!(both.len(), 1, "{both:?}");
         assert!(
@@ -247,7 +247,8 @@ mod tests {
     #[test]
     fn a_forced_start_on_several_hosts_is_one_line_and_on_one_host_names_the_others() {
         let force = Setting { value: "true".to_owned(), from: SettingFrom::Flag };
-        let forced = ConfigSeen { settings: [("force-new-cluster".to_owned(), force)].into(), ..ConfigSeen::default() };
+        let forced =
+            ConfigState { settings: [("force-new-cluster".to_owned(), force)].into(), ..ConfigState::default() };
         let one = reported(&["etcd-1"], &forced);
         assert!(one[0].0.contains("puts etcd-2 and etcd-3 out"), "{one:?}");
         let all = reported(&["etcd-1", "etcd-2", "etcd-3"], &forced);
@@ -262,9 +263,9 @@ mod tests {
                 let (value, from) = (value.to_owned(), SettingFrom::Flag);
                 (key.to_owned(), Setting { value, from })
             };
-            let config = ConfigSeen {
+            let config = ConfigState {
                 settings: [set("listen-peer-urls", listen), set("initial-advertise-peer-urls", own)].into(),
-                ..ConfigSeen::default()
+                ..ConfigState::default()
             };
             reported(&["etcd-2"], &config)
         };
@@ -283,17 +284,17 @@ mod tests {
             client_urls: vec!["http://etcd-1:2479".to_owned()],
             ..sample::member(1)
         };
-        let seen =
-            MemberSeen { member: Some(member), host: Some("etcd-1".to_owned()), ..MemberSeen::without_answer("") };
-        let observed = Observed { members: vec![seen], ..Observed::default() };
+        let state =
+            MemberState { member: Some(member), host: Some("etcd-1".to_owned()), ..MemberState::without_answer("") };
+        let observed = Observed { members: vec![state], ..Observed::default() };
         let set = |key: &str, value: &str| {
             let (value, from) = (value.to_owned(), SettingFrom::Flag);
             (key.to_owned(), Setting { value, from })
         };
         let urls =
             [set("listen-peer-urls", "http://0.0.0.0:2380"), set("initial-advertise-peer-urls", "http://etcd-1:2380")];
-        let config = ConfigSeen { settings: urls.clone().into(), ..ConfigSeen::default() };
-        let other = ServiceSeen { settings: urls.into(), ports_open: vec![2379, 2380], ..running(config) };
+        let config = ConfigState { settings: urls.clone().into(), ..ConfigState::default() };
+        let other = ServiceState { settings: urls.into(), ports_open: vec![2379, 2380], ..running(config) };
         let cluster = ClusterConfig { hosts: vec![Host::named("etcd-1")], ..ClusterEntry::empty("events").config };
         let found = problems(&cluster, &[("etcd-1".to_owned(), other)], &observed);
         let texts: Vec<&str> = found.iter().map(|problem| problem.text.as_str()).collect();

@@ -62,7 +62,7 @@ pub fn first_check(cluster: &ClusterConfig) -> Note {
 
 /// For a cluster with one member whose inventory has further hosts. `dead`: the hosts that were declared dead.
 pub fn single_member(cluster: &ClusterConfig, observed: &Observed, health: &Health, dead: &[String]) -> Option<Note> {
-    let members = || observed.members.iter().filter(|seen| seen.member.is_some());
+    let members = || observed.members.iter().filter(|state| state.member.is_some());
     if health.verdict != ClusterVerdict::Healthy || members().count() != 1 {
         return None;
     }

@@ -5,18 +5,18 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ServiceKind;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, warning};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::called::FOR_PEERS;
 use crate::observe::Evidence;
 use crate::step::peer_links::{configured_url, is_loopback, peer_urls};
 
 /// The problems of these hosts. The checks that they belong to report their own passes.
-pub(super) fn check(evidence: &Evidence, hosts: &[(String, ServiceSeen)]) -> Vec<CheckResult> {
+pub(super) fn check(evidence: &Evidence, hosts: &[(String, ServiceState)]) -> Vec<CheckResult> {
     // The hint for a split cluster has these steps already, in the right order.
     if evidence.separate.iter().any(|separate| separate.twin) {
         return Vec::new();
     }
-    let result = |(host, service): &(String, ServiceSeen)| {
+    let result = |(host, service): &(String, ServiceState)| {
         let problem =
             loopback_member(evidence, host, service).or_else(|| unconfigured_spare(evidence, host, service))?;
         Some(CheckResult::failed(vec![host.clone()], problem))
@@ -24,7 +24,7 @@ pub(super) fn check(evidence: &Evidence, hosts: &[(String, ServiceSeen)]) -> Vec
     hosts.iter().filter_map(result).collect()
 }
 
-fn loopback_member(evidence: &Evidence, host: &str, service: &ServiceSeen) -> Option<Problem> {
+fn loopback_member(evidence: &Evidence, host: &str, service: &ServiceState) -> Option<Problem> {
     let listed = peer_urls(evidence.observed.on_host(host)?);
     let (first, configured) = (listed.first()?, configured_url(service)?);
     listed.iter().all(|url| is_loopback(url)).then(|| {
@@ -36,7 +36,7 @@ fn loopback_member(evidence: &Evidence, host: &str, service: &ServiceSeen) -> Op
     })
 }
 
-fn unconfigured_spare(evidence: &Evidence, host: &str, service: &ServiceSeen) -> Option<Problem> {
+fn unconfigured_spare(evidence: &Evidence, host: &str, service: &ServiceState) -> Option<Problem> {
     let is_reported = evidence.separate.iter().any(|separate| separate.host.as_deref() == Some(host));
     let is_spare = evidence.observed.on_host(host).is_none() && evidence.observed.is_new_on(host);
     let runs_etcd = service.kind == ServiceKind::Systemd && service.main_pid.is_some() && service.wrapper().is_none();
@@ -54,7 +54,7 @@ fn unconfigured_spare(evidence: &Evidence, host: &str, service: &ServiceSeen) ->
 mod tests {
     use super::*;
     use crate::cluster::member::Member;
-    use crate::cluster::observed::MemberSeen;
+    use crate::cluster::observed::MemberState;
     use crate::findings::Outcome;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::observe::sample::member;
@@ -65,11 +65,11 @@ mod tests {
         let mut evidence = Evidence::default();
         evidence.observed.member_list_known = true;
         evidence.observed.members =
-            vec![MemberSeen { member: Some(member), host: Some("etcd-1".to_owned()), ..MemberSeen::default() }];
+            vec![MemberState { member: Some(member), host: Some("etcd-1".to_owned()), ..MemberState::default() }];
         let setting =
             |key: &str| Some((key.to_owned(), Setting { value: configured?.to_owned(), from: SettingFrom::Flag }));
         let settings = [FOR_PEERS, "initial-advertise-peer-urls"].into_iter().filter_map(setting).collect();
-        let service = ServiceSeen { main_pid: Some(7), settings, ..ServiceSeen::default() };
+        let service = ServiceState { main_pid: Some(7), settings, ..ServiceState::default() };
         let hint = |result: CheckResult| match result.outcome {
             Outcome::Failed(problem) => problem.hint.to_string(),
             other => panic!("{other:?}"),

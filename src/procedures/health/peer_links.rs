@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::counted::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::findings::problem::{Code, warning};
 use crate::findings::{Check, CheckResult, Links, Outcome, Report};
-use crate::host::service::{LinkFault, PeerReply, ServiceSeen};
+use crate::host::service::{LinkFault, PeerReply, ServiceState};
 use crate::observe::streams::{Stream, StreamState};
 use crate::step::peer_links::{Broken, Tested, diagnose, distinct, live, name, peer_urls};
 
@@ -19,13 +19,13 @@ use crate::step::peer_links::{Broken, Tested, diagnose, distinct, live, name, pe
 const CONNECTING_SECONDS: u64 = 10;
 
 /// Marks each link as failed that the probe can use, but etcd itself cannot.
-pub fn overrule_probes(observed: &Observed, hosts: &mut [(String, ServiceSeen)], streams: &[Stream]) {
+pub fn overrule_probes(observed: &Observed, hosts: &mut [(String, ServiceState)], streams: &[Stream]) {
     for Stream { from, to, .. } in streams.iter().filter(|stream| stream.state == StreamState::Failing) {
         let mut ends = hosts.iter().filter(|(host, _)| host == from || host == to);
         if ends.any(|(_, service)| service.age.is_some_and(|age| age < CONNECTING_SECONDS)) {
             continue;
         }
-        let urls = live(observed).find(|seen| name(seen) == to).map(peer_urls).unwrap_or_default();
+        let urls = live(observed).find(|state| name(state) == to).map(peer_urls).unwrap_or_default();
         let probed = hosts.iter_mut().filter(|(host, _)| host == from).flat_map(|(_, service)| &mut service.peer_links);
         for link in probed.filter(|link| urls.contains(&link.url)) {
             if link.reply == PeerReply::Connected
@@ -41,15 +41,15 @@ pub fn overrule_probes(observed: &Observed, hosts: &mut [(String, ServiceSeen)],
 pub fn check(
     _cluster: &ClusterConfig,
     observed: &Observed,
-    hosts: &[(String, ServiceSeen)],
+    hosts: &[(String, ServiceState)],
 ) -> (Links, Vec<CheckResult>) {
     let tested = Tested { observed, hosts };
     // A member that has just stopped refuses connections, and is reported as stopped.
-    let has_stopped = |seen: &&MemberSeen| {
-        seen.standing != Standing::Healthy
-            && tested.service(name(seen)).is_some_and(|service| service.main_pid.is_none())
+    let has_stopped = |state: &&MemberState| {
+        state.standing != Standing::Healthy
+            && tested.service(name(state)).is_some_and(|service| service.main_pid.is_none())
     };
-    let members: Vec<&MemberSeen> = live(observed).filter(|seen| !has_stopped(seen)).collect();
+    let members: Vec<&MemberState> = live(observed).filter(|state| !has_stopped(state)).collect();
     let (mut links, mut broken, mut results) = (Links::default(), Vec::new(), Vec::new());
     for from in &members {
         for to in members.iter().filter(|to| name(to) != name(from)) {
@@ -85,8 +85,8 @@ pub fn check(
 /// Keeps one problem for each cause. A broken link replaces the problem that only says that a member has no leader, and
 /// gives way to the wrong setting or certificate that breaks it.
 pub fn drop_symptoms(observed: &Observed, report: &mut Report) {
-    let cut_off = live(observed).filter(|seen| is_cut_off(observed, &report.links, seen));
-    let cut_off: Vec<String> = cut_off.map(|seen| name(seen).to_owned()).collect();
+    let cut_off = live(observed).filter(|state| is_cut_off(observed, &report.links, state));
+    let cut_off: Vec<String> = cut_off.map(|state| name(state).to_owned()).collect();
     let hosts_with = |check: Check, codes: &[Code]| -> Vec<String> {
         let found = report.of(check).filter(|result| code(result).is_some_and(|code| codes.contains(&code)));
         found.flat_map(|result| result.hosts.clone()).collect()
@@ -114,10 +114,10 @@ fn code(result: &CheckResult) -> Option<Code> {
 }
 
 /// Whether a broken link to the leader explains why this member is unhealthy.
-fn is_cut_off(observed: &Observed, links: &Links, seen: &MemberSeen) -> bool {
+fn is_cut_off(observed: &Observed, links: &Links, state: &MemberState) -> bool {
     let leader = observed.leader.and_then(|leader| observed.by_id(leader));
-    let is_cut = |leader: &MemberSeen| matches!(links.between(name(seen), name(leader)), Outcome::Failed(_));
-    seen.standing != Standing::Healthy && seen.leader.is_none() && leader.is_some_and(is_cut)
+    let is_cut = |leader: &MemberState| matches!(links.between(name(state), name(leader)), Outcome::Failed(_));
+    state.standing != Standing::Healthy && state.leader.is_none() && leader.is_some_and(is_cut)
 }
 
 /// Faults of one family on links of one member are taken to have one cause.
@@ -212,10 +212,10 @@ struct Survey<'a> {
 impl Survey<'_> {
     fn result(&self, group: &[&Broken]) -> CheckResult {
         let involved = members(group);
-        let rows = || live(self.observed).filter(|seen| involved.contains(&name(seen)));
-        let isolated: Vec<&str> = rows().filter(|seen| self.cannot_rejoin(seen)).map(name).collect();
+        let rows = || live(self.observed).filter(|state| involved.contains(&name(state)));
+        let isolated: Vec<&str> = rows().filter(|state| self.cannot_rejoin(state)).map(name).collect();
         let leaderless: Vec<&str> =
-            rows().filter(|seen| is_cut_off(self.observed, self.links, seen)).map(name).collect();
+            rows().filter(|state| is_cut_off(self.observed, self.links, state)).map(name).collect();
         let (cause, hint) = diagnose(group);
         let mut sentences = vec![headline(group)];
         sentences.extend(cause);
@@ -245,20 +245,20 @@ impl Survey<'_> {
 
     /// Whether a healthy member depends on connections that it could not open again. etcd reads its CA file only when it
     /// starts, so a wrong file also breaks the incoming connections that still work.
-    fn cannot_rejoin(&self, seen: &MemberSeen) -> bool {
-        let own = name(seen);
+    fn cannot_rejoin(&self, state: &MemberState) -> bool {
+        let own = name(state);
         let distrusts = |other: &str| {
             self.broken.iter().any(|link| link.from == own && link.to == other && link.fault == LinkFault::Untrusted)
         };
         let is_lost = |other: &str| distrusts(other) || matches!(self.links.between(own, other), Outcome::Failed(_));
         let others: Vec<&str> = self.voters_up().into_iter().filter(|other| *other != own).collect();
 
-        seen.standing == Standing::Healthy && !others.is_empty() && others.into_iter().all(is_lost)
+        state.standing == Standing::Healthy && !others.is_empty() && others.into_iter().all(is_lost)
     }
 
     fn voters_up(&self) -> Vec<&str> {
-        let is_voter = |seen: &&MemberSeen| seen.member.as_ref().is_some_and(|member| !member.learner);
-        live(self.observed).filter(is_voter).filter(|seen| seen.standing == Standing::Healthy).map(name).collect()
+        let is_voter = |state: &&MemberState| state.member.as_ref().is_some_and(|member| !member.learner);
+        live(self.observed).filter(is_voter).filter(|state| state.standing == Standing::Healthy).map(name).collect()
     }
 
     /// How the links reduce the tolerance, if they do.

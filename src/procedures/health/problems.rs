@@ -28,7 +28,7 @@ mod whole;
 use super::verdict::{Circumstances, ClusterVerdict, Quorum};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{MemberSeen, Role};
+use crate::cluster::observed::{MemberState, Role};
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::observe::Evidence;
@@ -53,15 +53,15 @@ fn from_backup(name: Option<&str>) -> Hint {
 }
 
 /// Whether SSH cannot connect to the member's host, so that no command can start etcd there.
-fn is_ssh_down(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    let service = seen.host.as_ref().and_then(|host| evidence.services.get(host));
+fn is_ssh_down(evidence: &Evidence, state: &MemberState) -> bool {
+    let service = state.host.as_ref().and_then(|host| evidence.services.get(host));
     matches!(service, Some(Err(error)) if error.is_unreachable())
 }
 
 /// The number of raft entries that the member is behind the leader, if it is large.
-pub(super) fn lag(evidence: &Evidence, seen: &MemberSeen) -> Option<u64> {
+pub(super) fn lag(evidence: &Evidence, state: &MemberState) -> Option<u64> {
     let leader = evidence.observed.by_id(evidence.observed.leader?)?;
-    let member = seen.raft_applied_index.or(seen.raft_index)?;
+    let member = state.raft_applied_index.or(state.raft_index)?;
     let behind = leader.raft_index?.saturating_sub(member);
     (behind > BEHIND).then_some(behind)
 }
@@ -87,9 +87,9 @@ pub(super) fn all(
     }
     let ill = members
         .iter()
-        .filter(|seen| !separate::is_reported(evidence, seen) && !losses::is_reported(evidence, seen))
-        .filter(|seen| !chains::prevents_connection(seen))
-        .filter_map(|seen| Some((seen, member(evidence, cluster, seen, (verdict, quorum), around)?)));
+        .filter(|state| !separate::is_reported(evidence, state) && !losses::is_reported(evidence, state))
+        .filter(|state| !chains::prevents_connection(state))
+        .filter_map(|state| Some((state, member(evidence, cluster, state, (verdict, quorum), around)?)));
     let mut ill = groups(evidence, ill);
     let mut first = alarms::all(evidence);
     // A reason that refuses all writes comes first, unless there is no quorum: then only that counts.
@@ -100,11 +100,11 @@ pub(super) fn all(
     found.extend(chains::all(members, around.now));
     // A plugin's line has room for one problem: the reason for the verdict comes before a warning about the coming weeks.
     found.extend(ill.iter().map(TroubledMembers::result));
-    let strays = members.iter().filter_map(|seen| Some((seen, stray(evidence, seen)?)));
+    let strays = members.iter().filter_map(|state| Some((state, stray(evidence, state)?)));
     found.extend(groups(evidence, strays).iter().map(TroubledMembers::result));
-    let lagging = members.iter().filter_map(|seen| Some((place_of(seen), behind(evidence, seen)?)));
+    let lagging = members.iter().filter_map(|state| Some((place_of(state), behind(evidence, state)?)));
     found.extend(lagging.map(|(host, problem)| CheckResult::failed(vec![host], problem)));
-    let unreachable = members.iter().filter_map(|seen| Some((seen, advertised(cluster, seen)?)));
+    let unreachable = members.iter().filter_map(|state| Some((state, advertised(cluster, state)?)));
     found.extend(groups(evidence, unreachable).iter().map(TroubledMembers::result));
     found.extend(certificates(members, around.now));
     let mut last: Vec<Problem> = auth_disabled(evidence, cluster).into_iter().collect();
@@ -142,12 +142,12 @@ fn auth_disabled(evidence: &Evidence, cluster: &ClusterConfig) -> Option<Problem
 fn old_data(evidence: &Evidence) -> Option<Problem> {
     let members = &evidence.observed.members;
     // The copy needs a stop, which matters least on a follower.
-    let by_preference = |seen: &&MemberSeen| (seen.host.is_some(), seen.role == Some(Role::Follower));
+    let by_preference = |state: &&MemberState| (state.host.is_some(), state.role == Some(Role::Follower));
     let host = members.iter().max_by_key(by_preference);
     (evidence.v2_data == Some(true)).then(|| {
         let backup = etcdops("backup").arg("--offline");
         let backup = match host {
-            Some(seen) => backup.arg(host_or_name(seen)),
+            Some(state) => backup.arg(host_or_name(state)),
             None => backup.placeholder("HOST"),
         };
         warning(

@@ -10,7 +10,7 @@ use crate::op::comparison::{place_of, votes};
 
 fn healthy_voters(observed: &Observed) -> Vec<String> {
     let members = observed.members.iter();
-    members.filter(|seen| votes(seen) && seen.standing == Standing::Healthy).map(place_of).collect()
+    members.filter(|state| votes(state) && state.standing == Standing::Healthy).map(place_of).collect()
 }
 
 fn effect(result: &CheckResult) -> Effect {

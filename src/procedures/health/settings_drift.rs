@@ -8,7 +8,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Observed;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, warning};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::catalog;
 use crate::procedures::settings::effective::{self, Inspected};
 
@@ -27,7 +27,7 @@ const COMPARED: [&str; 9] = [
 
 /// One result for each setting that differs between the running members.
 pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResult> {
-    let is_known = |service: &ServiceSeen| {
+    let is_known = |service: &ServiceState| {
         service.is_active()
             && service.process_unread.is_none()
             && service.unreadable.is_none()
@@ -44,7 +44,7 @@ pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResu
     if versions.any(|other| other.series() != version.series()) {
         return Vec::new();
     }
-    let db_size = observed.members.iter().filter_map(|seen| seen.db_size).max().unwrap_or(0);
+    let db_size = observed.members.iter().filter_map(|state| state.db_size).max().unwrap_or(0);
     let differs = |name: &str| {
         let known = catalog::find(name).filter(|known| known.is_in(version))?;
         let setting = Some(effective::setting(name.to_owned(), &members)).filter(|setting| setting.differs)?;
@@ -84,7 +84,7 @@ fn advice(name: &str, members: &[Inspected<'_>], db_size: u64) -> Option<Hint> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::observed::MemberSeen;
+    use crate::cluster::observed::MemberState;
     use crate::cluster::version::Version;
     use crate::findings::Report;
     use crate::host::settings::{Setting, SettingFrom};
@@ -95,19 +95,19 @@ mod tests {
         let (mut observed, mut units) = (Observed::default(), Vec::new());
         for (number, flags) in (1..).zip(flags) {
             let host = format!("etcd-{number}");
-            observed.members.push(MemberSeen {
+            observed.members.push(MemberState {
                 member: Some(sample::member(number)),
                 host: Some(host.clone()),
                 version: Some(Version::new(3, 6, 5)),
                 db_size: Some(3 << 20),
-                ..MemberSeen::without_answer("")
+                ..MemberState::without_answer("")
             });
             let pairs = flags.split(' ').filter_map(|flag| flag.split_once('='));
             let settings = pairs
                 .map(|(name, value)| (name.to_owned(), Setting { value: value.to_owned(), from: SettingFrom::Flag }));
             units.push((
                 host,
-                ServiceSeen { active: "active".to_owned(), settings: settings.collect(), ..ServiceSeen::default() },
+                ServiceState { active: "active".to_owned(), settings: settings.collect(), ..ServiceState::default() },
             ));
         }
         let report = Report { results: check(&observed, &units.iter().collect::<Vec<_>>()), ..Report::default() };

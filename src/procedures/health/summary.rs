@@ -31,7 +31,7 @@ pub fn sentence(cluster: &str, observed: &Observed) -> String {
 }
 
 fn alarm(observed: &Observed) -> Option<&String> {
-    observed.members.iter().find_map(|seen| seen.alarms.as_ref()?.first())
+    observed.members.iter().find_map(|state| state.alarms.as_ref()?.first())
 }
 
 /// Whether no read has verified the quorum, although a majority responds and nothing says that it is lost.
@@ -41,14 +41,14 @@ pub fn is_unverified(observed: &Observed) -> bool {
 }
 
 fn denies_access(observed: &Observed) -> bool {
-    observed.members.iter().any(|seen| seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth))
+    observed.members.iter().any(|state| state.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth))
 }
 
 /// The number of voters that respond, healthy or not.
 fn running(observed: &Observed) -> usize {
-    let running = observed.members.iter().filter(|seen| {
-        let votes = seen.member.as_ref().is_none_or(|member| member.started() && !member.learner);
-        votes && seen.standing != Standing::Unreachable
+    let running = observed.members.iter().filter(|state| {
+        let votes = state.member.as_ref().is_none_or(|member| member.started() && !member.learner);
+        votes && state.standing != Standing::Unreachable
     });
     running.count()
 }
@@ -105,7 +105,7 @@ pub fn counts(observed: &Observed, verdict: ClusterVerdict, quorum: Quorum) -> S
             let up = members_up(observed, Quorum { healthy: running, ..quorum });
             if running < quorum.needed { format!("{up}, {} needed", quorum.needed) } else { format!("{up}, no leader") }
         }
-        ClusterVerdict::Unknown if observed.members.iter().all(|seen| seen.standing == Standing::Unreachable) => {
+        ClusterVerdict::Unknown if observed.members.iter().all(|state| state.standing == Standing::Unreachable) => {
             "no member responds".to_owned()
         }
         ClusterVerdict::Unknown if denies_access(observed) => DENIED.to_owned(),
@@ -119,7 +119,7 @@ pub fn counts(observed: &Observed, verdict: ClusterVerdict, quorum: Quorum) -> S
 
 /// `2 of 3 members up`. If there are learners, the sentence says that only voters are counted.
 pub fn members_up(observed: &Observed, quorum: Quorum) -> String {
-    let has_learners = observed.members.iter().filter_map(|seen| seen.member.as_ref()).any(|member| member.learner);
+    let has_learners = observed.members.iter().filter_map(|state| state.member.as_ref()).any(|member| member.learner);
     let noun = if has_learners { "voter" } else { "member" };
     let plural = if quorum.voters == 1 { "" } else { "s" };
     format!("{} of {} {noun}{plural} up", quorum.healthy, quorum.voters)
@@ -128,15 +128,15 @@ pub fn members_up(observed: &Observed, quorum: Quorum) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::observed::{MemberSeen, Role};
+    use crate::cluster::observed::{MemberState, Role};
     use crate::observe::sample;
 
     fn observed(standings: &[Standing]) -> Observed {
-        let members = standings.iter().zip(1..).map(|(standing, id)| MemberSeen {
+        let members = standings.iter().zip(1..).map(|(standing, id)| MemberState {
             member: Some(sample::member(id)),
             standing: *standing,
             role: Some(Role::Follower),
-            ..MemberSeen::without_answer("")
+            ..MemberState::without_answer("")
         });
         Observed { members: members.collect(), member_list_known: true, ..Observed::default() }
     }

@@ -14,9 +14,9 @@ use crate::base::counted::{and_list, counted, grouped, length};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::member::Id;
 use crate::cluster::metrics::{Metrics, START_TIME, Timings, WAL_FSYNC, is_same_start, milliseconds};
-use crate::cluster::observed::{MemberSeen, Standing};
+use crate::cluster::observed::{MemberState, Standing};
 use crate::findings::problem::{Code, Problem, notice, warning};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::observe::Evidence;
 
 /// The mean WAL fsync from which a disk is reported.
@@ -82,16 +82,16 @@ pub struct Trends {
 }
 
 impl Reading<'_> {
-    fn members(&self) -> impl Iterator<Item = (Id, &MemberSeen)> {
-        self.evidence.observed.members.iter().filter_map(|seen| Some((seen.member.as_ref()?.id, seen)))
+    fn members(&self) -> impl Iterator<Item = (Id, &MemberState)> {
+        self.evidence.observed.members.iter().filter_map(|state| Some((state.member.as_ref()?.id, state)))
     }
 
-    fn metrics(&self, seen: &MemberSeen) -> Option<&Metrics> {
-        self.evidence.metrics.get(&seen.endpoint)
+    fn metrics(&self, state: &MemberState) -> Option<&Metrics> {
+        self.evidence.metrics.get(&state.endpoint)
     }
 
-    fn service(&self, seen: &MemberSeen) -> Option<&ServiceSeen> {
-        self.hosts.iter().find(|(host, _)| Some(host) == seen.host.as_ref())?.1.as_ref().ok()
+    fn service(&self, state: &MemberState) -> Option<&ServiceState> {
+        self.hosts.iter().find(|(host, _)| Some(host) == state.host.as_ref())?.1.as_ref().ok()
     }
 }
 
@@ -103,13 +103,13 @@ pub fn compare(reading: &Reading<'_>, before: Option<&Checkpoint>) -> Trends {
         next: before.cloned().unwrap_or(Checkpoint { cluster_id, ..Checkpoint::default() }),
         ..Trends::default()
     };
-    for (id, seen) in reading.members() {
-        if let Some(disk) = disk(reading, seen, trends.next.disks.get(&id)) {
+    for (id, state) in reading.members() {
+        if let Some(disk) = disk(reading, state, trends.next.disks.get(&id)) {
             trends.fsync_ms.extend(disk.recent.mean_ms().map(|mean| (id, mean)));
-            trends.problems.extend(slow_disk(seen, &disk, reading.now));
+            trends.problems.extend(slow_disk(state, &disk, reading.now));
             trends.next.disks.insert(id, disk);
         }
-        trends.problems.extend(few_files(reading, seen));
+        trends.problems.extend(few_files(reading, state));
     }
     // During an outage, elections and restarts are symptoms. They are reported once it is over.
     if reading.is_healthy {
@@ -118,8 +118,8 @@ pub fn compare(reading: &Reading<'_>, before: Option<&Checkpoint>) -> Trends {
             trends.problems.extend(slow_member(reading));
         }
         trends.next.at = reading.now;
-        trends.next.term = reading.members().filter_map(|(_, seen)| seen.raft_term).max();
-        trends.next.processes = reading.members().map(|(id, seen)| (id, process(reading, seen))).collect();
+        trends.next.term = reading.members().filter_map(|(_, state)| state.raft_term).max();
+        trends.next.processes = reading.members().map(|(id, state)| (id, process(reading, state))).collect();
         if let Some(before) = before {
             let (problems, notes) = changes(reading, before, &trends.next);
             if (!problems.is_empty() || !notes.is_empty()) && !(reading.was_planned)(before.at) {
@@ -131,15 +131,15 @@ pub fn compare(reading: &Reading<'_>, before: Option<&Checkpoint>) -> Trends {
     trends
 }
 
-fn process(reading: &Reading<'_>, seen: &MemberSeen) -> Process {
+fn process(reading: &Reading<'_>, state: &MemberState) -> Process {
     Process {
-        started: reading.metrics(seen).and_then(|metrics| metrics.value(START_TIME)),
-        restarts: reading.service(seen).map(|service| u64::from(service.restarts)),
+        started: reading.metrics(state).and_then(|metrics| metrics.value(START_TIME)),
+        restarts: reading.service(state).map(|service| u64::from(service.restarts)),
     }
 }
 
-fn disk(reading: &Reading<'_>, seen: &MemberSeen, before: Option<&Disk>) -> Option<Disk> {
-    let metrics = reading.metrics(seen)?;
+fn disk(reading: &Reading<'_>, state: &MemberState, before: Option<&Disk>) -> Option<Disk> {
+    let metrics = reading.metrics(state)?;
     let (started, total) = (metrics.value(START_TIME)?, metrics.timings(WAL_FSYNC, "")?);
     let before = before.filter(|before| is_same_start(before.started, started));
     Some(match before.and_then(|before| Some((before, total.since(before.total)?))) {
@@ -157,24 +157,24 @@ fn is_slow(fsyncs: Timings) -> bool {
     fsyncs.mean_ms() >= Some(SLOW_FSYNC_MS)
 }
 
-fn slow_disk(seen: &MemberSeen, disk: &Disk, now: Timestamp) -> Option<Problem> {
+fn slow_disk(state: &MemberState, disk: &Disk, now: Timestamp) -> Option<Problem> {
     let mean =
         disk.recent.mean_ms().filter(|_| is_slow(disk.recent) && now.duration_since(disk.measured) <= FSYNC_LASTS)?;
     (disk.recent.count >= 3.0 || disk.recent.sum >= 3.0).then(|| {
         let text =
-            format!("A WAL fsync on {} takes {} on average. etcd needs under 10 ms.", name(seen), milliseconds(mean));
+            format!("A WAL fsync on {} takes {} on average. etcd needs under 10 ms.", name(state), milliseconds(mean));
         warning(Code::FsyncSlow, text, etcdops("diagnose"))
     })
 }
 
-fn few_files(reading: &Reading<'_>, seen: &MemberSeen) -> Option<Problem> {
-    let on_host = reading.service(seen).and_then(|service| service.open_files);
-    let files = on_host.or_else(|| reading.metrics(seen)?.open_files()).filter(|files| files.is_near_limit())?;
+fn few_files(reading: &Reading<'_>, state: &MemberState) -> Option<Problem> {
+    let on_host = reading.service(state).and_then(|service| service.open_files);
+    let files = on_host.or_else(|| reading.metrics(state)?.open_files()).filter(|files| files.is_near_limit())?;
     let effect =
-        if seen.standing == Standing::Unreachable { "accepts no more clients" } else { "will soon refuse clients" };
+        if state.standing == Standing::Unreachable { "accepts no more clients" } else { "will soon refuse clients" };
     let text = format!(
         "{} has {} of {} file descriptors open, and {effect}.",
-        name(seen),
+        name(state),
         grouped(files.open),
         grouped(files.limit)
     );
@@ -186,14 +186,14 @@ fn few_files(reading: &Reading<'_>, seen: &MemberSeen) -> Option<Problem> {
 }
 
 fn slow_member(reading: &Reading<'_>) -> Option<Problem> {
-    let mut latencies: Vec<(f64, &MemberSeen)> =
-        reading.members().filter_map(|(_, seen)| Some((seen.latency_ms?, seen))).collect();
+    let mut latencies: Vec<(f64, &MemberState)> =
+        reading.members().filter_map(|(_, state)| Some((state.latency_ms?, state))).collect();
     latencies.sort_by(|one, other| one.0.total_cmp(&other.0));
-    let [.., (next, _), (slowest, seen)] = latencies[..] else { return None };
+    let [.., (next, _), (slowest, state)] = latencies[..] else { return None };
     (slowest >= SLOW_RESPONSE_MS && slowest >= 10.0 * next).then(|| {
         let text = format!(
             "{} took {} to respond, and the other members at most {}.",
-            name(seen),
+            name(state),
             milliseconds(slowest),
             milliseconds(next)
         );
@@ -212,29 +212,29 @@ fn changes(reading: &Reading<'_>, before: &Checkpoint, now: &Checkpoint) -> (Vec
         etcdops("diagnose")
     });
     let (mut problems, mut restarted) = (Vec::new(), Vec::new());
-    for (id, seen) in reading.members() {
+    for (id, state) in reading.members() {
         let (Some(old), Some(new)) = (before.processes.get(&id), now.processes.get(&id)) else { continue };
         // A start by hand resets systemd's counter.
         let crashes = old.restarts.zip(new.restarts).map_or(0, |(old, new)| new.checked_sub(old).unwrap_or(new));
         if crashes > 0 {
             let text = format!(
                 "{} crashed or was killed, and restarted {} {since}.",
-                name(seen),
+                name(state),
                 counted(crashes, "time", "times")
             );
             problems.push(notice(Code::MemberRestarted, text, hint.clone()));
         } else if old.started.zip(new.started).is_some_and(|(old, new)| !is_same_start(old, new)) {
-            restarted.push(name(seen));
+            restarted.push(name(state));
         }
     }
     let elections = now.term.zip(before.term).map_or(0, |(now, before)| now.saturating_sub(before));
     let held = format!("The cluster held {} {since}.", counted(elections, "election", "elections"));
     if elections >= MANY_ELECTIONS.max(hours) {
-        let is_34 = |seen: &MemberSeen| seen.version.is_some_and(|version| (version.major, version.minor) == (3, 4));
-        let lacks_pre_vote = |seen: &MemberSeen| {
-            is_34(seen) && reading.service(seen).is_none_or(|service| service.setting("pre-vote").is_none())
+        let is_34 = |state: &MemberState| state.version.is_some_and(|version| (version.major, version.minor) == (3, 4));
+        let lacks_pre_vote = |state: &MemberState| {
+            is_34(state) && reading.service(state).is_none_or(|service| service.setting("pre-vote").is_none())
         };
-        let pre_vote = reading.members().any(|(_, seen)| lacks_pre_vote(seen));
+        let pre_vote = reading.members().any(|(_, state)| lacks_pre_vote(state));
         let advice = pre_vote
             .then(|| Hint::text("On etcd 3.4, enable pre-vote, so that a member with a bad link forces no elections."));
         problems.push(notice(Code::FrequentElections, held.clone(), hint.clone().line(advice.unwrap_or_default())));

@@ -66,7 +66,7 @@ fn unexplained_hosts<'a>(health: &Health, observed: &Observed, result: &'a Check
         return None;
     }
     let is_explained = |host: &str| {
-        let standing = observed.members.iter().find(|seen| place_of(seen) == host).map(|seen| seen.standing);
+        let standing = observed.members.iter().find(|state| place_of(state) == host).map(|state| state.standing);
         health.verdict != ClusterVerdict::Healthy
             && (standing == Some(Standing::Unreachable)
                 || standing == Some(Standing::Unhealthy) && !needs_ssh && result.check != Check::Hashes)

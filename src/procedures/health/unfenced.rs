@@ -150,11 +150,11 @@ fn serving(back: &[&Unfenced<'_>], observed: &Observed) -> Option<Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::observed::MemberSeen;
+    use crate::cluster::observed::MemberState;
     use crate::cluster::runs::summary::tests::sample;
     use crate::observe::known_runs::tests::cluster;
     use crate::observe::sample::member;
-    use crate::op::host::LeftoversSeen;
+    use crate::op::host::LeftoversState;
 
     /// A recovery from etcd-3, which declared the other two dead.
     fn recovery() -> RunSummary {
@@ -167,11 +167,11 @@ mod tests {
     /// The hints, if the rows have these members and these sides serve.
     fn hints(runs: Vec<RunSummary>, rows: &[u64], sides: &[&[u64]], left: &[LeftOnHost]) -> Vec<String> {
         let host = |number: &u64| format!("etcd-{number}");
-        let row = |number: &u64| MemberSeen {
+        let row = |number: &u64| MemberState {
             member: Some(member(*number)),
             host: Some(host(number)),
             standing: if sides[0].contains(number) { Standing::Healthy } else { Standing::Unreachable },
-            ..MemberSeen::default()
+            ..MemberState::default()
         };
         let side = |numbers: &&[u64]| ServingSide {
             cluster_id: Id(7),
@@ -194,7 +194,7 @@ mod tests {
         let mut removal = sample(2, "remove-member");
         removal.changes.settled = vec!["etcd-1".to_owned()];
         assert_eq!(hints(vec![recovery(), removal], &[3], &[&[3]], &[]), [keep_off("etcd-2")]);
-        let left = |host: &str, fenced| (host.to_owned(), Ok(LeftoversSeen { fenced, ..LeftoversSeen::default() }));
+        let left = |host: &str, fenced| (host.to_owned(), Ok(LeftoversState { fenced, ..LeftoversState::default() }));
         let found = hints(vec![recovery()], &[3], &[&[3]], &[left("etcd-1", true), left("etcd-2", false)]);
         assert_eq!(found, ["Fence it: etcdops remove-member etcd-2"]);
         assert_eq!(hints(vec![recovery()], &[2, 3], &[&[2, 3]], &[]), [keep_off("etcd-1")], "etcd-2 was added by hand");

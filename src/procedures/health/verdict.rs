@@ -11,12 +11,12 @@ use super::writes::{self, Writes, writes};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;
-use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing};
+use crate::cluster::observed::{CauseKind, MemberState, Role, Standing};
 use crate::etcd_files::Shelf;
 use crate::findings::login::lost_password_hint;
 use crate::findings::problem::{Code, Problem, critical};
 use crate::findings::{CheckResult, Outcome, Report};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
 use crate::procedures::recovery::rehearsal::Rehearsal;
@@ -204,13 +204,13 @@ fn alert(evidence: &Evidence, verdict: ClusterVerdict, writes: &Writes) -> Optio
 }
 
 /// The rows that count for the quorum: members that are not learners; without a member list, all endpoints that were asked.
-pub(super) fn voters(evidence: &Evidence) -> impl Iterator<Item = &MemberSeen> {
+pub(super) fn voters(evidence: &Evidence) -> impl Iterator<Item = &MemberState> {
     let known = evidence.observed.member_list_known;
     evidence
         .observed
         .members
         .iter()
-        .filter(move |seen| !known || seen.member.as_ref().is_some_and(|member| !member.learner))
+        .filter(move |state| !known || state.member.as_ref().is_some_and(|member| !member.learner))
 }
 
 fn count(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstances) -> Quorum {
@@ -219,7 +219,7 @@ fn count(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstances) ->
     let guess = || cluster.hosts.iter().filter(|host| host.client_url.is_some()).count();
     let voters_count =
         if evidence.observed.member_list_known { rows } else { around.voters.unwrap_or_else(|| rows.max(guess())) };
-    let healthy = voters(evidence).filter(|seen| seen.standing == Standing::Healthy).count();
+    let healthy = voters(evidence).filter(|state| state.standing == Standing::Healthy).count();
     let needed = if voters_count == 0 { 0 } else { needed(voters_count) };
     Quorum { voters: voters_count, healthy, needed, tolerates: healthy.saturating_sub(needed) }
 }
@@ -230,14 +230,14 @@ fn decide(evidence: &Evidence, quorum: Quorum) -> ClusterVerdict {
     if observed.quorum_proved || enough_claim && reads_were_denied(evidence) {
         return if impaired(evidence, quorum) { ClusterVerdict::Degraded } else { ClusterVerdict::Healthy };
     }
-    let stopped = voters(evidence).filter(|seen| cannot_vote(evidence, seen)).count();
+    let stopped = voters(evidence).filter(|state| cannot_vote(evidence, state)).count();
     // Too many members are known to be down for the others to form a majority, even if they still report a leader.
     let too_few_run = stopped > 0 && quorum.voters.saturating_sub(stopped) < quorum.needed;
-    if !too_few_run && voters(evidence).any(|seen| seen.leader.is_some()) {
+    if !too_few_run && voters(evidence).any(|state| state.leader.is_some()) {
         // A member follows a leader, although no read from here succeeded: that is never a reason to recover.
         return ClusterVerdict::Degraded;
     }
-    if too_few_run || voters(evidence).any(|seen| answers_without_leader(evidence, seen)) {
+    if too_few_run || voters(evidence).any(|state| answers_without_leader(evidence, state)) {
         return ClusterVerdict::NoQuorum;
     }
     ClusterVerdict::Unknown
@@ -249,48 +249,49 @@ fn reads_were_denied(evidence: &Evidence) -> bool {
 }
 
 /// Whether the member's responses show that it has no quorum: it knows no leader, or waits for one since its start.
-pub(super) fn answers_without_leader(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    let knows_no_leader = seen.raft_term.is_some() && seen.leader.is_none();
+pub(super) fn answers_without_leader(evidence: &Evidence, state: &MemberState) -> bool {
+    let knows_no_leader = state.raft_term.is_some() && state.leader.is_none();
     knows_no_leader
-        || evidence.mute.contains(&seen.endpoint)
-        || evidence.not_ready.contains(&seen.endpoint)
-        || is_starting(evidence, seen)
+        || evidence.mute.contains(&state.endpoint)
+        || evidence.not_ready.contains(&state.endpoint)
+        || is_starting(evidence, state)
 }
 
 /// Whether the member does not respond because it is still starting: its unit becomes active only once etcd has a
 /// leader.
-fn is_starting(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    let is_silent = seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Timeout);
-    let starts = |service: &ServiceSeen| {
+fn is_starting(evidence: &Evidence, state: &MemberState) -> bool {
+    let is_silent = state.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Timeout);
+    let starts = |service: &ServiceState| {
         service.active == "activating" && service.main_pid.is_some() && !service.is_restarting()
     };
-    evidence.service_of(seen).is_some_and(|service| is_silent && starts(service) || service.start_timed_out())
+    evidence.service_of(state).is_some_and(|service| is_silent && starts(service) || service.start_timed_out())
 }
 
 /// Whether the host reports that etcd is stopped, or crashes at every start because its data is lost.
-fn cannot_vote(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    evidence.service_of(seen).is_some_and(|service| {
-        let crashes = seen.standing == Standing::Unreachable && (service.is_restarting() || service.has_just_crashed());
+fn cannot_vote(evidence: &Evidence, state: &MemberState) -> bool {
+    evidence.service_of(state).is_some_and(|service| {
+        let crashes =
+            state.standing == Standing::Unreachable && (service.is_restarting() || service.has_just_crashed());
         service.proved_stopped() || crashes && explain(service, false).is_some_and(|why| why.reason.is_lost())
     })
 }
 
 /// Counts the voters whose host confirms that the unit is stopped.
 pub(super) fn proved_stopped(evidence: &Evidence) -> usize {
-    let is_stopped = |seen: &&MemberSeen| evidence.service_of(seen).is_some_and(ServiceSeen::proved_stopped);
+    let is_stopped = |state: &&MemberState| evidence.service_of(state).is_some_and(ServiceState::proved_stopped);
     voters(evidence).filter(is_stopped).count()
 }
 
 fn impaired(evidence: &Evidence, quorum: Quorum) -> bool {
     let observed = &evidence.observed;
     let refuses = !evidence.alarms.is_empty() || problems::space::is_full(evidence) || writes::has_failed(evidence);
-    let behind = voters(evidence).any(|seen| problems::lag(evidence, seen).is_some());
+    let behind = voters(evidence).any(|state| problems::lag(evidence, state).is_some());
     // Without a member list, endpoints that only demand a login do not count as unhealthy members.
-    let unhealthy = voters(evidence).any(|seen| {
-        seen.standing != Standing::Healthy
-            && (observed.member_list_known || seen.cause.as_ref().is_none_or(|cause| cause.kind != CauseKind::Auth))
+    let unhealthy = voters(evidence).any(|state| {
+        state.standing != Standing::Healthy
+            && (observed.member_list_known || state.cause.as_ref().is_none_or(|cause| cause.kind != CauseKind::Auth))
     });
-    let unstarted = voters(evidence).any(|seen| seen.role == Some(Role::Unstarted));
+    let unstarted = voters(evidence).any(|state| state.role == Some(Role::Unstarted));
     let serves_twice = problems::separate::alert(evidence).is_some();
     let differs = evidence.compared.as_ref().is_some_and(Comparison::differs);
     refuses

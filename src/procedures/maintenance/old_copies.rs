@@ -18,13 +18,13 @@ use crate::cluster::observed::{Observed, Standing};
 use crate::etcd_files::{Manifest, Shelf};
 use crate::findings::problem::{Code, Problem, notice};
 use crate::observe::ask_hosts;
-use crate::op::copy::{CopySeen, Relation};
-use crate::op::host::{OldCopiesSeen, OldCopy};
+use crate::op::copy::{DataDirState, Relation};
+use crate::op::host::{OldCopy, OldDataDirList};
 use crate::op::{self, CallError};
 use crate::transport::{Transport, ask_host};
 
 /// A host, and what is on it.
-pub type CopiesOnHost = (String, Result<OldCopiesSeen, CallError>);
+pub type CopiesOnHost = (String, Result<OldDataDirList, CallError>);
 
 /// Queries the hosts in parallel. `with_last_entry` also reads the last entry of each data directory, which is slower.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span, whole: bool) -> Vec<CopiesOnHost> {
@@ -33,8 +33,8 @@ pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span, whole:
 
 /// Reports old data directories and their size. Hosts that do not respond are reported elsewhere.
 pub fn problems(found: &[CopiesOnHost]) -> Vec<Problem> {
-    let problems = found.iter().filter_map(|(host, seen)| {
-        let copies = &seen.as_ref().ok()?.copies;
+    let problems = found.iter().filter_map(|(host, state)| {
+        let copies = &state.as_ref().ok()?.copies;
         let total = copies.iter().map(|copy| copy.size).sum();
         let paths: Vec<String> =
             copies.iter().map(|copy| format!("{} ({})", copy.path, size::bytes(copy.size))).collect();
@@ -84,9 +84,9 @@ impl Cover {
 /// An old data directory is removable only if all its entries are certainly in a healthy member, a verified backup, or
 /// another directory that is kept.
 pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec<CopyDecision> {
-    let seen = found.iter().filter_map(|(host, seen)| Some((host, &seen.as_ref().ok()?.copies)));
+    let states = found.iter().filter_map(|(host, state)| Some((host, &state.as_ref().ok()?.copies)));
     let mut copies: Vec<(&String, &OldCopy)> =
-        seen.flat_map(|(host, copies)| copies.iter().map(move |copy| (host, copy))).collect();
+        states.flat_map(|(host, copies)| copies.iter().map(move |copy| (host, copy))).collect();
     // The newest first: it may cover the others.
     let last = |copy: &OldCopy| copy.holds.as_ref().map(|held| (held.last_index, held.last_term));
     copies.sort_by_key(|(host, copy)| (Reverse(last(copy)), *host, &copy.path));
@@ -123,8 +123,8 @@ pub async fn mark_other_histories(
     timeout: Span,
 ) {
     let serving =
-        found.iter().find(|(host, seen)| seen.is_ok() && healthy_on(observed, host)).map(|(host, _)| host.clone());
-    let copies = found.iter_mut().filter_map(|(_, seen)| seen.as_mut().ok()).flat_map(|seen| &mut seen.copies);
+        found.iter().find(|(host, state)| state.is_ok() && healthy_on(observed, host)).map(|(host, _)| host.clone());
+    let copies = found.iter_mut().filter_map(|(_, state)| state.as_mut().ok()).flat_map(|state| &mut state.copies);
     let copies: Vec<&mut OldCopy> =
         copies.filter(|copy| copy.holds.as_ref().is_some_and(|held| held.cluster == observed.cluster_id)).collect();
     let Some(host) = serving.filter(|_| !copies.is_empty()) else { return };
@@ -147,7 +147,7 @@ pub async fn find_put_back(fates: &mut [CopyDecision], observed: &Observed, tran
         .map(|fate| fate.host.clone())
         .collect();
     let queries = hosts.iter().map(async |host| (host, ask_host(host, op::ReadCopy, transport, bound).await));
-    let read: BTreeMap<&String, Result<CopySeen, CallError>> = join_all(queries).await.into_iter().collect();
+    let read: BTreeMap<&String, Result<DataDirState, CallError>> = join_all(queries).await.into_iter().collect();
     for fate in fates.iter_mut().filter(|fate| fate.goes) {
         let startable = read.get(&fate.host).into_iter().flatten().flat_map(|copy| &copy.beside);
         fate.put_back = startable.into_iter().any(|copy| copy.path == fate.copy.path);
@@ -155,10 +155,10 @@ pub async fn find_put_back(fates: &mut [CopyDecision], observed: &Observed, tran
 }
 
 fn member_covers(observed: &Observed) -> Vec<Cover> {
-    let healthy = observed.members.iter().filter(|seen| seen.standing == Standing::Healthy);
-    let covers = healthy.filter_map(|seen| {
-        let name = format!("the member {}", seen.member.as_ref()?.name);
-        Some(Cover { history: History::of_member(seen, observed)?, taken: None, v2_data: true, name })
+    let healthy = observed.members.iter().filter(|state| state.standing == Standing::Healthy);
+    let covers = healthy.filter_map(|state| {
+        let name = format!("the member {}", state.member.as_ref()?.name);
+        Some(Cover { history: History::of_member(state, observed)?, taken: None, v2_data: true, name })
     });
     covers.filter(|_| observed.quorum_proved).collect()
 }
@@ -192,7 +192,7 @@ fn judge_programs(host: &str, copy: &OldCopy, observed: &Observed) -> Result<Str
 
 fn healthy_on(observed: &Observed, host: &str) -> bool {
     let mut members = observed.members.iter();
-    members.any(|seen| seen.standing == Standing::Healthy && seen.host.as_deref() == Some(host))
+    members.any(|state| state.standing == Standing::Healthy && state.host.as_deref() == Some(host))
 }
 
 /// Returns the reason to delete the directory (`Ok`) or to keep it (`Err`). `covering` names a source that has all its

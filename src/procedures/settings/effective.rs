@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::member::{MODE, RETENTION};
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::value::nanoseconds;
 use crate::host::settings::{Setting, SettingFrom, catalog, quota};
 
@@ -29,7 +29,7 @@ const ALWAYS_SHOWN: [&str; 7] = [
 #[derive(Clone, Copy, Debug)]
 pub struct Inspected<'a> {
     pub host: &'a str,
-    pub service: &'a ServiceSeen,
+    pub service: &'a ServiceState,
     pub version: Option<Version>,
 }
 
@@ -131,7 +131,7 @@ pub fn preferred<'a>(name: &str, members: &[Inspected<'a>], db_size: u64) -> Opt
     ranked.max_by_key(|(rank, _)| *rank).map(|(_, member)| member)
 }
 
-fn canonical(name: &str, value: &str, service: &ServiceSeen) -> String {
+fn canonical(name: &str, value: &str, service: &ServiceState) -> String {
     match (name, value.parse::<u64>()) {
         (RETENTION, Ok(hours @ 1..)) if service.setting(MODE) != Some("revision") => format!("{hours}h"),
         // Each host may keep the keys in another place.

@@ -3,11 +3,11 @@
 use super::change::{Change, Rejection};
 use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::writer::{self, Edit, WantedSettings};
-use crate::host::settings::{ConfigSeen, catalog, quota};
+use crate::host::settings::{ConfigState, catalog, quota};
 use crate::op::{self, CallError, Observations};
 use crate::step::StepContext;
 
@@ -19,10 +19,10 @@ pub(super) struct MemberChange<'a> {
     pub host: &'a str,
     unit: &'a str,
     pub change: &'a Change,
-    pub service: &'a ServiceSeen,
-    pub config: &'a ConfigSeen,
+    pub service: &'a ServiceState,
+    pub config: &'a ConfigState,
     /// `None`: the cluster did not respond, or the host has no member.
-    pub status: Option<&'a MemberSeen>,
+    pub status: Option<&'a MemberState>,
 }
 
 impl<'a> MemberChange<'a> {
@@ -30,10 +30,10 @@ impl<'a> MemberChange<'a> {
         context: &StepContext<'a>,
         host: &'a str,
         change: &'a Change,
-        seen: &'a Observations,
+        observations: &'a Observations,
     ) -> Result<Self, &'a CallError> {
-        let (service, config) = (seen.service(host), seen.ask(host, op::ReadConfig));
-        let status = seen.cluster().ok().and_then(|observed| observed.on_host(host));
+        let (service, config) = (observations.service(host), observations.ask(host, op::ReadConfig));
+        let status = observations.cluster().ok().and_then(|observed| observed.on_host(host));
         let unit = context.cluster.host(host).map_or("etcd", |host| host.service.unit.as_str());
         Ok(Self { host, unit, change, service: service?, config: config?, status })
     }

@@ -10,7 +10,7 @@ use crate::cluster::version::Version;
 use crate::host::settings::flag_check::FlagReport;
 use crate::host::settings::next_start::SharedPort;
 use crate::host::settings::value::Kind;
-use crate::host::settings::{ConfigSeen, Setting, SettingFrom, catalog, quota, renamed};
+use crate::host::settings::{ConfigState, Setting, SettingFrom, catalog, quota, renamed};
 
 const HEARTBEAT: &str = "heartbeat-interval";
 const ELECTION: &str = "election-timeout";
@@ -79,7 +79,7 @@ fn is_supported(
 /// The setting that replaces this one in a version.
 fn translated(name: &str, value: &str, version: Version) -> Option<(String, String)> {
     let setting = Setting { value: value.to_owned(), from: SettingFrom::Flag };
-    let alone = ConfigSeen { settings: [(name.to_owned(), setting)].into(), ..ConfigSeen::default() };
+    let alone = ConfigState { settings: [(name.to_owned(), setting)].into(), ..ConfigState::default() };
     let replacements = renamed::for_version(&alone, version).ok()?.set;
     replacements.into_iter().find(|(name, _)| catalog::find(name).is_some_and(|known| known.is_in(version)))
 }

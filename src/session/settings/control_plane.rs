@@ -14,7 +14,7 @@ use crate::cluster::member::{Id, Member};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::summary::{self, ReadingDepth};
 use crate::host::settings::tls::tls_file;
-use crate::host::settings::{ConfigKind, ConfigSeen, ConfigText, manifest};
+use crate::host::settings::{ConfigKind, ConfigState, ConfigText, manifest};
 use crate::session::Failure;
 
 /// The name of the cluster, which is also kubeadm's default. Backups and runs are stored under it.
@@ -106,12 +106,12 @@ fn etcd_manifest(root: &Path) -> Result<Option<(PathBuf, String)>, Failure> {
     closed.map_or(Ok(None), |path| Err(denied(&path)))
 }
 
-fn addresses(config: &ConfigSeen, key: &str) -> Vec<Address> {
+fn addresses(config: &ConfigState, key: &str) -> Vec<Address> {
     config.value(key).unwrap_or_default().split(',').filter_map(parse_url).collect()
 }
 
 /// The advertised client URL. If this machine no longer has that address, a URL on which etcd listens.
-fn client_address(config: &ConfigSeen) -> Option<Address> {
+fn client_address(config: &ConfigState) -> Option<Address> {
     let mut listeners = addresses(config, "listen-client-urls");
     for listener in &mut listeners {
         if listener.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
@@ -127,7 +127,7 @@ fn client_address(config: &ConfigSeen) -> Option<Address> {
 }
 
 /// The members in etcd's database. Empty if it cannot be read.
-fn stored_members(config: &ConfigSeen) -> Vec<Member> {
+fn stored_members(config: &ConfigState) -> Vec<Member> {
     let read = || {
         let database = Path::new(config.value("data-dir")?).join("member/snap/db");
         let source = FileSource::new(File::open(database).ok()?).ok()?;
@@ -139,7 +139,7 @@ fn stored_members(config: &ConfigSeen) -> Vec<Member> {
 }
 
 /// The members at the time when this node joined.
-fn initial_members(config: &ConfigSeen) -> Vec<Member> {
+fn initial_members(config: &ConfigState) -> Vec<Member> {
     let pairs = config.value("initial-cluster").unwrap_or_default().split(',').filter_map(|pair| pair.split_once('='));
     let member = |(name, url): (&str, &str)| Member {
         id: Id(0),
@@ -155,7 +155,7 @@ fn is_host_name(name: &str) -> bool {
     address::name("host", name).is_ok()
 }
 
-fn this_machine(config: &ConfigSeen, client: &Address, template: &Host) -> Host {
+fn this_machine(config: &ConfigState, client: &Address, template: &Host) -> Host {
     Host {
         name: config.value("name").filter(|name| is_host_name(name)).unwrap_or(&client.host).to_owned(),
         shell: Shell::Local,
@@ -192,7 +192,7 @@ fn add_hosts(hosts: &mut Vec<Host>, members: &[Member], own: &Address, template:
 }
 
 /// etcd's CA, and the first of kubeadm's client certificates that is valid. etcd's own certificate is the last resort.
-fn tls_files(config: &ConfigSeen) -> Result<TlsFiles, Failure> {
+fn tls_files(config: &ConfigState) -> Result<TlsFiles, Failure> {
     let setting = |name| tls_file(&config.settings, "", name).map(PathBuf::from);
     let ca = setting("trusted-ca-file");
     let directory = ca.as_deref().and_then(Path::parent);

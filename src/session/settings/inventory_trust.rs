@@ -39,15 +39,15 @@ impl Trusted {
     }
 
     fn writable_by_others(&self, place: &Path) -> Option<String> {
-        let seen = fs::metadata(place).ok()?;
-        let (name, user, group) = (place.display(), seen.uid(), seen.gid());
+        let metadata = fs::metadata(place).ok()?;
+        let (name, user, group) = (place.display(), metadata.uid(), metadata.gid());
         if !self.users.contains(&user) {
             return Some(format!("{name} is owned by another user (UID {user})."));
         }
-        if seen.mode() & ALL_WRITE != 0 {
+        if metadata.mode() & ALL_WRITE != 0 {
             return Some(format!("{name} is world-writable."));
         }
-        let strange = seen.mode() & GROUP_WRITES != 0 && !self.groups.contains(&group);
+        let strange = metadata.mode() & GROUP_WRITES != 0 && !self.groups.contains(&group);
         strange.then(|| format!("{name} is writable by a group that you are not in (GID {group})."))
     }
 }

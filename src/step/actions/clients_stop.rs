@@ -53,14 +53,14 @@ impl ClientsGoal {
         }
     }
 
-    fn probe(self, context: &StepContext<'_>, seen: &Observations) -> Probe {
+    fn probe(self, context: &StepContext<'_>, observations: &Observations) -> Probe {
         let Some(clients) = &context.cluster.clients else {
             return Ok(json!({}));
         };
         let Some(check) = &clients.check else {
             return not_yet("the inventory names no command that checks whether the clients are stopped");
         };
-        let stopped = seen.bastion(check.clone(), false)?.code == 0;
+        let stopped = observations.bastion(check.clone(), false)?.code == 0;
         match (self, stopped) {
             (Self::Stopped, true) | (Self::Started, false) => Ok(json!({})),
             (Self::Stopped, false) => not_yet("the check says that clients are not stopped"),
@@ -87,11 +87,11 @@ macro_rules! clients {
                 none.then_some(NOT_CONFIGURED)
             }
 
-            fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-                $wanted.probe(context, seen)
+            fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+                $wanted.probe(context, observations)
             }
 
-            fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+            fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
                 $wanted.call(context)
             }
 

@@ -64,26 +64,27 @@ struct FreezeState {
 }
 
 /// If `waits` is set, also checks whether the agent is running.
-fn read(context: &StepContext<'_>, seen: &Observations, waits: bool) -> FreezeState {
+fn read(context: &StepContext<'_>, observations: &Observations, waits: bool) -> FreezeState {
     let (host, freeze) = (context.host_name(), commands(context));
-    let frozen = freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| seen.ask(host, op::FreezeCheck));
+    let frozen = freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| observations.ask(host, op::FreezeCheck));
     let busy = freeze.filter(|_| waits).and_then(FreezeCommands::busy_command);
-    let busy = busy.map(|busy| seen.ask(host, op::RunQuery { command: Command::Script(busy), become_root: true }));
-    let last = freeze.and_then(|_| observation::last_call(context, seen));
+    let busy =
+        busy.map(|busy| observations.ask(host, op::RunQuery { command: Command::Script(busy), become_root: true }));
+    let last = freeze.and_then(|_| observation::last_call(context, observations));
     let error = last.and_then(Result::err).or(busy.and_then(Result::err)).or(frozen.and_then(Result::err));
     FreezeState {
         frozen: frozen.and_then(Result::ok).copied(),
-        succeeded: last.is_some() && observation::last_call_succeeded(context, seen),
+        succeeded: last.is_some() && observation::last_call_succeeded(context, observations),
         busy: matches!(busy, Some(Ok(ran)) if ran.code == 0),
         error: error.map(ToString::to_string),
     }
 }
 
-fn probe(context: &StepContext<'_>, seen: &Observations, wanted: bool) -> Probe {
+fn probe(context: &StepContext<'_>, observations: &Observations, wanted: bool) -> Probe {
     if commands(context).is_none() {
         return Ok(json!({ "frozen": false }));
     }
-    let found = read(context, seen, wanted);
+    let found = read(context, observations, wanted);
     let at_end = match (found.frozen, found.error) {
         (Some(frozen), _) if frozen == wanted => Some(frozen),
         // Another tool has frozen the host before this run: the freeze stays.
@@ -112,13 +113,13 @@ impl Action for ConfigFreeze {
         commands(context).is_none().then_some(NOT_CONFIGURED)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        probe(context, seen, true)
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        probe(context, observations, true)
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         // If the host is frozen already, the step only waits for the end of the agent's run.
-        let now = read(context, seen, true);
+        let now = read(context, observations, true);
         let frozen = now.frozen.unwrap_or(now.succeeded);
         (!frozen).then(|| observation::on_host(context, op::Freeze { at_most: self.at_most }))
     }
@@ -150,11 +151,11 @@ impl Action for ConfigThaw {
         described(context, "thaw", ", unless it was frozen before")
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        probe(context, seen, false)
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        probe(context, observations, false)
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         Some(observation::on_host(context, op::Thaw))
     }
 

@@ -140,7 +140,7 @@ macro_rules! declares {
                 "add text to the plan".to_owned()
             }
 
-            fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, _seen: &Observations) -> Probe {
+            fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, _observations: &Observations) -> Probe {
                 Ok(json!({}))
             }
         }

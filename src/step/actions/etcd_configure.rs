@@ -11,7 +11,7 @@ use super::etcd_swap;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::model::Model;
 use crate::host::service::{self, NO_UNIT};
-use crate::host::settings::ConfigSeen;
+use crate::host::settings::ConfigState;
 use crate::host::settings::next_start::SharedPort;
 use crate::host::settings::writer::{self, Edit, Refused};
 use crate::op::host::{Command, FileState};
@@ -64,26 +64,26 @@ pub enum ClusterState {
 
 impl EtcdConfigure {
     /// A summary of the planned edits. If they are impossible, the error has the lines to change by hand.
-    pub fn outlook(&self, context: &StepContext<'_>, seen: &ConfigSeen) -> Result<String, String> {
-        self.edits(context, seen).map(|edits| summary(&edits))
+    pub fn outlook(&self, context: &StepContext<'_>, config: &ConfigState) -> Result<String, String> {
+        self.edits(context, config).map(|edits| summary(&edits))
     }
 
-    fn edits(&self, context: &StepContext<'_>, seen: &ConfigSeen) -> Result<Vec<Edit>, String> {
-        let wanted = wanted::of(self, context, seen)?;
-        let next = |key: &str| wanted.set.get(key).map(String::as_str).or_else(|| seen.value(key));
+    fn edits(&self, context: &StepContext<'_>, config: &ConfigState) -> Result<Vec<Edit>, String> {
+        let wanted = wanted::of(self, context, config)?;
+        let next = |key: &str| wanted.set.get(key).map(String::as_str).or_else(|| config.value(key));
         if wanted.set.keys().any(|key| key.starts_with("listen-"))
             && let Some(shared) = SharedPort::find(next)
         {
             return Err(format!("{shared}: etcd would not start; nothing was written"));
         }
         let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
-        writer::edits(unit, seen, &wanted).map_err(|mut refused| {
+        writer::edits(unit, config, &wanted).map_err(|mut refused| {
             // The writer's lines depend on the present settings, both in their values and in their form.
-            if seen.not_understood().is_some() && self.for_version.is_none() {
+            if config.not_understood().is_some() && self.for_version.is_none() {
                 refused.lines = self.asked(context).iter().map(|(key, value)| format!("{key}={value}")).collect();
                 refused.lines.push("(each as a flag or as a variable, wherever etcd gets its settings)".to_owned());
             }
-            if seen.container.is_some() || seen.not_understood().is_some() {
+            if config.container.is_some() || config.not_understood().is_some() {
                 let (why, host, lines) = (refused.why, context.host_name(), refused.lines.join("\n"));
                 return format!("{why}. Change by hand on {host}:\n{lines}");
             }
@@ -136,8 +136,8 @@ impl Action for EtcdConfigure {
         }
     }
 
-    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let config = seen.ask(context.host_name(), op::ReadConfig)?;
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
+        let config = observations.ask(context.host_name(), op::ReadConfig)?;
         if !config.exists {
             return conflict(NO_UNIT);
         }
@@ -159,16 +159,16 @@ impl Action for EtcdConfigure {
     }
 
     /// Records the step's output in advance, because the diff cannot be computed after the edits.
-    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
-        let config = seen.ask(context.host_name(), op::ReadConfig).ok();
+    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+        let config = observations.ask(context.host_name(), op::ReadConfig).ok();
         let edits = config.and_then(|config| self.edits(context, config).ok()).unwrap_or_default();
         let paths: Vec<&str> = edits.iter().map(|edit| edit.path.as_str()).collect();
         let diff: Vec<String> = edits.iter().flat_map(Edit::diff).collect();
         json!({ "files": paths, "diff": diff.join("\n"), SAYS: summary(&edits) })
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let config = seen.ask(context.host_name(), op::ReadConfig).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let config = observations.ask(context.host_name(), op::ReadConfig).ok()?;
         if config.stale {
             return Some(observation::on_host(context, op::Reload));
         }
@@ -214,16 +214,16 @@ mod tests {
     #[test]
     fn settings_with_which_etcd_would_open_a_port_twice_are_not_written() {
         let clients = Setting { value: "https://10.0.0.3:2379".to_owned(), from: SettingFrom::Flag };
-        let seen = ConfigSeen {
+        let config = ConfigState {
             exists: true,
             settings: [("listen-client-urls".to_owned(), clients)].into(),
-            ..ConfigSeen::default()
+            ..ConfigState::default()
         };
         let outlook = |key: &str, value: &str| {
             let settings = [(key.to_owned(), value.to_owned())].into();
             let action = EtcdConfigure { settings, ..EtcdConfigure::default() };
             let mut outlook = None;
-            with_host_context("etcd-3", |context| outlook = Some(action.outlook(context, &seen)));
+            with_host_context("etcd-3", |context| outlook = Some(action.outlook(context, &config)));
             outlook.unwrap().unwrap_err()
         };
         for (key, url) in

@@ -50,10 +50,11 @@ impl<'a> DirectorySwap<'a> {
     }
 
     /// Whether the new directory is in its place.
-    pub(super) fn is_swapped(&self, context: &StepContext<'_>, seen: &Observations) -> Result<bool, Undone> {
+    pub(super) fn is_swapped(&self, context: &StepContext<'_>, observations: &Observations) -> Result<bool, Undone> {
         // The swap script stages the contents for a mount point under this name.
         let temporary = format!("{}.in", self.new);
-        let [new, temporary, path] = [self.new, &temporary, self.path].map(|path| seen.stat(context.host_name(), path));
+        let [new, temporary, path] =
+            [self.new, &temporary, self.path].map(|path| observations.stat(context.host_name(), path));
         let (new, temporary, path) = (new?, temporary?, path?);
         if new.kind.is_some() || temporary.kind.is_some() {
             return Ok(false);
@@ -126,10 +127,10 @@ impl Action for EtcdSwap {
         replace_cluster(context, model, &self.initial_cluster)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let places = self.places(context);
-        let proof = seen.stat(context.host_name(), &proof(context, &self.new));
-        let swapped: Vec<_> = places.iter().map(|place| place.is_swapped(context, seen)).collect();
+        let proof = observations.stat(context.host_name(), &proof(context, &self.new));
+        let swapped: Vec<_> = places.iter().map(|place| place.is_swapped(context, observations)).collect();
         let proof = proof?;
         if let Some(Err(unknown)) = swapped.iter().find(|one| matches!(one, Err(Undone::Unknown(_)))) {
             return Err(unknown.clone());
@@ -147,9 +148,9 @@ impl Action for EtcdSwap {
         Ok(json!({ "path": self.data_dir, "old": places.last().map(|place| &place.old) }))
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let places = self.places(context);
-        let open = places.iter().find(|place| place.is_swapped(context, seen) == Ok(false));
+        let open = places.iter().find(|place| place.is_swapped(context, observations) == Ok(false));
         open.map(|place| observation::slow_on_host(context, place.swap(), Span::seconds(120)))
     }
 

@@ -38,11 +38,11 @@ impl Action for FileCarry {
         format!("copy {file} from {} through this machine", self.from)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let Some(path) = self.path(context) else {
             return unknown("the path is not known yet");
         };
-        let there = seen.stat(context.host_name(), &path)?;
+        let there = observations.stat(context.host_name(), &path)?;
         if there.kind.as_deref() == Some("dir") {
             return conflict("the path is a directory");
         }
@@ -52,7 +52,7 @@ impl Action for FileCarry {
         not_yet("not there")
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let op = op::Carry {
             from: self.from.clone(),
             file: self.file.known()?.clone(),

@@ -22,7 +22,7 @@ impl Action for FileDiscard {
         format!("clean up {}", self.path.named("file"))
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let Some(path) = self.path.known() else {
             return unknown("the path is not known yet");
         };
@@ -31,14 +31,14 @@ impl Action for FileDiscard {
         if own.is_empty() || name.is_empty() || name.contains('/') || name == ".." {
             return conflict(format!("{path} is not a file of this run: only those in {own} are ever removed"));
         }
-        match seen.stat(context.host_name(), path)?.kind.as_deref() {
+        match observations.stat(context.host_name(), path)?.kind.as_deref() {
             None => Ok(json!({ "path": path })),
             Some("file") => not_yet("still there"),
             Some(other) => conflict(format!("{path} is not a file but: {other}")),
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let path = self.path.known()?.clone();
         Some(observation::on_host(context, op::Discard { path }))
     }
@@ -57,7 +57,7 @@ impl Action for FileDiscard {
 mod tests {
     use super::*;
     use crate::op::Observation;
-    use crate::op::host::{HostAnswer, StatSeen};
+    use crate::op::host::{HostAnswer, PathState};
     use crate::step::Undone;
     use crate::step::membership::tests::{WithAnswers, with_host_context};
 
@@ -66,7 +66,7 @@ mod tests {
         with_host_context("etcd-1", |context| {
             let probe = |path: &str, kind: Option<&str>| {
                 let action = FileDiscard { path: Deferred::Known(path.to_owned()) };
-                let stat = StatSeen { kind: kind.map(str::to_owned), ..StatSeen::default() };
+                let stat = PathState { kind: kind.map(str::to_owned), ..PathState::default() };
                 action.probed(context, None, &[Observation::Host(HostAnswer::Stat(stat))])
             };
             let own = context.own_file("x.tar").unwrap();

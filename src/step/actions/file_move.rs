@@ -24,11 +24,11 @@ impl Action for FileMove {
         format!("rename {} to {}", self.from, self.to)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let (Some(from), Some(to)) = (self.from.known(), self.to.known()) else {
             return unknown("the paths are not known yet");
         };
-        let [from, to] = [from, to].map(|path| seen.stat(context.host_name(), path));
+        let [from, to] = [from, to].map(|path| observations.stat(context.host_name(), path));
         match (from?.kind.is_some(), to?.kind.is_some()) {
             (false, true) => Ok(json!({ "path": self.to.known() })),
             (true, false) => not_yet("not renamed yet"),
@@ -37,7 +37,7 @@ impl Action for FileMove {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let op = op::Rename { from: self.from.known()?.clone(), to: self.to.known()?.clone() };
         Some(observation::on_host(context, op))
     }

@@ -50,14 +50,14 @@ impl Action for FileMoveAside {
         format!("move {} aside{to}", self.path)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let paths = [self.path.known().cloned(), self.to(context), self.inside(context), self.empty()];
         let [Some(path), Some(to), Some(inside), Some(empty)] =
-            paths.map(|path| Some(seen.stat(context.host_name(), &path?)))
+            paths.map(|path| Some(observations.stat(context.host_name(), &path?)))
         else {
             return unknown("the paths are not known yet");
         };
-        let has_succeeded = observation::last_call_succeeded(context, seen);
+        let has_succeeded = observation::last_call_succeeded(context, observations);
         let (path, to, inside) = (path?, to?, inside?);
         let done = |new_path: Option<String>| Ok(json!({ "path": new_path }));
         if path.is_mount {
@@ -82,7 +82,7 @@ impl Action for FileMoveAside {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let op = op::MoveAside { path: self.path.known()?.trim_end_matches('/').to_owned(), to: self.to(context)? };
         Some(observation::on_host(context, op))
     }

@@ -29,12 +29,12 @@ impl Action for FileOwn {
         format!("give {} to {}{mode}", self.path, self.owner)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let (Some(path), Some(owner)) = (self.path.known(), self.owner.known()) else {
             return unknown("the path is not known yet");
         };
         let (there, has_succeeded) =
-            (seen.stat(context.host_name(), path), observation::last_call_succeeded(context, seen));
+            (observations.stat(context.host_name(), path), observation::last_call_succeeded(context, observations));
         let there = there?;
         if there.kind.is_none() {
             return conflict(format!("{path} does not exist"));
@@ -48,7 +48,7 @@ impl Action for FileOwn {
         not_yet(format!("it belongs to {} with mode {}", there.owner, there.mode))
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let op =
             op::Own { path: self.path.known()?.clone(), owner: self.owner.known()?.clone(), mode: self.mode.clone() };
         Some(observation::on_host(context, op))

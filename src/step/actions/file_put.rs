@@ -60,16 +60,16 @@ impl FilePut {
     }
 
     /// The path and digest of the file on the bastion, from the parameters or the backup store.
-    fn source(&self, seen: &Observations) -> Result<(String, String), String> {
+    fn source(&self, observations: &Observations) -> Result<(String, String), String> {
         if let Some(tool) = &self.tool {
-            let found = seen.tool(tool)?.ok_or_else(|| format!("this machine has no {tool} any more"))?;
+            let found = observations.tool(tool)?.ok_or_else(|| format!("this machine has no {tool} any more"))?;
             return Ok((found.path.clone(), found.sha256.clone()));
         }
         let Some(backup) = &self.backup else {
             let given = self.local.clone().zip(self.sha256.clone());
             return given.ok_or_else(|| "neither a backup nor a file with its digest is named".to_owned());
         };
-        match seen.backup(backup.known_text())? {
+        match observations.backup(backup.known_text())? {
             None => Err(format!("there is no backup {backup} any more: etcdops backups list")),
             Some(StoredBackup { manifest: Manifest { name, damage: Some(damage), .. }, .. }) => {
                 Err(format!("backup {name} is damaged: {damage}"))
@@ -100,11 +100,11 @@ impl Action for FilePut {
         }
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let Some(path) = self.path(context) else {
             return unknown("the path is not known yet");
         };
-        let (there, source) = (seen.stat(context.host_name(), &path), self.source(seen));
+        let (there, source) = (observations.stat(context.host_name(), &path), self.source(observations));
         let there = there?;
         let (_, sha256) = source.map_err(Undone::Conflict)?;
         if there.kind.as_deref() == Some("dir") {
@@ -121,8 +121,8 @@ impl Action for FilePut {
         Ok(json!({ "path": path, "sha256": there.sha256 }))
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let (local, sha256) = self.source(seen).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let (local, sha256) = self.source(observations).ok()?;
         let op = self.put(local, self.path(context)?, sha256);
         Some(observation::slow_on_host(context, op, Span::seconds(600)))
     }

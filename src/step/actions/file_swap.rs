@@ -33,14 +33,14 @@ impl Action for FileSwap {
         format!("keep {} as {old}, put {} in its place", self.path, self.new)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        if self.place(context).is_swapped(context, seen)? {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        if self.place(context).is_swapped(context, observations)? {
             return Ok(json!({ "path": self.path }));
         }
         not_yet(format!("{} is not in its place yet", self.new))
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         Some(observation::slow_on_host(context, self.place(context).swap(), Span::seconds(120)))
     }
 

@@ -32,11 +32,11 @@ impl Action for FileWrite {
         format!("write {}", self.path)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let (Some(path), Some(content)) = (self.path.known(), self.content.known()) else {
             return unknown("the path or the content is not known yet");
         };
-        let there = seen.stat(context.host_name(), path)?;
+        let there = observations.stat(context.host_name(), path)?;
         match there.kind.as_deref() {
             Some("dir") => return conflict(format!("{path} is a directory")),
             None => return not_yet("not there"),
@@ -54,8 +54,8 @@ impl Action for FileWrite {
         Ok(json!({ "path": path }))
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let there = seen.stat(context.host_name(), self.path.known()?).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let there = observations.stat(context.host_name(), self.path.known()?).ok()?;
         let op = op::WriteFile {
             was: match (&there.kind, &there.sha256) {
                 (None, _) => Some(FileState::Nothing),

@@ -126,19 +126,19 @@ impl Action for HostRun {
         Err("host.run needs exactly one of `argv` and `script`".to_owned())
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         if self.risk == Risk::ReadOnly {
-            let ran =
-                seen.ask(context.host_name(), op::RunQuery { command: self.command(), become_root: self.as_root })?;
+            let ran = observations
+                .ask(context.host_name(), op::RunQuery { command: self.command(), become_root: self.as_root })?;
             return if ran.code == 0 { Ok(output(ran)) } else { conflict(ran.failure()) };
         }
-        match observation::last_call(context, seen) {
+        match observation::last_call(context, observations) {
             None => not_yet("not run yet"),
             Some(state) => self.ended(state?),
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         (self.risk > Risk::ReadOnly)
             .then(|| observation::on_host(context, op::Run { command: self.command(), become_root: self.as_root }))
     }
@@ -190,9 +190,9 @@ mod tests {
             "tar: /backups/a.tar: Cannot open: No such file or directory\ntar: Error is not recoverable: exiting now\n";
         let ran = RunOutput { code: 2, stdout: "begins\n".to_owned(), stderr: stderr.to_owned() };
         crate::step::membership::tests::with_context(|context| {
-            let seen = [Observation::Host(HostAnswer::Ran(ran.clone()))];
+            let observations = [Observation::Host(HostAnswer::Ran(ran.clone()))];
             let Err(Undone::Conflict(why)) =
-                parsed(json!({ "argv": ["x"], "risk": "look" })).probed(context, None, &seen)
+                parsed(json!({ "argv": ["x"], "risk": "look" })).probed(context, None, &observations)
             else {
                 panic!()
             };

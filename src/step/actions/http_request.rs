@@ -70,18 +70,18 @@ impl Action for HttpRequestAction {
         format!("{} {}", self.method.to_ascii_uppercase(), self.url)
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let Some(request) = self.request().filter(|request| !request.change) else {
             return not_yet("no successful response yet");
         };
-        let answer = seen.http(request)?;
+        let answer = observations.http(request)?;
         if good(answer, &self.status) {
             return Ok(json!({ "status": answer.status, "body": answer.body }));
         }
         not_yet(format!("the response has status {}", answer.status))
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let request = self.request().filter(|request| request.change)?;
         Some(context.call(To::Http(request)))
     }

@@ -34,9 +34,9 @@ impl Action for MembersCompare {
         "compare the members' hashes if their data is in doubt".to_owned()
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let observed = seen.cluster()?;
-        let Some(majority) = Majority::of(seen) else {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let observed = observations.cluster()?;
+        let Some(majority) = Majority::of(observations) else {
             return Ok(json!({ "alarm": false, "outsiders": [], "agreement": null, SAYS: "The data is not in doubt" }));
         };
         let row = self.member.as_ref().map(|word| observation::member(observed, word)).transpose()?.flatten();

@@ -113,7 +113,12 @@ macro_rules! only_words {
                 words(self)
             }
 
-            fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, _seen: &Observations) -> Probe {
+            fn probe(
+                &self,
+                _context: &StepContext<'_>,
+                _before: Option<&Value>,
+                _observations: &Observations,
+            ) -> Probe {
                 Ok(json!({}))
             }
         }

@@ -9,9 +9,9 @@ use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
 use crate::host::service::identity::ServiceName;
-use crate::host::service::{ServiceSeen, cold_copy, log_level};
+use crate::host::service::{ServiceState, cold_copy, log_level};
 use crate::host::settings::manifest;
-use crate::op::host::LogSeen;
+use crate::op::host::LogState;
 use crate::op::{Answered, Observations};
 use crate::step::restoring::tool;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, conflict, unknown};
@@ -87,9 +87,11 @@ impl Action for ServiceInspect {
         "inspect the service".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (service, log) =
-            (seen.service(context.host_name()), self.log_level.then(|| crate::step::log_level::log(context, seen)));
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let (service, log) = (
+            observations.service(context.host_name()),
+            self.log_level.then(|| crate::step::log_level::log(context, observations)),
+        );
         let service = service?;
         if let Some(why) = service.process_unread.as_ref().filter(|_| self.process) {
             return unknown(why.clone());
@@ -150,12 +152,12 @@ impl Action for ServiceInspect {
 }
 
 /// The path for a data directory that this run restores: next to the present one, or inside it if it is a mount point.
-fn restore_into(service: &ServiceSeen, context: &StepContext<'_>) -> Option<String> {
+fn restore_into(service: &ServiceState, context: &StepContext<'_>) -> Option<String> {
     Some(new_place(service.data_dir.as_deref()?, service.data_dir_is_mount, context))
 }
 
 /// The path for a restored WAL directory, or `None` for the default location.
-fn restore_wal_into(service: &ServiceSeen, context: &StepContext<'_>) -> Option<String> {
+fn restore_wal_into(service: &ServiceState, context: &StepContext<'_>) -> Option<String> {
     match service.log_inside() {
         Some(inside) => Some(format!("{}/{inside}", restore_into(service, context)?)),
         None => Some(new_place(service.wal_dir.as_deref()?, service.wal_dir_is_mount, context)),
@@ -168,13 +170,13 @@ fn new_place(path: &str, is_mount: bool, context: &StepContext<'_>) -> String {
 }
 
 /// The number of learners that the member accepts at a time: etcd 3.6 knows the setting by two names.
-fn max_learners(service: &ServiceSeen) -> u64 {
+fn max_learners(service: &ServiceState) -> u64 {
     let set = service.setting("max-learners").or_else(|| service.setting("experimental-max-learners"));
     set.and_then(|value| value.parse().ok()).unwrap_or(1)
 }
 
 /// The message about a process that listens on etcd's ports but does not belong to the unit.
-fn outside_the_unit(service: &ServiceSeen, context: &StepContext<'_>) -> String {
+fn outside_the_unit(service: &ServiceState, context: &StepContext<'_>) -> String {
     let ports: Vec<String> = service.ports_open.iter().map(u16::to_string).collect();
     let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
     let state = if service.exists {
@@ -191,7 +193,7 @@ fn outside_the_unit(service: &ServiceSeen, context: &StepContext<'_>) -> String 
 }
 
 /// The current log level. `log` holds the log lines about level changes, if they were queried.
-pub(crate) fn level(service: &ServiceSeen, log: Option<Answered<'_, LogSeen>>) -> String {
+pub(crate) fn level(service: &ServiceState, log: Option<Answered<'_, LogState>>) -> String {
     let configured = match service.process_unread {
         Some(_) => "not known (what etcd was started with cannot be read there)".to_owned(),
         None => log_level::configured(service).to_lowercase(),
@@ -208,7 +210,7 @@ pub(crate) fn level(service: &ServiceSeen, log: Option<Answered<'_, LogSeen>>) -
 }
 
 /// Whether etcd keeps the debug level of an override that is already removed: the host's timer removes it long before it may restart etcd.
-pub(crate) fn debug_until_restart(service: &ServiceSeen) -> bool {
+pub(crate) fn debug_until_restart(service: &ServiceState) -> bool {
     // The override's copy of a config file was removed with the settings in it.
     let by_copy = service.setting("config-file").is_some_and(|path| path.starts_with("/run/etcdops/"));
     let outdated = service.outdated("log-level") == Some(true);
@@ -221,7 +223,7 @@ pub fn gave_up(name: &str, due: &str, since: &str) -> String {
 }
 
 /// A one-line summary of the service.
-fn summary(service: &ServiceSeen, host: &str, level: &str) -> String {
+fn summary(service: &ServiceState, host: &str, level: &str) -> String {
     if !service.exists {
         let masked = service.masked.as_ref().map(|unit| format!("{unit} is masked"));
         return masked.unwrap_or_else(|| "no such unit".to_owned());

@@ -57,8 +57,8 @@ impl Action for ServiceOverride {
         format!("override {} under /run{}", settings.join(" "), lease.unwrap_or_default())
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = seen.service(context.host_name())?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let service = observations.service(context.host_name())?;
         let lease = service.leases.get(&self.name);
         if self.off {
             return match (service.overrides.contains_key(&self.name), lease) {
@@ -81,8 +81,8 @@ impl Action for ServiceOverride {
         Ok(json!({ "lease_ends": lease }))
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(context.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let service = observations.service(context.host_name()).ok()?;
         let name = self.name.clone();
         let armed = service.lease_is_armed(&self.name);
         let op: HostOp = match (self.off, self.lease) {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::service_start;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::host::upgrade::OFTEN;
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
@@ -20,7 +20,7 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceRestart>("service.res
     .gives(&[Output::text("invocation", "The ID of this start of the service.")]);
 
 /// The old process is exiting, or the new one is about to start.
-fn is_between_processes(service: &ServiceSeen) -> bool {
+fn is_between_processes(service: &ServiceState) -> bool {
     let is_starting = service.active == "activating" && !service.is_restarting() && service.main_pid.is_none();
     // Between the stop and the start of a restart, the unit is inactive or failed for a moment.
     let is_queued = service.has_job && !service.is_active();
@@ -28,8 +28,8 @@ fn is_between_processes(service: &ServiceSeen) -> bool {
 }
 
 /// Whether systemd is still working on a restart that this step has requested.
-pub(crate) fn is_being_restarted(context: &StepContext<'_>, seen: &Observations) -> bool {
-    context.attempts > 0 && seen.service(context.host_name()).is_ok_and(is_between_processes)
+pub(crate) fn is_being_restarted(context: &StepContext<'_>, observations: &Observations) -> bool {
+    context.attempts > 0 && observations.service(context.host_name()).is_ok_and(is_between_processes)
 }
 
 impl Action for ServiceRestart {
@@ -37,8 +37,8 @@ impl Action for ServiceRestart {
         "restart etcd".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = observation::unit(context, seen)?;
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
+        let service = observation::unit(context, observations)?;
         if service.fenced {
             return conflict("etcd is fenced on this host, so a restart would leave it stopped");
         }
@@ -52,21 +52,23 @@ impl Action for ServiceRestart {
             return Ok(json!({ "invocation": service.invocation }));
         }
         if !is_between_processes(service) {
-            service_start::check_not_ended(context, seen, service, before)?;
+            service_start::check_not_ended(context, observations, service, before)?;
         }
         not_yet(service.pod_state().unwrap_or_else(|| format!("unit is {} ({})", service.active, service.sub)))
     }
 
     /// systemd restarts a unit after the call has returned. A second call would stop the new process.
-    fn is_under_way(&self, context: &StepContext<'_>, seen: &Observations) -> bool {
-        is_being_restarted(context, seen)
+    fn is_under_way(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
+        is_being_restarted(context, observations)
     }
 
-    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
-        seen.service(context.host_name()).map_or(Value::Null, |service| json!({ "invocation": service.invocation }))
+    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+        observations
+            .service(context.host_name())
+            .map_or(Value::Null, |service| json!({ "invocation": service.invocation }))
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         // An abandoned upgrade may have left this override, and nothing else removes it.
         Some(observation::on_host(context, op::RestartWithout { name: OFTEN.to_owned() }))
     }
@@ -89,12 +91,12 @@ mod tests {
     use crate::step::membership::tests::{WithAnswers, with_context};
 
     fn unit(active: &str, sub: &str, invocation: &str) -> [Observation; 1] {
-        [Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+        [Observation::Host(HostAnswer::Service(Box::new(ServiceState {
             exists: true,
             active: active.to_owned(),
             sub: sub.to_owned(),
             invocation: Some(invocation.to_owned()),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         })))]
     }
 
@@ -111,8 +113,13 @@ mod tests {
                 (0, "deactivating", "stop-sigterm", false),
             ] {
                 let context = StepContext { attempts, ..*context };
-                let seen: Observations = restart.asks(&context).into_iter().zip(unit(active, sub, "old")).collect();
-                assert_eq!(restart.is_under_way(&context, &seen), waits, "{active} ({sub}) after {attempts} calls");
+                let observations: Observations =
+                    restart.asks(&context).into_iter().zip(unit(active, sub, "old")).collect();
+                assert_eq!(
+                    restart.is_under_way(&context, &observations),
+                    waits,
+                    "{active} ({sub}) after {attempts} calls"
+                );
             }
         });
     }
@@ -120,9 +127,9 @@ mod tests {
     #[test]
     fn a_unit_with_a_queued_start_is_still_being_restarted() {
         for (active, sub) in [("inactive", "dead"), ("failed", "failed")] {
-            let service = ServiceSeen { active: active.to_owned(), sub: sub.to_owned(), ..ServiceSeen::default() };
+            let service = ServiceState { active: active.to_owned(), sub: sub.to_owned(), ..ServiceState::default() };
             assert!(!is_between_processes(&service));
-            assert!(is_between_processes(&ServiceSeen { has_job: true, ..service }));
+            assert!(is_between_processes(&ServiceState { has_job: true, ..service }));
         }
     }
 

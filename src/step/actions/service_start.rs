@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::printable::one_line;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::model::Model;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::{self, Call, Observations};
 use crate::step::condition::progress::Watch;
 use crate::step::explain::{for_member, how_it_ended, specific_cause};
@@ -57,8 +57,8 @@ impl Action for ServiceStart {
         Ok(())
     }
 
-    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = observation::unit(context, seen)?;
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
+        let service = observation::unit(context, observations)?;
         if service.fenced && !self.unfence {
             return conflict(
                 "etcd is fenced by an unfinished or abandoned run. To unfence it if no data would be lost: etcdops recover --start",
@@ -73,12 +73,12 @@ impl Action for ServiceStart {
         if service.is_active() && service.main_pid.is_some() && service.directories.to_create().is_empty() {
             return Ok(json!({ "invocation": service.invocation }));
         }
-        check_not_ended(context, seen, service, before)?;
+        check_not_ended(context, observations, service, before)?;
         not_yet(state_of(context, service))
     }
 
-    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
-        let Ok(service) = seen.service(context.host_name()) else { return Value::Null };
+    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+        let Ok(service) = observations.service(context.host_name()) else { return Value::Null };
         if service.directories.to_create().is_empty() {
             json!({ "invocation": service.invocation })
         } else {
@@ -86,8 +86,8 @@ impl Action for ServiceStart {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(context.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let service = observations.service(context.host_name()).ok()?;
         (self.unfence || !service.fenced).then(|| match op::MakeDirectories::of(service, |_| true) {
             Some(create) => observation::on_host(context, create),
             None => self.start(context, service.fenced),
@@ -100,7 +100,7 @@ impl Action for ServiceStart {
 }
 
 /// The state of a service that has not started yet, with the reason if it is in a restart loop.
-pub(crate) fn state_of(context: &StepContext<'_>, service: &ServiceSeen) -> String {
+pub(crate) fn state_of(context: &StepContext<'_>, service: &ServiceState) -> String {
     match service.pod_state() {
         Some(state) => state,
         None if service.is_restarting() => format!("etcd keeps exiting{}", how_it_ended(service, context.host_name())),
@@ -109,7 +109,7 @@ pub(crate) fn state_of(context: &StepContext<'_>, service: &ServiceSeen) -> Stri
 }
 
 /// Whether systemd keeps restarting an etcd that is not expected to recover.
-fn is_hopeless_loop(service: &ServiceSeen) -> bool {
+fn is_hopeless_loop(service: &ServiceState) -> bool {
     let by_systemd = matches!(service.kind, ServiceKind::Systemd | ServiceKind::Container);
     let is_permanent = || specific_cause(service, false).is_some_and(|cause| cause.is_permanent);
     by_systemd
@@ -121,8 +121,8 @@ fn is_hopeless_loop(service: &ServiceSeen) -> bool {
 /// Refuses to continue if this step has requested a start, but systemd has dropped it or etcd has exited again.
 pub(crate) fn check_not_ended(
     context: &StepContext<'_>,
-    seen: &Observations,
-    service: &ServiceSeen,
+    latest: &Observations,
+    service: &ServiceState,
     before: Option<&Value>,
 ) -> Result<(), Undone> {
     let creates_directories = before.is_some_and(|before| before["creates_directories"] == true);
@@ -135,7 +135,7 @@ pub(crate) fn check_not_ended(
     if !before.is_some_and(is_new) {
         // A resumed run has no earlier observation until it repeats the start.
         let dropped = service.start_not_attempted().filter(|_| context.attempts > 0 && before.is_some());
-        return match dropped.filter(|_| observation::last_call_succeeded(context, seen)) {
+        return match dropped.filter(|_| observation::last_call_succeeded(context, latest)) {
             Some(line) => Err(Undone::Conflict(format!(
                 "systemd did not start etcd. Log: {}\nTo fix it: on {host}, meet the dependencies and conditions of the unit",
                 one_line(line)
@@ -146,7 +146,7 @@ pub(crate) fn check_not_ended(
     if service.is_active() && !is_hopeless_loop(service) {
         return Ok(());
     }
-    let (ending, cause) = Watch { context, seen, watched: seen }.exit(host, service);
+    let (ending, cause) = Watch { context, latest, watched: latest }.exit(host, service);
     let cure = cause.map(|cause| format!("\nTo fix it: {}", for_member(&cause.hint, host, host))).unwrap_or_default();
     Err(Undone::Conflict(format!("etcd exited after it started{ending}{cure}")))
 }
@@ -159,24 +159,28 @@ mod tests {
     use crate::op::host::HostAnswer;
     use crate::step::membership::tests::{WithAnswers, with_host_context};
 
-    fn probed(service: &ServiceSeen, before: &Value, attempts: u32) -> Probe {
-        let seen = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
+    fn probed(service: &ServiceState, before: &Value, attempts: u32) -> Probe {
+        let observations = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
         let mut probe = None;
         with_host_context("etcd-1", |context| {
-            probe = Some(ServiceStart::default().probed(&StepContext { attempts, ..*context }, Some(before), &seen));
+            probe = Some(ServiceStart::default().probed(
+                &StepContext { attempts, ..*context },
+                Some(before),
+                &observations,
+            ));
         });
         probe.unwrap()
     }
 
-    fn looping(line: &str, restarts: u32) -> ServiceSeen {
-        ServiceSeen {
+    fn looping(line: &str, restarts: u32) -> ServiceState {
+        ServiceState {
             exists: true,
             active: "activating".to_owned(),
             sub: "auto-restart".to_owned(),
             invocation: Some("new".to_owned()),
             last_log: vec![line.to_owned()],
             restarts,
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         }
     }
 
@@ -202,7 +206,7 @@ mod tests {
         assert!(matches!(probed(&looping(CHDIR, 9), &before, 1), Err(Undone::NotYet(_))));
         let missing = vec![NewDirectory { path: "/data".to_owned(), is_private: true }];
         let directories = Directories { missing, ..Directories::default() };
-        let doomed = ServiceSeen { main_pid: Some(7), sub: "start".to_owned(), directories, ..looping(CHDIR, 9) };
+        let doomed = ServiceState { main_pid: Some(7), sub: "start".to_owned(), directories, ..looping(CHDIR, 9) };
         assert!(matches!(probed(&doomed, &before, 0), Err(Undone::NotYet(_))));
     }
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::step::explain::killed;
@@ -45,16 +45,16 @@ impl ServiceStop {
     }
 
     /// A masked unit can be stopped and fenced, but not started again.
-    fn accepts_mask(&self, service: &ServiceSeen) -> bool {
+    fn accepts_mask(&self, service: &ServiceState) -> bool {
         service.masked.is_some() && (self.keep_stopped || self.fence)
     }
 
-    fn must_disable(&self, service: &ServiceSeen) -> bool {
+    fn must_disable(&self, service: &ServiceState) -> bool {
         self.disable && service.enabled == Some(true)
     }
 
     /// Whether the timer of an earlier temporary stop would undo this permanent stop. A fence blocks such a timer.
-    fn would_restart(&self, service: &ServiceSeen) -> bool {
+    fn would_restart(&self, service: &ServiceState) -> bool {
         service.starts_again && self.timer().is_none() && !self.fence
     }
 
@@ -87,7 +87,7 @@ impl Action for ServiceStop {
     }
 
     /// An etcd that was stopped before stays stopped: the end of this hold must not start it.
-    fn already_holds(&self, service: &ServiceSeen) -> Option<&'static str> {
+    fn already_holds(&self, service: &ServiceState) -> Option<&'static str> {
         let stays = if self.fence { service.fenced } else { !service.starts_again };
         let has_unit = service.exists || self.accepts_mask(service);
         (has_unit && service.proved_stopped() && stays).then_some("etcd is already stopped and stays stopped")
@@ -101,10 +101,10 @@ impl Action for ServiceStop {
         Ok(())
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = seen.service(context.host_name())?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let service = observations.service(context.host_name())?;
         if !self.accepts_mask(service) {
-            observation::unit(context, seen)?;
+            observation::unit(context, observations)?;
         }
         if let Some(why) = service.why_not_stopped() {
             return not_yet(why);
@@ -126,16 +126,17 @@ impl Action for ServiceStop {
     }
 
     /// The state to which a reverted stop returns.
-    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
-        let service = seen.service(context.host_name()).ok().filter(|service| self.fence || self.must_disable(service));
+    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+        let service =
+            observations.service(context.host_name()).ok().filter(|service| self.fence || self.must_disable(service));
         service.map_or(
             Value::Null,
             |service| json!({ "enabled": self.must_disable(service), "running": service.is_active() }),
         )
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(context.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let service = observations.service(context.host_name()).ok()?;
         // The fence is in place before the stop: otherwise a tool that ignores the freeze could start etcd in between.
         if service.is_active() && (!self.fence || self.disable) {
             return Some(observation::on_host(context, self.stop()));
@@ -179,7 +180,7 @@ impl Action for ServiceStop {
 mod tests {
     use super::ServiceStop;
     use crate::base::duration::Span;
-    use crate::host::service::ServiceSeen;
+    use crate::host::service::ServiceState;
     use crate::op::host::{HostAnswer, HostOp};
 
     use crate::op::{self, Observation, To};
@@ -190,12 +191,12 @@ mod tests {
     fn what_stopped_by_itself_is_disabled_all_the_same() {
         let stop = ServiceStop { fence: true, disable: true, ..ServiceStop::default() };
         let seen = |enabled| {
-            [Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+            [Observation::Host(HostAnswer::Service(Box::new(ServiceState {
                 exists: true,
                 active: "inactive".to_owned(),
                 fenced: true,
                 enabled,
-                ..ServiceSeen::default()
+                ..ServiceState::default()
             })))]
         };
         with_context(|context| {
@@ -213,16 +214,16 @@ mod tests {
 
     #[test]
     fn what_the_host_is_about_to_start_again_is_not_stopped_for_good() {
-        let seen = [Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+        let observations = [Observation::Host(HostAnswer::Service(Box::new(ServiceState {
             exists: true,
             active: "inactive".to_owned(),
             starts_again: true,
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         })))];
         let lasting = ServiceStop::default();
         with_context(|context| {
-            assert!(matches!(lasting.probed(context, None, &seen), Err(Undone::NotYet(_))));
-            assert!(lasting.called(context, &seen).is_some());
+            assert!(matches!(lasting.probed(context, None, &observations), Err(Undone::NotYet(_))));
+            assert!(lasting.called(context, &observations).is_some());
         });
     }
 
@@ -230,19 +231,19 @@ mod tests {
     fn a_temporary_stop_always_arms_its_own_timer() {
         let stop = ServiceStop { start_again_after: Some(Span::seconds(60)), ..ServiceStop::default() };
         for starts_again in [true, false] {
-            let seen = [Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+            let observations = [Observation::Host(HostAnswer::Service(Box::new(ServiceState {
                 exists: true,
                 active: "inactive".to_owned(),
                 starts_again,
-                ..ServiceSeen::default()
+                ..ServiceState::default()
             })))];
             with_context(|context| {
-                assert!(matches!(stop.probed(context, None, &seen), Err(Undone::NotYet(_))));
-                let call = stop.called(context, &seen).map(|call| call.to);
+                assert!(matches!(stop.probed(context, None, &observations), Err(Undone::NotYet(_))));
+                let call = stop.called(context, &observations).map(|call| call.to);
                 let arms = |to: &To| matches!(to, To::Host { op, .. } if *op == stop.stop());
                 assert!(call.as_ref().is_some_and(arms), "{call:?}");
                 let called = StepContext { attempts: 1, ..*context };
-                assert!(stop.probed(&called, None, &seen).is_ok());
+                assert!(stop.probed(&called, None, &observations).is_ok());
             });
         }
     }

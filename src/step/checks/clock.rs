@@ -35,11 +35,16 @@ impl Condition for ClocksAgree {
         format!("the clock of {} is accurate to within {}", hosts(&self.of, context).join(", "), self.within)
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let allowed = self.within.0.as_secs_f64() * 1000.0;
         let mut said = Vec::new();
         let mut worst = 0.0_f64;
-        for (host, clock) in seen.ask_each(hosts(&self.of, context), &op::Clock) {
+        for (host, clock) in observations.ask_each(hosts(&self.of, context), &op::Clock) {
             let clock = clock?;
             let (off, error) = (clock.offset_ms.abs(), clock.round_trip_ms / 2.0);
             worst = worst.max(off);
@@ -63,7 +68,7 @@ impl Condition for ClocksAgree {
 mod tests {
     use super::*;
     use crate::op::Observation;
-    use crate::op::host::{ClockSeen, HostAnswer};
+    use crate::op::host::{ClockState, HostAnswer};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
     use crate::step::membership::tests::with_context;
@@ -73,8 +78,8 @@ mod tests {
         with_context(|context| {
             let clock = ClocksAgree { of: vec!["etcd-1".to_owned()], within: minute() };
             let judge = |offset_ms, round_trip_ms| {
-                let seen = Observation::Host(HostAnswer::Clock(ClockSeen { round_trip_ms, offset_ms }));
-                clock.judged(context, &[seen])
+                let observation = Observation::Host(HostAnswer::Clock(ClockState { round_trip_ms, offset_ms }));
+                clock.judged(context, &[observation])
             };
             assert!(judge(-5.0, 10.0).is_ok());
             assert!(matches!(judge(5000.0, 10.0), Ok(saw) if saw.contains("5.0 s")));

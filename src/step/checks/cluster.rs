@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::model::Model;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::op::Observations;
 use crate::step::condition::progress::{WaitProgress, Watch};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
@@ -33,10 +33,15 @@ impl Condition for ClusterIs {
         if parts.is_empty() { "the cluster responds".to_owned() } else { parts.join(", ") }
     }
 
-    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let observed = seen.cluster()?;
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let observed = observations.cluster()?;
         let unhealthy: Vec<String> =
-            observed.members.iter().filter(|seen| is_unhealthy_voter(seen)).map(observation::name).collect();
+            observed.members.iter().filter(|state| is_unhealthy_voter(state)).map(observation::name).collect();
         if self.healthy && !unhealthy.is_empty() {
             return refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health");
         }
@@ -49,8 +54,13 @@ impl Condition for ClusterIs {
         Ok(summary(observed))
     }
 
-    fn progress(&self, context: &StepContext<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
-        Some(WaitProgress::of_cluster(Watch { context, seen, watched }, seen.cluster().ok()?, &|_| self.healthy))
+    fn progress(
+        &self,
+        context: &StepContext<'_>,
+        latest: &Observations,
+        watched: &Observations,
+    ) -> Option<WaitProgress> {
+        Some(WaitProgress::of_cluster(Watch { context, latest, watched }, latest.cluster().ok()?, &|_| self.healthy))
     }
 
     fn awaited_hosts(&self, _context: &StepContext<'_>, model: &Model) -> Vec<String> {
@@ -68,14 +78,14 @@ impl Condition for ClusterIs {
 /// The command to type after a lost quorum.
 const RECOVER: &str = "etcdops recover";
 
-fn is_unhealthy_voter(seen: &MemberSeen) -> bool {
-    let voter = seen.member.as_ref().is_some_and(|member| !member.learner);
-    voter && seen.standing != Standing::Healthy
+fn is_unhealthy_voter(state: &MemberState) -> bool {
+    let voter = state.member.as_ref().is_some_and(|member| !member.learner);
+    voter && state.standing != Standing::Healthy
 }
 
 fn summary(observed: &Observed) -> String {
     // An endpoint of the inventory may no longer belong to a member.
-    let members = || observed.members.iter().filter(|seen| seen.member.is_some());
-    let healthy = members().filter(|seen| seen.standing == Standing::Healthy).count();
+    let members = || observed.members.iter().filter(|state| state.member.is_some());
+    let healthy = members().filter(|state| state.standing == Standing::Healthy).count();
     format!("{healthy} of {} members healthy", members().count())
 }

@@ -58,9 +58,14 @@ impl Condition for CommandSays {
         )
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let command = command(self.script.as_ref(), &self.argv, &self.secrets);
-        let ran = seen.ask(self.host(context), op::RunQuery { command, become_root: self.as_root })?;
+        let ran = observations.ask(self.host(context), op::RunQuery { command, become_root: self.as_root })?;
         let wanted = self.contains.as_ref();
         let found = wanted.is_none_or(|text| ran.stdout.contains(text.as_str()));
         let mut texts = [&ran.stdout, &ran.stderr].into_iter();

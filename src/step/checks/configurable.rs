@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::service::no_unit;
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
-use crate::host::settings::ConfigSeen;
+use crate::host::settings::ConfigState;
 use crate::op::{self, Observations};
 use crate::step::actions::etcd_configure::{ClusterState, EtcdConfigure};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse, refuse_without_hint};
@@ -49,7 +49,7 @@ impl Configurable {
         &self,
         context: &StepContext<'_>,
         observed: Option<&Observed>,
-        config: &ConfigSeen,
+        config: &ConfigState,
         host: &str,
     ) -> EtcdConfigure {
         let only_settings = EtcdConfigure { settings: self.settings.clone(), ..EtcdConfigure::default() };
@@ -78,7 +78,7 @@ impl Configurable {
             Some(others) => others.clone(),
             None => {
                 let observed = observed.map_or(&[][..], |observed| &observed.members);
-                let members: Vec<&Member> = observed.iter().filter_map(|seen| seen.member.as_ref()).collect();
+                let members: Vec<&Member> = observed.iter().filter_map(|state| state.member.as_ref()).collect();
                 named_urls(context, &members, own)
             }
         };
@@ -97,9 +97,15 @@ impl Condition for Configurable {
         format!("the settings of etcd on {} can be written", self.hosts(context).join(", "))
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let mut holds = Vec::new();
-        let (configs, observed) = (seen.ask_each(self.hosts(context), &op::ReadConfig), seen.cluster().ok());
+        let (configs, observed) =
+            (observations.ask_each(self.hosts(context), &op::ReadConfig), observations.cluster().ok());
         for (host, config) in configs {
             let config = config?;
             if !config.exists {

@@ -33,7 +33,12 @@ impl Condition for HttpAnswers {
         format!("{} answers well{with}", self.url)
     }
 
-    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let request = HttpRequest {
             method: "GET".to_owned(),
             url: self.url.clone(),
@@ -41,7 +46,7 @@ impl Condition for HttpAnswers {
             cluster_tls: self.cluster_tls,
             change: false,
         };
-        match seen.http(request) {
+        match observations.http(request) {
             Ok(answer) => {
                 let found = self.contains.as_ref().is_none_or(|text| answer.body.contains(text.as_str()));
                 let saw = format!("the response has status {}", answer.status);

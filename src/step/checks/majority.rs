@@ -25,9 +25,14 @@ impl Condition for InMajority {
         format!("{member} holds the majority's data, if the data is in doubt")
     }
 
-    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let observed = seen.cluster()?;
-        let Some(majority) = Majority::of(seen) else {
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let observed = observations.cluster()?;
+        let Some(majority) = Majority::of(observations) else {
             return Ok("the data is not in doubt".to_owned());
         };
         let checked = match self.includes.as_ref().map(Deferred::known_text) {

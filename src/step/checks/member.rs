@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::size::bytes;
 use crate::cluster::model::Model;
-use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::cluster::upgrade::WantedVersion;
 use crate::op::Observations;
 use crate::step::condition::progress::Watch;
@@ -76,8 +76,13 @@ impl Condition for MemberIs {
         format!("{who} {}", parts.join(" and "))
     }
 
-    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdict {
-        let observed = seen.cluster()?;
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        observations: &Observations,
+        earlier: Option<&Observations>,
+    ) -> Verdict {
+        let observed = observations.cluster()?;
         if !observed.member_list_known {
             return Err(Unmet::Unknown("no member returned the member list".to_owned()));
         }
@@ -108,11 +113,16 @@ impl Condition for MemberIs {
         if self.caught_up { 3 } else { 1 }
     }
 
-    fn progress(&self, context: &StepContext<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
+    fn progress(
+        &self,
+        context: &StepContext<'_>,
+        latest: &Observations,
+        watched: &Observations,
+    ) -> Option<WaitProgress> {
         if !self.started && !self.caught_up {
             return None;
         }
-        let observed = seen.cluster().ok();
+        let observed = latest.cluster().ok();
         let found = observed.and_then(|observed| observation::member(observed, self.is.known_text()).ok()?);
         let elsewhere =
             found.and_then(|found| found.host.as_deref()).is_some_and(|host| self.host(context) != Some(host));
@@ -122,12 +132,12 @@ impl Condition for MemberIs {
         let Some(host) = self.host(context).filter(|_| !elsewhere) else {
             return Some(WaitProgress::unwatched(numbers));
         };
-        Some(WaitProgress::of_member(Watch { context, seen, watched }, host, numbers, unit))
+        Some(WaitProgress::of_member(Watch { context, latest, watched }, host, numbers, unit))
     }
 }
 
 impl MemberIs {
-    fn missing(&self, who: &str, found: &MemberSeen, leader_before: Option<u64>) -> Option<String> {
+    fn missing(&self, who: &str, found: &MemberState, leader_before: Option<u64>) -> Option<String> {
         if self.started && !found.member.as_ref().is_some_and(crate::cluster::member::Member::started) {
             return Some(format!("{who} has not started"));
         }
@@ -160,8 +170,8 @@ fn leader_index(observed: &Observed) -> Option<u64> {
     observed.by_id(observed.leader?)?.raft_index
 }
 
-fn describe(seen: &MemberSeen) -> String {
-    match (seen.standing, &seen.cause) {
+fn describe(state: &MemberState) -> String {
+    match (state.standing, &state.cause) {
         (Standing::Healthy, _) => "is healthy".to_owned(),
         (Standing::Unhealthy, Some(cause)) => format!("is unhealthy: {}", cause.message),
         (Standing::Unreachable, Some(cause)) => format!("is unreachable: {}", cause.message),

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::observed::{MemberSeen, Observed};
+use crate::cluster::observed::{MemberState, Observed};
 use crate::findings::Check;
 use crate::findings::problem::Code;
-use crate::host::service::{DirectoryObstacle, ServiceSeen};
+use crate::host::service::{DirectoryObstacle, ServiceState};
 use crate::host::settings::Place;
 use crate::host::settings::next_start::needs::PathFault;
 use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
@@ -36,23 +36,26 @@ pub fn around(observed: Option<&Observed>, host: &str) -> KnownCluster {
     let Some(observed) = observed.filter(|observed| observed.member_list_known) else {
         return KnownCluster::default();
     };
-    let members = || observed.members.iter().filter(|seen| seen.member.is_some());
-    let others = members().filter(|seen| seen.host.as_deref() != Some(host));
-    let named = |seen: &MemberSeen| {
-        let name = seen.member.as_ref().filter(|member| member.started());
-        let name = seen.host.clone().or_else(|| Some(name?.name.clone()));
-        name.unwrap_or_else(|| seen.endpoint.clone())
+    let members = || observed.members.iter().filter(|state| state.member.is_some());
+    let others = members().filter(|state| state.host.as_deref() != Some(host));
+    let named = |state: &MemberState| {
+        let name = state.member.as_ref().filter(|member| member.started());
+        let name = state.host.clone().or_else(|| Some(name?.name.clone()));
+        name.unwrap_or_else(|| state.endpoint.clone())
     };
     let own = observed.on_host(host);
-    let versions = members().map(|seen| seen.version);
+    let versions = members().map(|state| state.version);
     KnownCluster {
         others: others.map(named).collect(),
         // Unknown if any member is unreachable, because it may run an older version.
         lowest: versions.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().min()),
         downgrade_to: observed.downgrade_to,
-        oldest_running: members().filter_map(|seen| seen.version).min(),
-        peer_urls: own.and_then(|seen| seen.member.as_ref()).map(|member| member.peer_urls.clone()).unwrap_or_default(),
-        endpoint: own.filter(|seen| seen.raft_term.is_some()).map(|seen| seen.endpoint.clone()),
+        oldest_running: members().filter_map(|state| state.version).min(),
+        peer_urls: own
+            .and_then(|state| state.member.as_ref())
+            .map(|member| member.peer_urls.clone())
+            .unwrap_or_default(),
+        endpoint: own.filter(|state| state.raft_term.is_some()).map(|state| state.endpoint.clone()),
     }
 }
 
@@ -64,7 +67,7 @@ pub fn prepares(action: &Named) -> bool {
 
 /// Returns the first fault that forbids starting etcd. `prepared` means that earlier steps rewrite the settings or
 /// data.
-pub fn refused(service: &ServiceSeen, around: &KnownCluster, prepared: bool) -> Option<StartTrouble> {
+pub fn refused(service: &ServiceState, around: &KnownCluster, prepared: bool) -> Option<StartTrouble> {
     // Lost data files are a separate finding, which already blocks the stop.
     let mut troubles = service.next_start(around).troubles.into_iter().filter(|one| one.code != Code::DataFilesLost);
     // Overrides of etcdops are removed before the start.
@@ -94,7 +97,7 @@ fn is_by(name: &str, place: Option<&Place>) -> bool {
 }
 
 /// The refusal for a directory that etcdops must not create.
-pub(super) fn refuse_directories(host: &str, service: &ServiceSeen, obstacle: &DirectoryObstacle) -> Verdict {
+pub(super) fn refuse_directories(host: &str, service: &ServiceState, obstacle: &DirectoryObstacle) -> Verdict {
     let remedy = obstacle.remedy(service.user.as_deref().unwrap_or("root"));
     refuse(format!("{host}: {}", obstacle.text()), format!("on {host}: {remedy}"))
 }
@@ -104,9 +107,14 @@ impl Condition for NextStartContinues {
         format!("etcd on {} continues with its data when it starts", self.on.join(", "))
     }
 
-    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let observed = seen.cluster().ok();
-        for (host, service) in seen.ask_each(&self.on, &op::InspectService) {
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let observed = observations.cluster().ok();
+        for (host, service) in observations.ask_each(&self.on, &op::InspectService) {
             let service = service?;
             // Do not write new data to a mount point whose volume is missing.
             if let Some(obstacle) = service.directories.obstacle.as_ref().filter(|_| self.prepared) {
@@ -123,8 +131,8 @@ impl Condition for NextStartContinues {
     }
 
     /// A start that removes the other members by accident is never allowed.
-    fn may_accept(&self, _context: &StepContext<'_>, seen: &Observations) -> bool {
-        let services = self.on.iter().filter_map(|host| seen.service(host).ok());
+    fn may_accept(&self, _context: &StepContext<'_>, observations: &Observations) -> bool {
+        let services = self.on.iter().filter_map(|host| observations.service(host).ok());
         let mut troubles = services.flat_map(|service| service.next_start(&KnownCluster::default()).troubles);
         !troubles.any(|trouble| trouble.outcome == StartOutcome::Forces)
     }
@@ -136,10 +144,10 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::host::settings::{ConfigKind, ConfigSeen, ConfigText, Setting, SettingFrom};
+    use crate::host::settings::{ConfigKind, ConfigState, ConfigText, Setting, SettingFrom};
 
     /// A unit whose next start is forced by a line in this file, in addition to our own override.
-    fn forced_by(path: &str) -> ServiceSeen {
+    fn forced_by(path: &str) -> ServiceState {
         let setting = Setting { value: "true".to_owned(), from: SettingFrom::EnvFile(path.to_owned()) };
         let file = ConfigText {
             path: path.to_owned(),
@@ -148,15 +156,15 @@ mod tests {
             text: Some("ETCD_FORCE_NEW_CLUSTER=true\n".to_owned()),
             there: true,
         };
-        let config = ConfigSeen {
+        let config = ConfigState {
             settings: BTreeMap::from([("force-new-cluster".to_owned(), setting)]),
             files: vec![file],
-            ..ConfigSeen::default()
+            ..ConfigState::default()
         };
-        ServiceSeen {
+        ServiceState {
             config: Arc::new(config),
             overrides: BTreeMap::from([("force-new-cluster".to_owned(), BTreeMap::new())]),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         }
     }
 

@@ -101,8 +101,13 @@ impl Condition for QuorumSurvives {
         format!("quorum survives {change}{of}")
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        self.on(context, &seen.cluster()?.model())
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        self.on(context, &observations.cluster()?.model())
     }
 
     fn on_model(&self, context: &StepContext<'_>, model: &Model) -> Option<Verdict> {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::counted::and_list;
-use crate::cluster::observed::{MemberSeen, Standing};
+use crate::cluster::observed::{MemberState, Standing};
 use crate::findings::Outcome;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
@@ -27,24 +27,29 @@ impl Condition for Reached {
         format!("the other members reach {} on its peer URL", self.on)
     }
 
-    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let (observed, on) = (seen.cluster()?, &self.on);
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let (observed, on) = (observations.cluster()?, &self.on);
         if !observed.member_list_known {
             return Err(Unmet::Unknown("no member returned the member list".to_owned()));
         }
         let Some(target) = observed.on_host(on).filter(|target| target.member.is_some()) else {
             return Ok(format!("{on} is not a member"));
         };
-        let is_source = |other: &&MemberSeen| other.standing == Standing::Healthy && other.member.is_some();
-        let sources: Vec<&MemberSeen> =
+        let is_source = |other: &&MemberState| other.standing == Standing::Healthy && other.member.is_some();
+        let sources: Vec<&MemberState> =
             observed.members.iter().filter(is_source).filter(|other| name(other) != on).collect();
         if sources.is_empty() {
             return Ok("no other member is up".to_owned());
         }
         let query = op::InspectWithLinks { peer_urls: peer_urls(target).to_vec(), ..Default::default() };
-        let inspect = |host: &String| Some((host.clone(), seen.ask(host, query.clone()).ok()?.clone()));
+        let inspect = |host: &String| Some((host.clone(), observations.ask(host, query.clone()).ok()?.clone()));
         let mut hosts: Vec<_> = sources.iter().filter_map(|source| inspect(source.host.as_ref()?)).collect();
-        hosts.extend(seen.service(on).ok().map(|service| (on.clone(), service.clone())));
+        hosts.extend(observations.service(on).ok().map(|service| (on.clone(), service.clone())));
         let tested = Tested { observed, hosts: &hosts };
         let (mut results, mut broken) = (Vec::new(), Vec::new());
         for source in sources {

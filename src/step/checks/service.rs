@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::next_start::refuse_directories;
 use crate::base::quote::join;
 use crate::cluster::model::Model;
-use crate::host::service::{Absence, DirectoryObstacle, ServiceSeen, override_conflict};
-use crate::host::settings::ConfigSeen;
+use crate::host::service::{Absence, DirectoryObstacle, ServiceState, override_conflict};
+use crate::host::settings::ConfigState;
 use crate::host::settings::next_start::needs::UnitFault;
 use crate::op::Observations;
 use crate::step::StepContext;
@@ -80,8 +80,13 @@ impl Condition for ServiceIs {
         format!("{} {}", self.host(context), parts.join(", "))
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let service = seen.service(self.host(context))?;
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let service = observations.service(self.host(context))?;
         let host = self.host(context);
         let not = |saw: String| refuse_without_hint(format!("{host}: {saw}"));
         let hides_data = self.data_dir_empty == Some(false) && service.data_dir.is_none();
@@ -91,7 +96,7 @@ impl Condition for ServiceIs {
         match self.exists {
             Some(true) if !service.exists => {
                 let unnamed = || with_kubeadm(no_unit(context, host, &service.config), host, &service.config);
-                return not_installed(host, seen).unwrap_or_else(unnamed);
+                return not_installed(host, observations).unwrap_or_else(unnamed);
             }
             Some(false) if service.exists => return not("the unit is there".to_owned()),
             _ if self.may_begin && !service.exists => return no_unit(context, host, &service.config),
@@ -99,7 +104,9 @@ impl Condition for ServiceIs {
         }
         match (self.running, service.why_not_stopped()) {
             (Some(true), _) if !service.is_active() => return not(format!("unit is {}", service.active)),
-            (Some(false), Some(why)) if service.is_active() && seen.cluster().is_ok_and(|now| now.is_new_on(host)) => {
+            (Some(false), Some(why))
+                if service.is_active() && observations.cluster().is_ok_and(|now| now.is_new_on(host)) =>
+            {
                 return refuse(format!("{host}: may still be running: {why}"), format!("etcdops stop {host}"));
             }
             (Some(false), Some(why)) => return not(format!("may still be running: {why}")),
@@ -129,14 +136,19 @@ impl Condition for ServiceIs {
         Ok(format!("{host}: unit is {}", service.active))
     }
 
-    fn causes_other_refusals(&self, context: &StepContext<'_>, seen: &Observations) -> bool {
-        self.exists == Some(true) && not_installed(self.host(context), seen).is_some()
+    fn causes_other_refusals(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
+        self.exists == Some(true) && not_installed(self.host(context), observations).is_some()
     }
 
     /// If the unit has ended and systemd does not start it again, the wait ends early.
-    fn progress(&self, context: &StepContext<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
-        let unit = seen.service(self.host(context)).ok().filter(|_| self.running == Some(true))?;
-        Some(WaitProgress::of_member(Watch { context, seen, watched }, self.host(context), [None, None], Some(unit)))
+    fn progress(
+        &self,
+        context: &StepContext<'_>,
+        latest: &Observations,
+        watched: &Observations,
+    ) -> Option<WaitProgress> {
+        let unit = latest.service(self.host(context)).ok().filter(|_| self.running == Some(true))?;
+        Some(WaitProgress::of_member(Watch { context, latest, watched }, self.host(context), [None, None], Some(unit)))
     }
 
     fn awaited_hosts(&self, context: &StepContext<'_>, _model: &Model) -> Vec<String> {
@@ -154,13 +166,13 @@ impl Condition for ServiceIs {
 }
 
 /// The refusal for a host whose data directory is unknown.
-pub(crate) fn unknown_data_dir(host: &str, service: &ServiceSeen) -> Option<Verdict> {
+pub(crate) fn unknown_data_dir(host: &str, service: &ServiceState) -> Option<Verdict> {
     let doubt = service.data_dir_doubt()?;
     Some(refuse(format!("{host}: {}", doubt.says), format!("on {host}: {}", doubt.remedy)))
 }
 
 /// The refusal for a host on which etcd could not start with new data.
-fn cannot_begin(host: &str, service: &ServiceSeen) -> Option<Verdict> {
+fn cannot_begin(host: &str, service: &ServiceState) -> Option<Verdict> {
     if let Some(refusal) = unknown_data_dir(host, service) {
         return Some(refusal);
     }
@@ -195,10 +207,10 @@ const KUBEADM: &str = "while the API server works, `kubeadm join … --control-p
     KUBEADM_INIT_DRYRUN_DIR=FOLDER.etcdops kubeadm init phase etcd local --dry-run";
 
 /// The refusal for a host without etcd, if installing a unit is not the remedy: it is a kubeadm node, or still has a member.
-fn not_installed(host: &str, seen: &Observations) -> Option<Verdict> {
-    let service = seen.service(host).ok()?;
+fn not_installed(host: &str, observations: &Observations) -> Option<Verdict> {
+    let service = observations.service(host).ok()?;
     let absence = service.absence()?;
-    let observed = seen.cluster().ok().filter(|observed| observed.quorum_proved)?;
+    let observed = observations.cluster().ok().filter(|observed| observed.quorum_proved)?;
     let has_member = observed.on_host(host).is_some_and(|row| row.member.is_some());
     let hint = match (absence, has_member) {
         (Absence::NotInstalled, false) => return None,
@@ -212,7 +224,7 @@ fn not_installed(host: &str, seen: &Observations) -> Option<Verdict> {
 }
 
 /// Adds the kubeadm commands to a refusal. Only `exists` does this, because other conditions refuse the same host as well.
-fn with_kubeadm(verdict: Verdict, host: &str, config: &ConfigSeen) -> Verdict {
+fn with_kubeadm(verdict: Verdict, host: &str, config: &ConfigState) -> Verdict {
     match (verdict, config.lacks.first().and_then(|manifest| manifest.rsplit_once('/'))) {
         (Err(Unmet::No { saw, .. }), Some((folder, _))) => {
             refuse(saw, KUBEADM.replace("HOST", host).replace("FOLDER", folder))
@@ -222,7 +234,7 @@ fn with_kubeadm(verdict: Verdict, host: &str, config: &ConfigSeen) -> Verdict {
 }
 
 /// Refuses a host without the unit. Nothing else is checked then, because etcd may be there under another name.
-pub(crate) fn no_unit(context: &StepContext<'_>, host: &str, config: &ConfigSeen) -> Verdict {
+pub(crate) fn no_unit(context: &StepContext<'_>, host: &str, config: &ConfigState) -> Verdict {
     if let Some(manifest) = config.lacks.first() {
         let saw = format!("{host}: kubelet has no manifest of etcd ({manifest})");
         return refuse_without_hint(saw);
@@ -243,7 +255,7 @@ impl ServiceIs {
         !(self.runs_with.is_empty() && self.runs_without.is_empty() && self.runs_as_configured.is_empty())
     }
 
-    fn wrong_settings(&self, service: &ServiceSeen) -> Option<String> {
+    fn wrong_settings(&self, service: &ServiceState) -> Option<String> {
         if let Some(name) = self.with_override.as_ref().filter(|name| !service.overrides.contains_key(*name)) {
             return Some(format!("the override {name} is not in place"));
         }
@@ -282,11 +294,11 @@ mod tests {
     use crate::step::condition::tests::WithAnswers;
     use crate::step::membership::tests::with_context;
 
-    fn judged(condition: &ServiceIs, service: &ServiceSeen) -> Verdict {
+    fn judged(condition: &ServiceIs, service: &ServiceState) -> Verdict {
         let condition = ServiceIs { on: Some("etcd-1".to_owned()), ..condition.clone() };
-        let seen = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
+        let observations = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
         let mut verdict = None;
-        with_context(|context| verdict = Some(condition.judged(context, &seen)));
+        with_context(|context| verdict = Some(condition.judged(context, &observations)));
         verdict.unwrap()
     }
 
@@ -297,10 +309,10 @@ mod tests {
             may_override: Some("force-new-cluster".to_owned()),
             ..ServiceIs::default()
         };
-        let beside = |name: &str| ServiceSeen {
+        let beside = |name: &str| ServiceState {
             exists: true,
             overrides: BTreeMap::from([(name.to_owned(), BTreeMap::new())]),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
         assert!(judged(&forces, &beside("debug-log")).is_ok());
         let Err(Unmet::No { saw, hint }) = judged(&forces, &beside("tuning")) else {
@@ -318,11 +330,11 @@ mod tests {
             ServiceIs { runs_without: vec!["force-new-cluster".to_owned()], ..ServiceIs::default() },
             ServiceIs { runs_as_configured: vec!["log-level".to_owned()], ..ServiceIs::default() },
         ];
-        let mut service = ServiceSeen {
+        let mut service = ServiceState {
             active: "active".to_owned(),
             main_pid: Some(41),
             settings: BTreeMap::from([("log-level".to_owned(), set("debug"))]),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
         for condition in &conditions {
             assert!(judged(condition, &service).is_ok(), "{condition:?}");

@@ -60,9 +60,9 @@ pub trait Condition: Send + Sync {
     fn text(&self, context: &StepContext<'_>) -> String;
     /// Evaluates the condition, making all queries through `observations`. During a wait, `earlier` is the previous
     /// poll.
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, earlier: Option<&Observations>) -> Verdict;
+    fn judge(&self, context: &StepContext<'_>, observations: &Observations, earlier: Option<&Observations>) -> Verdict;
     /// Whether its failure is the reason for the plan's other refusals, which are then left out.
-    fn causes_other_refusals(&self, _context: &StepContext<'_>, _seen: &Observations) -> bool {
+    fn causes_other_refusals(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {
         false
     }
     /// The number of consecutive polls that must hold during a wait.
@@ -74,7 +74,7 @@ pub trait Condition: Send + Sync {
     fn progress(
         &self,
         _context: &StepContext<'_>,
-        _seen: &Observations,
+        _observations: &Observations,
         _watched: &Observations,
     ) -> Option<WaitProgress> {
         None
@@ -93,7 +93,7 @@ pub trait Condition: Send + Sync {
     }
     /// Whether `--accept` may override this particular failure of an overridable condition. The observations are empty
     /// before the first query.
-    fn may_accept(&self, _context: &StepContext<'_>, _seen: &Observations) -> bool {
+    fn may_accept(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {
         true
     }
 }
@@ -107,7 +107,7 @@ pub(crate) mod tests {
     /// Evaluates a condition against canned responses, given in query order.
     pub(crate) trait WithAnswers: Condition {
         fn asks(&self, context: &StepContext<'_>) -> Vec<Query> {
-            Observations::wanted(|seen| self.judge(context, seen, None))
+            Observations::wanted(|observations| self.judge(context, observations, None))
         }
 
         fn judged(&self, context: &StepContext<'_>, answers: &[Observation]) -> Verdict {

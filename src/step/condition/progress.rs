@@ -5,8 +5,8 @@ use crate::base::hint::etcdops;
 use crate::base::quote::quote;
 use crate::base::size::bytes;
 use crate::cluster::model::needed;
-use crate::cluster::observed::{MemberSeen, Observed, Standing, Symptom};
-use crate::host::service::{self, ServiceSeen};
+use crate::cluster::observed::{MemberState, Observed, Standing, Symptom};
+use crate::host::service::{self, ServiceState};
 use crate::op::{Observations, Query};
 use crate::step::StepContext;
 use crate::step::explain::{self, Case, Explanation, HOST, how_it_ended};
@@ -58,7 +58,7 @@ pub enum Outlook {
 pub(crate) struct Watch<'a> {
     pub(crate) context: &'a StepContext<'a>,
     /// The observations from the latest poll.
-    pub(crate) seen: &'a Observations,
+    pub(crate) latest: &'a Observations,
     /// The observations that are refreshed less often.
     pub(crate) watched: &'a Observations,
 }
@@ -74,7 +74,7 @@ impl WaitProgress {
         watch: Watch<'_>,
         host: &str,
         numbers: [Option<u64>; 2],
-        unit: Option<&ServiceSeen>,
+        unit: Option<&ServiceState>,
     ) -> Self {
         let answers = numbers.iter().any(Option::is_some);
         let on_disk = unit.and_then(|unit| unit.data_size);
@@ -96,15 +96,18 @@ impl WaitProgress {
             return Self { obstacle: Some(obstacle), ..Self::default() };
         }
         let is_voter =
-            |seen: &&MemberSeen| seen.member.as_ref().map_or(!observed.member_list_known, |member| !member.learner);
+            |state: &&MemberState| state.member.as_ref().map_or(!observed.member_list_known, |member| !member.learner);
         let mut voters: usize = 0;
         let mut found: Vec<(bool, Obstacle, Option<u64>)> = Vec::new();
-        for seen in observed.members.iter().filter(is_voter) {
+        for state in observed.members.iter().filter(is_voter) {
             // A host that may be off would delay every poll.
-            let is_on = seen.standing == Standing::Unhealthy
-                || seen.standing == Standing::Unreachable && seen.symptom().is_some();
-            let unit =
-                seen.host.as_deref().filter(|_| is_on).and_then(|host| Some((host, watch.watched.service(host).ok()?)));
+            let is_on = state.standing == Standing::Unhealthy
+                || state.standing == Standing::Unreachable && state.symptom().is_some();
+            let unit = state
+                .host
+                .as_deref()
+                .filter(|_| is_on)
+                .and_then(|host| Some((host, watch.watched.service(host).ok()?)));
             if !observed.member_list_known && unit.is_some_and(|(_, unit)| unit.fenced) {
                 continue;
             }
@@ -130,7 +133,7 @@ impl WaitProgress {
 
 impl Watch<'_> {
     /// Why etcd on this host does not work.
-    fn obstacle(&self, host: &str, unit: &ServiceSeen) -> Option<Obstacle> {
+    fn obstacle(&self, host: &str, unit: &ServiceState) -> Option<Obstacle> {
         if !unit.is_active() || unit.is_restarting() || unit.has_just_crashed() {
             return Some(self.exited(host, unit));
         }
@@ -147,11 +150,11 @@ impl Watch<'_> {
     }
 
     fn observed(&self) -> Option<&Observed> {
-        self.seen.peek::<Observed>(&Query::Cluster).or_else(|| self.watched.cluster().ok())
+        self.latest.peek::<Observed>(&Query::Cluster).or_else(|| self.watched.cluster().ok())
     }
 
     /// How etcd on this host has exited, as the end of a sentence, and the cause if it is known.
-    pub(crate) fn exit(&self, host: &str, unit: &ServiceSeen) -> (String, Option<Explanation>) {
+    pub(crate) fn exit(&self, host: &str, unit: &ServiceState) -> (String, Option<Explanation>) {
         let (ending, logged) = (how_it_ended(unit, host), explain::specific_cause(unit, false));
         let Some(observed) = logged.as_ref().and_then(|_| self.observed()) else {
             return (ending, logged);
@@ -170,7 +173,7 @@ impl Watch<'_> {
         }
     }
 
-    pub(crate) fn exited(&self, host: &str, unit: &ServiceSeen) -> Obstacle {
+    pub(crate) fn exited(&self, host: &str, unit: &ServiceState) -> Obstacle {
         let state = if unit.is_active() { "crash-looping" } else { unit.active.as_str() };
         let (ending, cause) = self.exit(host, unit);
         let by_hand = || match self.context.cluster.host(host) {
@@ -187,8 +190,8 @@ impl Watch<'_> {
 
 /// The obstacle if no endpoint has a valid server certificate. The cluster may work, but no wait can verify that.
 fn invalid_certificates(observed: &Observed) -> Option<Obstacle> {
-    let is_invalid = |seen: &MemberSeen| {
-        matches!(seen.symptom(), Some(Symptom::NameMismatch | Symptom::CertificateExpired | Symptom::ChainInvalid))
+    let is_invalid = |state: &MemberState| {
+        matches!(state.symptom(), Some(Symptom::NameMismatch | Symptom::CertificateExpired | Symptom::ChainInvalid))
     };
     let first = observed.members.first().filter(|_| observed.members.iter().all(is_invalid))?;
     Some(Obstacle {

@@ -5,8 +5,8 @@ use super::{Explanation, Reason, because, explain, from_sign, known_sign, peers,
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::host::service::ServiceSeen;
+use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::host::service::ServiceState;
 use crate::host::service::signs::{HAS_LEADER, HOST, RAFT_STATE, READY, When, start};
 use crate::op::host::search_log::{RECENT, RecentLine, RecentLog};
 use crate::op::{Observations, SearchLog};
@@ -18,19 +18,19 @@ pub(super) const FRESH: u64 = 12;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Party<'a> {
     pub host: &'a str,
-    pub seen: Option<&'a MemberSeen>,
+    pub state: Option<&'a MemberState>,
     /// The member from the current member list, or else from the last known one.
     pub member: Option<&'a Member>,
-    pub service: Option<&'a ServiceSeen>,
+    pub service: Option<&'a ServiceState>,
     pub log: Option<&'a RecentLog>,
 }
 
 impl<'a> Party<'a> {
     /// The host as `observed` shows it.
     pub fn on(host: &'a str, observed: &'a Observed) -> Self {
-        let mut rows = observed.members.iter().filter(|seen| seen.host.as_deref() == Some(host));
-        let seen = rows.clone().find(|seen| seen.member.is_some()).or_else(|| rows.next());
-        Self { host, seen, member: seen.and_then(|seen| seen.member.as_ref()), service: None, log: None }
+        let mut rows = observed.members.iter().filter(|state| state.host.as_deref() == Some(host));
+        let state = rows.clone().find(|state| state.member.is_some()).or_else(|| rows.next());
+        Self { host, state, member: state.and_then(|state| state.member.as_ref()), service: None, log: None }
     }
 
     /// The registered peer URLs. Without a member list, those of the inventory are used.
@@ -45,11 +45,11 @@ impl<'a> Party<'a> {
     /// as evidence.
     pub fn is_witness(&self, observed: &Observed) -> bool {
         if observed.quorum_proved {
-            return self.member.is_some() && self.seen.is_some_and(|seen| seen.standing == Standing::Healthy);
+            return self.member.is_some() && self.state.is_some_and(|state| state.standing == Standing::Healthy);
         }
         match self.service {
             Some(service) => service.is_active() && service.main_pid.is_some(),
-            None => self.seen.is_some_and(|seen| seen.standing != Standing::Unreachable),
+            None => self.state.is_some_and(|state| state.standing != Standing::Unreachable),
         }
     }
 }
@@ -65,7 +65,7 @@ pub struct Case<'a> {
 
 /// A unit is already active while its container is being created. Refused peer connections are then not a network
 /// fault.
-fn container_starts(service: &ServiceSeen) -> Option<Explanation> {
+fn container_starts(service: &ServiceState) -> Option<Explanation> {
     let is_early = service.main_pid.is_none() || service.age.is_some_and(|age| age < FRESH);
     (service.config.container.is_some() && is_early && service.ports_open.is_empty()).then(|| {
         let hint = Hint::when("Check again in a few seconds", etcdops("health"))
@@ -79,11 +79,11 @@ impl<'a> Case<'a> {
     pub fn ask(
         cluster: &'a ClusterConfig,
         observed: &'a Observed,
-        (host, service): (&'a str, &'a ServiceSeen),
-        seen: &'a Observations,
+        (host, service): (&'a str, &'a ServiceState),
+        observations: &'a Observations,
     ) -> Self {
         let with_log = |party: Party<'a>| Party {
-            log: SearchLog::about(service).and_then(|search| seen.ask(party.host, search).ok()),
+            log: SearchLog::about(service).and_then(|search| observations.ask(party.host, search).ok()),
             ..party
         };
         let others = cluster.hosts.iter().filter(|other| other.name != host);
@@ -148,12 +148,12 @@ impl<'a> Case<'a> {
     }
 
     /// A member cannot finish its start if it has committed more entries than the cluster has.
-    fn ahead_of_cluster(&self, service: &ServiceSeen) -> Option<Explanation> {
+    fn ahead_of_cluster(&self, service: &ServiceState) -> Option<Explanation> {
         let lines = service.last_log.iter().chain(self.since_start(self.subject.log).map(|line| &line.text));
         let line = lines.rev().find(|line| line.contains(RAFT_STATE) && !is_about_request(line))?;
         let own: u64 = line.split_once("commit: ")?.1.split(',').next()?.parse().ok()?;
         let witnesses = self.others.iter().filter(|other| other.is_witness(self.observed));
-        let cluster = witnesses.filter_map(|other| other.seen?.raft_index).max()?;
+        let cluster = witnesses.filter_map(|other| other.state?.raft_index).max()?;
         // The others may have been queried before this member was stopped.
         let has_settled = service.age.is_some_and(|age| age >= FRESH);
         (self.observed.quorum_proved && has_settled && own > cluster).then(|| Explanation {
@@ -168,7 +168,7 @@ impl<'a> Case<'a> {
     }
 
     /// A fault that the running etcd reports about itself.
-    fn in_own_log(&self, service: &ServiceSeen) -> Option<Explanation> {
+    fn in_own_log(&self, service: &ServiceState) -> Option<Explanation> {
         let (sign, line) = self.unresolved().find_map(|line| {
             sign_in(&line.text, false).filter(|sign| sign.when.includes_running()).map(|sign| (sign, line))
         })?;

@@ -11,9 +11,9 @@ use crate::host::service::signs::then_restart;
 pub(super) fn mismatch(case: &Case<'_>) -> Option<Explanation> {
     let service =
         case.subject.service.filter(|service| service.main_pid.is_some() && service.process_unread.is_none())?;
-    let silent = case.subject.seen.filter(|seen| seen.standing != Standing::Healthy && seen.raft_term.is_none());
+    let silent = case.subject.state.filter(|state| state.standing != Standing::Healthy && state.raft_term.is_none());
     let client =
-        silent.and_then(|seen| other_scheme(&[seen.endpoint.as_str()], service.setting("listen-client-urls")?));
+        silent.and_then(|state| other_scheme(&[state.endpoint.as_str()], service.setting("listen-client-urls")?));
     // The inventory's peer URL may be outdated, so only a registered one counts.
     let registered = case.subject.member.map(|_| case.subject.peer_urls(case.cluster)).unwrap_or_default();
     let peer = service.setting("listen-peer-urls").and_then(|listeners| other_scheme(&registered, listeners));

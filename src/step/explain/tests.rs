@@ -3,12 +3,12 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::host::service::NewDirectory;
 use crate::host::service::signs::SIGNS;
-use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
+use crate::host::settings::{ConfigState, Setting, SettingFrom};
 
 mod cases;
 
 /// Calls `explain` and fills in the host and member names.
-fn explained(service: &ServiceSeen, host: &str, member: &str, is_new: bool) -> Option<Explanation> {
+fn explained(service: &ServiceState, host: &str, member: &str, is_new: bool) -> Option<Explanation> {
     explain(service, is_new).map(|found| Explanation {
         text: found.text.replace(HOST, host),
         hint: for_member(&found.hint, host, member),
@@ -16,13 +16,13 @@ fn explained(service: &ServiceSeen, host: &str, member: &str, is_new: bool) -> O
     })
 }
 
-fn with_log(lines: &[&str]) -> ServiceSeen {
-    ServiceSeen {
+fn with_log(lines: &[&str]) -> ServiceState {
+    ServiceState {
         exists: true,
         active: "failed".to_owned(),
         exit_status: Some(2),
         last_log: lines.iter().map(ToString::to_string).collect(),
-        ..ServiceSeen::default()
+        ..ServiceState::default()
     }
 }
 
@@ -137,7 +137,7 @@ const LINES: &[(&str, &str)] = &[
 fn etcds_last_words_are_understood() {
     let mut understood: BTreeSet<&[&str]> = BTreeSet::new();
     for (line, command) in LINES {
-        let starting = ServiceSeen { active: "activating".to_owned(), ..with_log(&["starting", line]) };
+        let starting = ServiceState { active: "activating".to_owned(), ..with_log(&["starting", line]) };
         let found = explained(&starting, "etcd-2", "e2", false).unwrap();
         assert!(found.hint.to_string().contains(command), "{line}: {}", found.hint);
         let means = |sign: &&Sign| sign.words.iter().all(|word| line.contains(word));
@@ -162,7 +162,7 @@ fn the_reason_of_systemd_is_shown_with_its_path_and_the_start_limit() {
     for part in ["226/NAMESPACE", "/gone", "start limit"] {
         assert!(text.contains(part), "{text}");
     }
-    let removed = ServiceSeen { data_dir: Some("/gone".to_owned()), ..service };
+    let removed = ServiceState { data_dir: Some("/gone".to_owned()), ..service };
     assert_eq!(explain(&removed, false).unwrap().reason, Reason::DataLost);
 }
 
@@ -177,9 +177,9 @@ fn a_port_that_etcd_itself_needs_twice_is_not_blamed_on_another_process() {
         flag("listen-peer-urls", "https://10.0.0.2:2380,https://10.0.0.2:2379"),
         flag("listen-client-urls", "https://10.0.0.2:2379"),
     ];
-    let config = ConfigSeen { settings: settings.into(), ..ConfigSeen::default() };
+    let config = ConfigState { settings: settings.into(), ..ConfigState::default() };
     let line = "listen tcp 10.0.0.2:2379: bind: address already in use";
-    let service = ServiceSeen { config: config.into(), ..with_log(&[line]) };
+    let service = ServiceState { config: config.into(), ..with_log(&[line]) };
     let found = explained(&service, "etcd-2", "e2", false).unwrap();
     let text = "the configuration has a port conflict (listen-peer-urls and listen-client-urls both need port 2379)";
     assert_eq!(found.text, text);
@@ -206,7 +206,7 @@ fn a_panic_counts_and_not_the_last_line_of_its_stack() {
 #[test]
 fn what_systemd_had_to_kill_is_called_killed() {
     let said = |status, line: &str| {
-        let service = ServiceSeen { exit_status: Some(status), ..with_log(&[line]) };
+        let service = ServiceState { exit_status: Some(status), ..with_log(&[line]) };
         explained(&service, "etcd-2", "e2", false).unwrap().text
     };
     let text = said(137, "etcd.service: State 'stop-sigterm' timed out. Killing.");
@@ -226,11 +226,11 @@ fn what_a_good_member_logs_of_others_does_not_explain_why_it_is_stopped() {
     let found = explained(&stopped, "etcd-1", "e1", false).unwrap();
     assert_eq!(found.hint.to_string(), "etcdops start etcd-1");
     // A member that never finishes its start may be the foreign one; the log does not show which one it is.
-    let waiting = ServiceSeen { active: "activating".to_owned(), ..stopped };
+    let waiting = ServiceState { active: "activating".to_owned(), ..stopped };
     let found = explained(&waiting, "etcd-1", "e1", false).unwrap();
     assert!(found.text.contains("cluster ID mismatch") && !found.reason.is_lost(), "{found:?}");
     // If the peers reject this member, its own certificate is at fault.
-    let refused_by_others = ServiceSeen {
+    let refused_by_others = ServiceState {
         last_log: vec![r#"{"msg":"rejected connection","error":"remote error: tls: bad certificate"}"#.to_owned()],
         ..waiting
     };
@@ -259,7 +259,7 @@ fn what_ended_it_is_told_with_its_meaning_and_without_a_stack_trace() {
 /// With `Restart=always`, the unit counts as active between restarts.
 #[test]
 fn an_etcd_that_ends_over_and_over_is_told_with_its_words() {
-    let looping = ServiceSeen {
+    let looping = ServiceState {
         active: "activating".to_owned(),
         sub: "auto-restart".to_owned(),
         ..with_log(&["panic: what", "goroutine 1 [running]:", "main.main()"])
@@ -275,7 +275,7 @@ fn an_etcd_that_ends_over_and_over_is_told_with_its_words() {
 
 #[test]
 fn a_fence_is_lifted_by_what_brings_the_member_there() {
-    let fenced = ServiceSeen { fenced: true, ..with_log(&[]) };
+    let fenced = ServiceState { fenced: true, ..with_log(&[]) };
     let hint = |is_new| explained(&fenced, "etcd-4", "1a", is_new).unwrap().hint.to_string();
     assert_eq!(hint(true), "etcdops add-member etcd-4");
     assert!(hint(false).ends_with("etcdops recover --start"));
@@ -286,9 +286,9 @@ fn a_stopped_unit_is_told_and_a_running_one_is_left_alone() {
     let found = explained(&with_log(&["bye"]), "etcd-2", "e2", false).unwrap();
     assert_eq!(found.text, "etcd exited with status 2. The cause is unknown. Last log line: bye");
     assert_eq!(found.hint.to_string(), "etcdops start etcd-2");
-    let running = ServiceSeen { exists: true, active: "active".to_owned(), ..ServiceSeen::default() };
+    let running = ServiceState { exists: true, active: "active".to_owned(), ..ServiceState::default() };
     assert_eq!(explained(&running, "etcd-2", "e2", false), None);
-    let lost = ServiceSeen { data_dir: Some("/d".to_owned()), last_log: Vec::new(), ..with_log(&[]) };
+    let lost = ServiceState { data_dir: Some("/d".to_owned()), last_log: Vec::new(), ..with_log(&[]) };
     let found = explained(&lost, "etcd-2", "e2", false).unwrap();
     assert_eq!(found.text, "etcd is not running, and the data directory /d holds no data");
     assert!(found.reason.is_lost(), "{found:?}");
@@ -308,7 +308,7 @@ fn a_message_that_etcd_has_outlived_is_not_a_cause() {
     for later in [READY, "received signal; shutting down"] {
         assert_eq!(logged_cause(&with_log(&[sign, later]), false), None, "{later}");
     }
-    let alive = ServiceSeen { active: "activating".to_owned(), main_pid: Some(7), ..with_log(&[sign]) };
+    let alive = ServiceState { active: "activating".to_owned(), main_pid: Some(7), ..with_log(&[sign]) };
     assert_eq!(explain(&alive, false), None);
 }
 
@@ -320,7 +320,7 @@ fn error_text_in_a_key_is_ignored() {
 
 #[test]
 fn a_crash_loop_is_explained_by_the_previous_start_until_one_lasts() {
-    let restarted = |age| ServiceSeen {
+    let restarted = |age| ServiceState {
         active: "activating".to_owned(),
         main_pid: Some(7),
         age: Some(age),

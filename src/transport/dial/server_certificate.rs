@@ -66,12 +66,14 @@ impl Dialer {
         let wrong = |error: &dyn std::fmt::Display| DialError::new(Fault::Tls, error.to_string());
         let name = ServerName::try_from(target.host.clone()).map_err(|error| wrong(&error))?;
         let provider = Arc::new(crate::cluster::certificate::algorithms::provider());
-        let seen = Arc::new(RecordingVerifier { provider, certificate: Mutex::default() });
-        let config =
-            ClientConfig::builder().dangerous().with_custom_certificate_verifier(seen.clone()).with_no_client_auth();
+        let observed = Arc::new(RecordingVerifier { provider, certificate: Mutex::default() });
+        let config = ClientConfig::builder()
+            .dangerous()
+            .with_custom_certificate_verifier(observed.clone())
+            .with_no_client_auth();
         // A server that requires a client certificate refuses only after it has sent its own.
         let ended = TlsConnector::from(Arc::new(config)).connect(name, socket).await;
-        let certificate = lock(&seen.certificate).take();
+        let certificate = lock(&observed.certificate).take();
         certificate.ok_or_else(|| match ended {
             Ok(_) => wrong(&"server sent no certificate"),
             Err(error) => match inner_tls(&error) {

@@ -7,7 +7,7 @@ use etcd_client::{
 use super::convert::{header, signed, unsigned};
 use crate::base::secret::Secret;
 use crate::op::EtcdAnswer;
-use crate::op::keys::{KeyContent, KeySeen, KeyWrite};
+use crate::op::keys::{KeyContent, KeyState, KeyWrite};
 
 /// The longest response, in bytes: far more than etcd's largest value.
 const LONGEST: usize = 32 << 20;
@@ -45,9 +45,9 @@ pub(super) async fn read(client: &Client, keys: &[Vec<u8>], revision: u64, value
         _ => None,
     });
     let found: Vec<GetResponse> = read.collect();
-    let seen = if values { with_content } else { without_content };
+    let state = if values { with_content } else { without_content };
     Ok(EtcdAnswer::Keys {
-        keys: found.iter().flat_map(GetResponse::kvs).map(seen).collect(),
+        keys: found.iter().flat_map(GetResponse::kvs).map(state).collect(),
         more: false,
         revision: header(answer.header()).2,
     })
@@ -61,18 +61,18 @@ pub(super) async fn write(client: &Client, writes: &[KeyWrite]) -> Result<EtcdAn
 }
 
 fn guards(write: &KeyWrite) -> impl Iterator<Item = Compare> {
-    let unchanged = Compare::mod_revision(write.key.clone(), CompareOp::Equal, signed(write.seen));
+    let unchanged = Compare::mod_revision(write.key.clone(), CompareOp::Equal, signed(write.expected_revision));
     let unleased = write.unless_leased.then(|| Compare::lease(write.key.clone(), CompareOp::Equal, 0));
     std::iter::once(unchanged).chain(unleased)
 }
 
-fn without_content(key: &KeyValue) -> KeySeen {
-    KeySeen { key: key.key().to_vec(), modified: unsigned(key.mod_revision()), content: None }
+fn without_content(key: &KeyValue) -> KeyState {
+    KeyState { key: key.key().to_vec(), modified: unsigned(key.mod_revision()), content: None }
 }
 
-fn with_content(key: &KeyValue) -> KeySeen {
+fn with_content(key: &KeyValue) -> KeyState {
     let content = KeyContent { value: Secret::new(key.value().to_vec()), leased: key.lease() != 0 };
-    KeySeen { content: Some(content), ..without_content(key) }
+    KeyState { content: Some(content), ..without_content(key) }
 }
 
 fn written(write: &KeyWrite) -> TxnOp {

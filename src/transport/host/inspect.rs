@@ -17,12 +17,12 @@ pub(super) use self::needs::new_flags;
 use super::frame::Frame;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::version::Version;
-use crate::host::service::{self, ServiceSeen, Traces, leases, titled};
-use crate::host::settings::{self, ConfigSeen, Doubt};
+use crate::host::service::{self, ServiceState, Traces, leases, titled};
+use crate::host::settings::{self, ConfigState, Doubt};
 
 /// Reads the records of `inspect_service.sh`.
-pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
-    let mut service = ServiceSeen::default();
+pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
+    let mut service = ServiceState::default();
     read_versions(&mut service, frame);
     let mut config = service::manager(host).read(host, frame, &mut service);
     config.exists = service.exists || service.masked.is_some();
@@ -58,16 +58,21 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceSeen {
 }
 
 /// The configuration alone, from the records of `read_config.sh`.
-pub(super) fn read_config(host: &Host, frame: &Frame) -> ConfigSeen {
+pub(super) fn read_config(host: &Host, frame: &Frame) -> ConfigState {
     let service = read(host, frame);
     let masked = service.why_masked();
-    let mut seen = Arc::unwrap_or_clone(service.config);
-    seen.doubts.splice(0..0, masked.map(Doubt::of_all));
-    seen
+    let mut config = Arc::unwrap_or_clone(service.config);
+    config.doubts.splice(0..0, masked.map(Doubt::of_all));
+    config
 }
 
 /// Directories and TLS files that matter, but that the script was not given and did not find itself.
-pub(super) fn folders_not_seen(host: &Host, service: &ServiceSeen, frame: &Frame, asked: &[String]) -> Vec<String> {
+pub(super) fn find_uninspected_paths(
+    host: &Host,
+    service: &ServiceState,
+    frame: &Frame,
+    asked: &[String],
+) -> Vec<String> {
     let inspected: BTreeSet<String> = frame.all("dir").into_iter().chain(asked.iter().cloned()).collect();
     let ground = &service.ground;
     let next = [&ground.data, &ground.log].into_iter().flatten().map(|folder| &folder.path);
@@ -79,7 +84,7 @@ pub(super) fn folders_not_seen(host: &Host, service: &ServiceSeen, frame: &Frame
 }
 
 /// Client and peer ports with a listener at etcd's own addresses: a proxy may use the same port at another address.
-fn open_ports(host: &Host, service: &ServiceSeen, frame: &Frame) -> Vec<u16> {
+fn open_ports(host: &Host, service: &ServiceState, frame: &Frame) -> Vec<u16> {
     let listening = frame.text("listen").unwrap_or_default();
     let listening: Vec<(IpAddr, u16)> = listening.lines().filter_map(listener).collect();
     let mut ports = BTreeSet::new();
@@ -134,7 +139,7 @@ fn installed(files: &str) -> BTreeMap<String, u64> {
     files.lines().filter_map(file).collect()
 }
 
-fn read_versions(service: &mut ServiceSeen, frame: &Frame) {
+fn read_versions(service: &mut ServiceState, frame: &Frame) {
     service.unmet_requirements = service::requirements::read_unmet(frame);
     service.programs = frame.all("program");
     service.tool_paths = titled(frame, "tool_path").into_iter().collect();
@@ -171,7 +176,7 @@ mod tests {
             let frame = Frame::parse(records.as_bytes(), "x").unwrap();
             let host =
                 Host { client_url: Some(urls.to_owned()), peer_url: Some("http://e:1".to_owned()), ..Host::named("h") };
-            open_ports(&host, &ServiceSeen::default(), &frame)
+            open_ports(&host, &ServiceState::default(), &frame)
         };
         for (urls, ports) in [
             ("http://10.0.0.1:2379", &[][..]),

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::programs::ProgramVersions;
 use super::{HostCall, inspect};
-use crate::host::service::{ServiceSeen, boot, kubelet, manager, requirements, signs};
+use crate::host::service::{ServiceState, boot, kubelet, manager, requirements, signs};
 use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::check_flags::EtcdBinary;
 use crate::op::host::script::{FILE, Script};
@@ -25,43 +25,43 @@ pub(super) struct LastInspection {
     started: Instant,
     /// The host's counter of changes at that time.
     changes: u64,
-    seen: ServiceSeen,
+    service: ServiceState,
 }
 
 impl HostCall<'_> {
-    pub(super) async fn inspect(&self) -> Result<ServiceSeen, CallError> {
+    pub(super) async fn inspect(&self) -> Result<ServiceState, CallError> {
         self.inspected(PARALLEL).await
     }
 
-    pub(super) async fn inspect_for_upgrade(&self) -> Result<ServiceSeen, CallError> {
+    pub(super) async fn inspect_for_upgrade(&self) -> Result<ServiceState, CallError> {
         self.inspect_again(true, None).await
     }
 
-    pub(super) async fn inspect_with_links(&self, op: &op::InspectWithLinks) -> Result<ServiceSeen, CallError> {
+    pub(super) async fn inspect_with_links(&self, op: &op::InspectWithLinks) -> Result<ServiceState, CallError> {
         self.inspect_again(op.for_upgrade, Some(op)).await
     }
 
     /// The state of the service. The last inspection is reused if it started at most `max_age` before this call and nothing was changed
     /// since.
-    pub(super) async fn inspected(&self, max_age: Duration) -> Result<ServiceSeen, CallError> {
+    pub(super) async fn inspected(&self, max_age: Duration) -> Result<ServiceState, CallError> {
         let (asked, changes) = (Instant::now(), &self.state.changes);
         let mut last = self.state.inspected.lock().await;
         let is_valid =
             |last: &&LastInspection| last.started + max_age >= asked && last.changes == changes.load(Ordering::Relaxed);
         if let Some(last) = last.as_ref().filter(is_valid) {
-            return Ok(last.seen.clone());
+            return Ok(last.service.clone());
         }
         let (started, changes) = (Instant::now(), changes.load(Ordering::Relaxed));
-        let seen = self.inspect_again(false, None).await?;
-        *last = Some(LastInspection { started, changes, seen: seen.clone() });
-        Ok(seen)
+        let service = self.inspect_again(false, None).await?;
+        *last = Some(LastInspection { started, changes, service: service.clone() });
+        Ok(service)
     }
 
     async fn inspect_again(
         &self,
         for_upgrade: bool,
         mut links: Option<&op::InspectWithLinks>,
-    ) -> Result<ServiceSeen, CallError> {
+    ) -> Result<ServiceState, CallError> {
         let host = &self.state.host;
         let mut dirs: Vec<String> = [&host.data_dir, &host.wal_dir].into_iter().flatten().cloned().collect();
         let functions = [
@@ -94,17 +94,17 @@ impl HostCall<'_> {
                 return Err(self.error(Fault::Missing, why));
             }
             *lock(&self.state.programs) = ProgramVersions::read(&frame);
-            let seen = inspect::read(host, &frame);
+            let service = inspect::read(host, &frame);
             if let Some(op) = links.take() {
-                peer_links = op.links(&frame, &seen);
+                peer_links = op.links(&frame, &service);
                 leftovers = op.leftovers.then(|| op::Leftovers::within(&frame).map(Arc::new));
             }
             // A directory that the script could not guess is inspected in a second round.
-            let missed: Vec<String> = inspect::folders_not_seen(host, &seen, &frame, &dirs);
+            let missed: Vec<String> = inspect::find_uninspected_paths(host, &service, &frame, &dirs);
             if missed.is_empty() {
-                let mut seen = ServiceSeen { peer_links, leftovers, ..seen };
-                seen.ground.needs.rejected_flags = self.rejected_flags(inspect::new_flags(&seen, &frame)).await?;
-                return Ok(seen);
+                let mut service = ServiceState { peer_links, leftovers, ..service };
+                service.ground.needs.rejected_flags = self.rejected_flags(inspect::new_flags(&service, &frame)).await?;
+                return Ok(service);
             }
             dirs.extend(missed);
         }

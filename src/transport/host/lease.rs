@@ -11,7 +11,7 @@ use crate::base::quote::quote;
 use crate::cluster::inventory::address::on_its_host;
 use crate::cluster::version::Version;
 use crate::host::service::log_level::to_set;
-use crate::host::service::{ServiceSeen, manager};
+use crate::host::service::{ServiceState, manager};
 use crate::host::settings::Setting;
 use crate::host::settings::tls::{known_by_key, tls_file};
 use crate::op::host::script::Script;
@@ -29,13 +29,13 @@ const OPENSSL_FLAGS: [&str; 3] = ["-CAfile", "-cert", "-key"];
 /// The shell variables of `op_arm_lease`. This host's turn begins `turn` after the beginning of each `round`.
 pub(super) fn values(
     scripts: Scripts<'_>,
-    seen: &ServiceSeen,
+    service: &ServiceState,
     name: &str,
     (turn, round): (Span, Span),
 ) -> Result<Values, String> {
-    let version = seen.version.ok_or("the version of etcd on this host is not known")?;
+    let version = service.version.ok_or("the version of etcd on this host is not known")?;
     let by_restart = version >= Version::new(3, 5, 0);
-    let settings = &seen.settings;
+    let settings = &service.settings;
     let host = scripts.host;
     let own_client =
         first_url(settings, "advertise-client-urls").or_else(|| host.client_url.as_deref().map(on_its_host));
@@ -48,12 +48,12 @@ pub(super) fn values(
     };
     let way = if by_restart { "restart" } else { "put" };
     let by_key = known_by_key(settings, "") || by_restart && known_by_key(settings, "peer-");
-    if by_key && !seen.programs.iter().any(|program| program == "curl") {
+    if by_key && !service.programs.iter().any(|program| program == "curl") {
         return Err("curl is missing, and only curl can recognise etcd by the key of its certificate".to_owned());
     }
     // The program that is used if curl is missing.
     let instead = match (by_restart, own_client.starts_with("https:")) {
-        (true, _) => seen.tool_command("etcdctl"),
+        (true, _) => service.tool_command("etcdctl"),
         (false, true) => "openssl",
         (false, false) => "bash",
     };
@@ -65,14 +65,14 @@ pub(super) fn values(
         .with("round", round.0.as_secs())
         .with("own_client", own_client)
         .with("own_peer", own_peer)
-        .with("etcdctl", seen.tool_command("etcdctl"))
+        .with("etcdctl", service.tool_command("etcdctl"))
         .flag("by_key", by_key)
         .with("client_tls", tls("", FLAGS))
         .with("openssl_client_tls", tls("", OPENSSL_FLAGS))
         .with("peer_tls", tls("peer-", FLAGS))
         .with("openssl_peer_tls", tls("peer-", OPENSSL_FLAGS))
         // The configured level: the present level of a running member cannot be read.
-        .with("level", to_set(seen));
+        .with("level", to_set(service));
     let script = scripts.step(&lease, Feed::Lifeline)?.text;
     Ok(vec![
         ("way", way.to_owned()),
@@ -106,42 +106,42 @@ mod tests {
 
     const ALONE: (Span, Span) = (Span::seconds(0), Span::seconds(15));
 
-    fn seen(version: Version) -> ServiceSeen {
+    fn service_state(version: Version) -> ServiceState {
         let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Process };
-        ServiceSeen {
+        ServiceState {
             version: Some(version),
             settings: BTreeMap::from([
                 ("advertise-client-urls".to_owned(), setting("https://a:2379/")),
                 ("initial-advertise-peer-urls".to_owned(), setting("https://a:2380")),
                 ("trusted-ca-file".to_owned(), setting("/etc/etcd/ca file.pem")),
             ]),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         }
     }
 
-    fn lease_values(seen: &ServiceSeen) -> Result<Values, String> {
+    fn lease_values(service: &ServiceState) -> Result<Values, String> {
         let host = Host::named("h");
         let scripts = Scripts { host: &host, cluster: "c" };
-        values(scripts, seen, "debug-log", ALONE)
+        values(scripts, service, "debug-log", ALONE)
     }
 
     #[test]
     fn the_way_to_revert_depends_on_the_version() {
         for (version, way) in [(Version::new(3, 4, 23), "put"), (Version::new(3, 5, 0), "restart")] {
-            let values = lease_values(&seen(version)).unwrap();
+            let values = lease_values(&service_state(version)).unwrap();
             assert_eq!(values[0], ("way", way.to_owned()));
         }
-        assert!(lease_values(&ServiceSeen::default()).is_err());
+        assert!(lease_values(&ServiceState::default()).is_err());
     }
 
     #[test]
     fn the_log_level_is_reverted_to_the_configured_one() {
         for (key, value, level) in [("debug", "true", "DEBUG"), ("log-level", "warn", "WARNING"), ("x", "y", "INFO")] {
-            let mut seen = seen(Version::new(3, 4, 23));
+            let mut service = service_state(Version::new(3, 4, 23));
             let setting =
                 Setting { value: value.to_owned(), from: SettingFrom::EnvFile("/etc/default/etcd".to_owned()) };
-            seen.settings.insert(key.to_owned(), setting);
-            let values = lease_values(&seen).unwrap();
+            service.settings.insert(key.to_owned(), setting);
+            let values = lease_values(&service).unwrap();
             let script = decode_base64(values[2].1.as_bytes()).unwrap();
             let script = String::from_utf8(script).unwrap();
             assert!(script.contains(&format!("level={level}\n")), "{script}");
@@ -150,22 +150,22 @@ mod tests {
 
     #[test]
     fn without_an_authority_only_known_keys_are_accepted() {
-        let mut seen = seen(Version::new(3, 5, 0));
-        let ca = seen.settings.remove("trusted-ca-file").unwrap();
-        assert_eq!(tls_flags(&seen.settings, "", FLAGS), "", "no TLS at all");
-        seen.settings.insert("cert-file".to_owned(), ca.clone());
+        let mut service = service_state(Version::new(3, 5, 0));
+        let ca = service.settings.remove("trusted-ca-file").unwrap();
+        assert_eq!(tls_flags(&service.settings, "", FLAGS), "", "no TLS at all");
+        service.settings.insert("cert-file".to_owned(), ca.clone());
         let by_key = format!("--cert '/etc/etcd/ca file.pem' {BY_KEY}");
-        assert_eq!(tls_flags(&seen.settings, "", FLAGS), by_key);
-        assert!(lease_values(&seen).is_err(), "only curl compares keys");
-        seen.programs = vec!["curl".to_owned()];
-        assert!(lease_values(&seen).is_ok());
-        seen.settings.insert("trusted-ca-file".to_owned(), ca);
-        assert!(!tls_flags(&seen.settings, "", FLAGS).contains("-k"));
+        assert_eq!(tls_flags(&service.settings, "", FLAGS), by_key);
+        assert!(lease_values(&service).is_err(), "only curl compares keys");
+        service.programs = vec!["curl".to_owned()];
+        assert!(lease_values(&service).is_ok());
+        service.settings.insert("trusted-ca-file".to_owned(), ca);
+        assert!(!tls_flags(&service.settings, "", FLAGS).contains("-k"));
     }
 
     #[test]
     fn paths_with_spaces_stay_one_word() {
-        let seen = seen(Version::new(3, 5, 0));
-        assert_eq!(tls_flags(&seen.settings, "", FLAGS), "--cacert '/etc/etcd/ca file.pem'");
+        let service = service_state(Version::new(3, 5, 0));
+        assert_eq!(tls_flags(&service.settings, "", FLAGS), "--cacert '/etc/etcd/ca file.pem'");
     }
 }

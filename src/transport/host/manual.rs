@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Become, ClusterConfig, Host, Shell, TlsFiles, cluster_word};
 use crate::cluster::url_policy::UrlPolicy;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::etcd::EtcdOp;
 use crate::op::host::{HostOp, HostPrompt};
 use crate::op::http::HttpRequest;
@@ -15,10 +15,10 @@ use crate::op::{self, Call, To};
 
 /// The call as shell commands, one per line. A line with `#` describes a step without a short command. `seen`: the service on the host,
 /// if it was inspected; it decides the form of an override.
-pub fn manual(call: &Call, cluster: &ClusterConfig, seen: Option<&ServiceSeen>) -> String {
+pub fn manual(call: &Call, cluster: &ClusterConfig, service: Option<&ServiceState>) -> String {
     match &call.to {
         To::Host { host, op, .. } => match cluster.host(host) {
-            Some(host) => on_host(host, cluster, op, seen),
+            Some(host) => on_host(host, cluster, op, service),
             None => format!("# {} on {}", op.what(), quote(host)),
         },
         To::Etcd { endpoint, op } => etcdctl(cluster, endpoint, op),
@@ -28,7 +28,7 @@ pub fn manual(call: &Call, cluster: &ClusterConfig, seen: Option<&ServiceSeen>) 
     }
 }
 
-fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, seen: Option<&ServiceSeen>) -> String {
+fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, service: Option<&ServiceState>) -> String {
     if let HostOp::PutFile(op::PutFile { local, path, .. }) = op
         && let Shell::Ssh { destination, .. } = &host.shell
     {
@@ -58,7 +58,7 @@ fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, seen: Option<&Serv
         return format!("{pack} | {}", typed(goal, vec![keep]));
     }
     let fence = format!("{}/{}.fenced", host.state_root(), cluster_word(&cluster.name));
-    let lines = op.by_hand(&HostPrompt { host, fence: &fence, seen });
+    let lines = op.by_hand(&HostPrompt { host, fence: &fence, service });
     typed(host, lines.unwrap_or_else(|| vec![format!("# {}", op.what())]))
 }
 

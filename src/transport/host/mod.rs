@@ -136,10 +136,10 @@ impl Hosts {
             watch,
         };
         match op {
-            HostOp::InspectService(_) => request.inspect().await.map(|seen| HostAnswer::Service(Box::new(seen))),
+            HostOp::InspectService(_) => request.inspect().await.map(|service| HostAnswer::Service(Box::new(service))),
             HostOp::InspectForUpgrade(_) => request.inspect_for_upgrade().await.map(Into::into),
             HostOp::InspectWithLinks(op) => request.inspect_with_links(op).await.map(Into::into),
-            HostOp::ReadConfig(_) => request.read_config().await.map(|seen| HostAnswer::Config(Box::new(seen))),
+            HostOp::ReadConfig(_) => request.read_config().await.map(|config| HostAnswer::Config(Box::new(config))),
             HostOp::Clock(_) => request.clock().await,
             HostOp::Certificates(_) => request.certificates().await,
             HostOp::ReadPart(op::ReadPart { path, offset, length }) => {

@@ -33,9 +33,9 @@ pub fn read_all(output: &[u8]) {
     let mut host = Host::named("x");
     for (_, kind) in ServiceKind::NAMES {
         host.service.kind = kind;
-        let seen = inspect::read(&host, &frame);
-        let _ = inspect::folders_not_seen(&host, &seen, &frame, &[]);
-        let _ = certificates::read(&certificates::of(&seen), &seen.config.settings, &frame);
+        let service = inspect::read(&host, &frame);
+        let _ = inspect::find_uninspected_paths(&host, &service, &frame, &[]);
+        let _ = certificates::read(&certificates::of(&service), &service.config.settings, &frame);
         let _ = inspect::read_config(&host, &frame);
     }
     let _ = ProgramVersions::read(&frame);

@@ -15,10 +15,10 @@ use super::{HostCall, Values, inspect, lease, local, ssh, sudo};
 use crate::base::clock;
 use crate::cluster::host::Become;
 use crate::cluster::observed::Symptom;
-use crate::host::settings::ConfigSeen;
+use crate::host::settings::ConfigState;
 use crate::op::host::script::{FILE, Script};
 use crate::op::host::{
-    CertificatesSeen, ClockSeen, DetachedState, HostAnswer, HostOp, Inspection, RunOutput, Tag, certificates, marker,
+    CertificatesState, ClockState, DetachedState, HostAnswer, HostOp, Inspection, RunOutput, Tag, certificates, marker,
 };
 use crate::op::{self, CallError, Fault, HostQuery};
 
@@ -75,9 +75,9 @@ impl HostCall<'_> {
     async fn values(&self, op: &HostOp) -> Result<Values, CallError> {
         let values = match (op, op.inspection()) {
             (HostOp::ArmLease(lease), _) => {
-                let seen = self.inspected(RECENT).await?;
+                let service = self.inspected(RECENT).await?;
                 let sent = ("sent", clock::now().as_second().to_string());
-                let values = lease::values(self.scripts(), &seen, &lease.name, (lease.turn, lease.round));
+                let values = lease::values(self.scripts(), &service, &lease.name, (lease.turn, lease.round));
                 values.map(|values| [values, vec![sent]].concat())
             }
             (_, Some(Inspection::Simultaneous)) => op.values(&self.state.host, &self.inspected(PARALLEL).await?),
@@ -134,7 +134,7 @@ impl HostCall<'_> {
         let there: Option<i128> = frame.number("nanos");
         let there = there.ok_or_else(|| self.error(Fault::Garbage, "the host's `date` shows no nanoseconds"))?;
         let offset_ms = milliseconds(there - began.as_nanosecond()) - round_trip_ms / 2.0;
-        Ok(HostAnswer::Clock(ClockSeen { round_trip_ms, offset_ms }))
+        Ok(HostAnswer::Clock(ClockState { round_trip_ms, offset_ms }))
     }
 
     pub(super) async fn certificates(&self) -> Result<HostAnswer, CallError> {
@@ -142,9 +142,9 @@ impl HostCall<'_> {
         let named = certificates::of(&service);
         let script = self.scripts().direct(&op::Certificates.into(), &certificates::values(&named));
         let frame = self.run(script).await?;
-        let completed = |seen: CertificatesSeen| CertificatesSeen {
-            now: seen.now,
-            files: [seen.files, certificates::of_clients(&service)].concat(),
+        let completed = |state: CertificatesState| CertificatesState {
+            now: state.now,
+            files: [state.files, certificates::of_clients(&service)].concat(),
             unusable: certificates::unusable(&service),
         };
         certificates::read(&named, &service.config.settings, &frame)
@@ -153,7 +153,7 @@ impl HostCall<'_> {
             .ok_or_else(|| self.error(Fault::Garbage, "the host's `date` shows no time"))
     }
 
-    pub(super) async fn read_config(&self) -> Result<ConfigSeen, CallError> {
+    pub(super) async fn read_config(&self) -> Result<ConfigState, CallError> {
         let frame = self.run(self.scripts().direct(&op::ReadConfig.into(), &Values::new())).await?;
         Ok(inspect::read_config(&self.state.host, &frame))
     }

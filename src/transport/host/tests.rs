@@ -29,7 +29,7 @@ use super::Hosts;
 use crate::base::duration::Span;
 use crate::cluster::host::{Become, ClusterConfig, FreezeCommands, Host, Service, ServiceKind, Shell};
 use crate::op::host::{
-    Command, DetachedState, FileState, HostAnswer, HostOp, Marker, Restore, RunOutput, StatSeen, Tag,
+    Command, DetachedState, FileState, HostAnswer, HostOp, Marker, PathState, Restore, RunOutput, Tag,
 };
 use crate::op::{self, CallError, Fault, Unwatched};
 
@@ -92,9 +92,9 @@ impl World {
         self.hosts.perform("h", &op, Some(&tag(key)), BOUND, &Unwatched).await
     }
 
-    async fn stat(&self, path: &str) -> StatSeen {
+    async fn stat(&self, path: &str) -> PathState {
         match self.ask(op::Stat { path: path.to_owned() }.into()).await.unwrap() {
-            HostAnswer::Stat(seen) => seen,
+            HostAnswer::Stat(state) => state,
             other => panic!("{other:?}"),
         }
     }
@@ -134,9 +134,9 @@ async fn files_are_replaced_as_a_whole_and_the_old_one_is_kept() {
     assert_eq!(world.stat(&path).await.kind, None);
     for (key, content) in [("one", "first\n"), ("two", "second `x` ${Y} 'z'\n\n")] {
         assert_eq!(world.change(write(content).into(), key).await.unwrap(), HostAnswer::Done);
-        let seen = world.stat(&path).await;
-        assert_eq!(seen.content.as_deref(), Some(content));
-        assert_eq!((seen.kind.as_deref(), seen.mode.as_str()), (Some("file"), "640"));
+        let state = world.stat(&path).await;
+        assert_eq!(state.content.as_deref(), Some(content));
+        assert_eq!((state.kind.as_deref(), state.mode.as_str()), (Some("file"), "640"));
     }
     let kept = std::fs::read_dir(world.folder.path().join("state/2026-11-20-1304-k3f9/replaced")).unwrap();
     let kept: Vec<_> = kept.map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap()).collect();
@@ -192,8 +192,8 @@ async fn a_file_arrives_only_with_its_digest() {
     let error = world.change(put(&"0".repeat(64)).into(), "bad").await.unwrap_err();
     assert_eq!((error.fault, world.stat(&world.path("there")).await.kind), (Fault::Refused, None), "{error}");
     assert_eq!(world.change(put(&digest).into(), "good").await.unwrap(), HostAnswer::Done);
-    let seen = world.stat(&world.path("there")).await;
-    assert_eq!((seen.sha256.as_deref(), seen.size), (Some(digest.as_str()), content.len() as u64));
+    let state = world.stat(&world.path("there")).await;
+    assert_eq!((state.sha256.as_deref(), state.size), (Some(digest.as_str()), content.len() as u64));
 }
 
 /// Otherwise a bad disk would look like a bad network.
@@ -248,8 +248,8 @@ async fn a_change_continues_after_a_timeout_and_is_never_started_twice() {
     let error = world.hosts.perform("h", &op, Some(&tag), Duration::from_secs(3), &Unwatched).await.unwrap_err();
     assert!(error.fault == Fault::Timeout && error.maybe_done, "{error:?}");
     let query = op::Detached { tag: tag.clone() };
-    let seen = world.ask(query.clone().into()).await.unwrap();
-    assert!(matches!(seen, HostAnswer::Detached(DetachedState::Running { .. })), "{seen:?}");
+    let observed = world.ask(query.clone().into()).await.unwrap();
+    assert!(matches!(observed, HostAnswer::Detached(DetachedState::Running { .. })), "{observed:?}");
     std::fs::File::create(world.path("go")).unwrap();
     let (first, second) = tokio::join!(
         world.hosts.perform("h", &op, Some(&tag), BOUND, &Unwatched),
@@ -273,8 +273,8 @@ async fn a_killed_change_has_vanished() {
     let op = run("kill -KILL $(cut -d' ' -f4 /proc/$PPID/stat); sleep 0.2");
     let error = world.hosts.perform("h", &op, Some(&tag), BOUND, &Unwatched).await.unwrap_err();
     assert!(error.fault == Fault::Lost && error.maybe_done, "{error:?}");
-    let seen = world.ask(op::Detached { tag }.into()).await.unwrap();
-    assert_eq!(seen, HostAnswer::Detached(DetachedState::Vanished));
+    let observed = world.ask(op::Detached { tag }.into()).await.unwrap();
+    assert_eq!(observed, HostAnswer::Detached(DetachedState::Vanished));
 }
 
 #[tokio::test]

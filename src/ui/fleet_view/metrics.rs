@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use jiff::Timestamp;
 
 use super::ClusterRow;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::findings::problem::Severity;
 use crate::procedures::health::unchecked;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
@@ -43,15 +43,15 @@ fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
             .filter_map(|row| Some((labels(&[("cluster", &row.cluster)]), value(&row.health)?.to_string())))
             .collect(),
     };
-    let by_member = |name, help, value: fn(&MemberSeen) -> Option<u64>| Metric {
+    let by_member = |name, help, value: fn(&MemberState) -> Option<u64>| Metric {
         name,
         help,
         values: rows
             .iter()
-            .flat_map(|row| row.observed.members.iter().map(move |seen| (row, seen)))
-            .filter_map(|(row, seen)| {
-                let labels = labels(&[("cluster", &row.cluster), ("member", &unique_name(&row.observed, seen))]);
-                Some((labels, value(seen)?.to_string()))
+            .flat_map(|row| row.observed.members.iter().map(move |state| (row, state)))
+            .filter_map(|(row, state)| {
+                let labels = labels(&[("cluster", &row.cluster), ("member", &unique_name(&row.observed, state))]);
+                Some((labels, value(state)?.to_string()))
             })
             .collect(),
     };
@@ -85,10 +85,10 @@ fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
         by_cluster("etcdops_cluster_checks_incomplete", "Checks that were attempted and gave no result.", |health| {
             Some(unchecked::failed_to_run(health).len())
         }),
-        by_member("etcdops_member_healthy", "1 if the member is healthy.", |seen| {
-            Some(u64::from(seen.standing == Standing::Healthy))
+        by_member("etcdops_member_healthy", "1 if the member is healthy.", |state| {
+            Some(u64::from(state.standing == Standing::Healthy))
         }),
-        by_member("etcdops_member_db_size_bytes", "Size of the database.", |seen| seen.db_size),
+        by_member("etcdops_member_db_size_bytes", "Size of the database.", |state| state.db_size),
         Metric {
             name: "etcdops_problem",
             help: "The number of problems with this code and severity.",
@@ -121,22 +121,22 @@ fn problems(row: &ClusterRow) -> Vec<(String, String)> {
 }
 
 fn certificate_ends(row: &ClusterRow) -> impl Iterator<Item = (String, String)> {
-    row.observed.members.iter().filter_map(|seen| {
-        let labels = labels(&[("cluster", &row.cluster), ("member", &unique_name(&row.observed, seen))]);
-        Some((labels, row.health.certificate_ends.get(&seen.endpoint)?.as_second().to_string()))
+    row.observed.members.iter().filter_map(|state| {
+        let labels = labels(&[("cluster", &row.cluster), ("member", &unique_name(&row.observed, state))]);
+        Some((labels, row.health.certificate_ends.get(&state.endpoint)?.as_second().to_string()))
     })
 }
 
 /// The member's name, and its ID if it has no name or shares it. Where no member list is known, the host takes the place of the name: its member is
 /// usually called so. A collector refuses the whole file if two values have the same labels.
-fn unique_name(observed: &Observed, seen: &MemberSeen) -> String {
-    let name = |seen: &MemberSeen| match &seen.member {
+fn unique_name(observed: &Observed, state: &MemberState) -> String {
+    let name = |state: &MemberState| match &state.member {
         Some(member) => Some(member.name.clone()).filter(|_| member.started()),
-        None => seen.host.clone().filter(|_| !observed.member_list_known),
+        None => state.host.clone().filter(|_| !observed.member_list_known),
     };
-    let own = name(seen);
+    let own = name(state);
     let is_unique = observed.members.iter().filter(|other| name(other) == own).count() == 1;
-    let id = || seen.member.as_ref().map_or_else(|| seen.endpoint.clone(), |member| member.id.to_string());
+    let id = || state.member.as_ref().map_or_else(|| state.endpoint.clone(), |member| member.id.to_string());
     own.filter(|_| is_unique).unwrap_or_else(id)
 }
 
@@ -156,19 +156,19 @@ mod tests {
         let member = |(id, name): (u64, &str)| {
             let (name, peer_urls, client_urls) = (name.to_owned(), Vec::new(), Vec::new());
             let member = Some(Member { id: Id(id), name, peer_urls, client_urls, learner: false });
-            MemberSeen { member, ..MemberSeen::without_answer("http://a:1") }
+            MemberState { member, ..MemberState::without_answer("http://a:1") }
         };
-        let mut members: Vec<MemberSeen> =
+        let mut members: Vec<MemberState> =
             [(1, "a"), (2, "default"), (3, "default"), (4, ""), (5, "")].into_iter().map(member).collect();
-        members.push(MemberSeen::without_answer("http://b:1"));
+        members.push(MemberState::without_answer("http://b:1"));
         let observed = Observed { members, member_list_known: true, ..Observed::default() };
-        let names: Vec<String> = observed.members.iter().map(|seen| unique_name(&observed, seen)).collect();
+        let names: Vec<String> = observed.members.iter().map(|state| unique_name(&observed, state)).collect();
         assert_eq!(names, ["a", "2", "3", "4", "5", "http://b:1"]);
     }
 
     #[test]
     fn a_cluster_that_does_not_answer_keeps_its_labels() {
-        let row = |host: &str| MemberSeen { host: Some(host.to_owned()), ..MemberSeen::without_answer("http://x:1") };
+        let row = |host: &str| MemberState { host: Some(host.to_owned()), ..MemberState::without_answer("http://x:1") };
         let observed = Observed { members: vec![row("etcd-1"), row("etcd-2")], ..Observed::default() };
         assert_eq!(unique_name(&observed, &observed.members[1]), "etcd-2");
     }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::checks;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{Cause, CauseKind, MemberSeen, Observed};
+use crate::cluster::observed::{Cause, CauseKind, MemberState, Observed};
 use crate::procedures::health::risk::is_tolerance_verified;
 use crate::procedures::health::verdict::Health;
 use crate::ui::Ui;
@@ -15,41 +15,41 @@ fn cause(cause: &Cause) -> Value {
     json!({ "kind": kind, "message": cause.message })
 }
 
-fn member(seen: &MemberSeen) -> Value {
-    let name = seen.member.as_ref().map(|member| &member.name);
+fn member(state: &MemberState) -> Value {
+    let name = state.member.as_ref().map(|member| &member.name);
     json!({
-        "id": seen.member.as_ref().map(|member| member.id),
-        "name": name.unwrap_or(&seen.endpoint),
-        "role": seen.role,
-        "status": seen.standing,
-        "endpoint": seen.endpoint,
-        "version": seen.version,
-        "latency_ms": seen.latency_ms.map(|took| (took * 1000.0).round() / 1000.0),
-        "fsync_ms": seen.fsync_ms.map(|took| (took * 1000.0).round() / 1000.0),
-        "db_size": seen.db_size,
-        "db_size_in_use": seen.db_size_in_use,
-        "raft_term": seen.raft_term,
-        "raft_index": seen.raft_index,
-        "raft_applied_index": seen.raft_applied_index,
-        "revision": seen.revision,
-        "alarms": seen.alarms,
-        "cause": seen.cause.as_ref().map(cause),
+        "id": state.member.as_ref().map(|member| member.id),
+        "name": name.unwrap_or(&state.endpoint),
+        "role": state.role,
+        "status": state.standing,
+        "endpoint": state.endpoint,
+        "version": state.version,
+        "latency_ms": state.latency_ms.map(|took| (took * 1000.0).round() / 1000.0),
+        "fsync_ms": state.fsync_ms.map(|took| (took * 1000.0).round() / 1000.0),
+        "db_size": state.db_size,
+        "db_size_in_use": state.db_size_in_use,
+        "raft_term": state.raft_term,
+        "raft_index": state.raft_index,
+        "raft_applied_index": state.raft_applied_index,
+        "revision": state.revision,
+        "alarms": state.alarms,
+        "cause": state.cause.as_ref().map(cause),
     })
 }
 
-fn listed_member(seen: &MemberSeen) -> Value {
-    let member = seen.member.as_ref();
+fn listed_member(state: &MemberState) -> Value {
+    let member = state.member.as_ref();
     json!({
         "id": member.map(|member| member.id),
         "name": member.map(|member| &member.name),
-        "host": seen.host,
-        "role": seen.role,
-        "status": seen.standing,
+        "host": state.host,
+        "role": state.role,
+        "status": state.standing,
         "peer_urls": member.map_or(&[][..], |member| &member.peer_urls),
         "client_urls": member.map_or(&[][..], |member| &member.client_urls),
-        "endpoint": seen.endpoint,
-        "version": seen.version,
-        "cause": seen.cause.as_ref().map(cause),
+        "endpoint": state.endpoint,
+        "version": state.version,
+        "cause": state.cause.as_ref().map(cause),
     })
 }
 
@@ -99,6 +99,6 @@ mod tests {
 
     #[test]
     fn a_row_always_has_a_name() {
-        assert_eq!(member(&MemberSeen::without_answer("http://e1:2379"))["name"], "http://e1:2379");
+        assert_eq!(member(&MemberState::without_answer("http://e1:2379"))["name"], "http://e1:2379");
     }
 }

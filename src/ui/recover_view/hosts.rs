@@ -1,7 +1,7 @@
 //! The table of hosts in `recover`, and the notes below it.
 
 use crate::op::CallError;
-use crate::op::copy::{CopySeen, MemberRole};
+use crate::op::copy::{DataDirState, MemberRole};
 use crate::procedures::recovery::planner::Findings;
 use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
@@ -41,7 +41,7 @@ fn natural_order(host: &str) -> (&str, usize, &str) {
     (stem, host.len(), host)
 }
 
-fn cells(copy: &CopySeen, verbose: bool) -> Vec<Cell> {
+fn cells(copy: &DataDirState, verbose: bool) -> Vec<Cell> {
     let (state, tone) = match (copy.there, copy.intact()) {
         (false, _) => ("empty", Tone::Bad),
         (true, true) if copy.unread.is_some() => ("unverified", Tone::Warning),
@@ -69,7 +69,7 @@ fn cells(copy: &CopySeen, verbose: bool) -> Vec<Cell> {
 }
 
 /// A range if the WAL has requests that the database lacks, because not every request creates a revision.
-fn revision(copy: &CopySeen) -> String {
+fn revision(copy: &DataDirState) -> String {
     match copy.store_revision().zip(copy.revision_after_start()) {
         None => "unknown".to_owned(),
         Some((stored, at_most)) if stored < at_most => format!("{stored}-{at_most}"),
@@ -77,7 +77,7 @@ fn revision(copy: &CopySeen) -> String {
     }
 }
 
-fn notes(copy: Result<&CopySeen, &CallError>, verbose: bool) -> Vec<String> {
+fn notes(copy: Result<&DataDirState, &CallError>, verbose: bool) -> Vec<String> {
     let copy = match copy {
         Ok(copy) => copy,
         Err(error) if verbose || error.is_removable_obstacle() => return vec![error.message.clone()],
@@ -96,15 +96,15 @@ fn notes(copy: Result<&CopySeen, &CallError>, verbose: bool) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{CopySeen, natural_order, revision};
+    use super::{DataDirState, natural_order, revision};
 
     #[test]
     fn requests_in_the_wal_are_not_shown_as_revisions() {
-        let unreadable = CopySeen { there: true, commit: 1010, unapplied: 1004, ..CopySeen::default() };
+        let unreadable = DataDirState { there: true, commit: 1010, unapplied: 1004, ..DataDirState::default() };
         assert_eq!(revision(&unreadable), "unknown");
-        let behind = CopySeen { revision: 616, consistent_index: 900, unapplied: 65, ..unreadable };
+        let behind = DataDirState { revision: 616, consistent_index: 900, unapplied: 65, ..unreadable };
         assert_eq!(revision(&behind), "616-681");
-        assert_eq!(revision(&CopySeen { unapplied: 0, ..behind }), "616");
+        assert_eq!(revision(&DataDirState { unapplied: 0, ..behind }), "616");
     }
 
     #[test]

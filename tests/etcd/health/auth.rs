@@ -38,7 +38,7 @@ async fn a_member_that_also_advertises_a_url_without_tls_gets_no_password_there(
     loop {
         let evidence = observe_with_evidence(&cluster, &known, Span::seconds(4), Depth::Thorough).await;
         assert!(evidence.observed.members.len() <= 1, "{evidence:#?}");
-        let mut members = evidence.observed.members.iter().filter_map(|seen| seen.member.as_ref());
+        let mut members = evidence.observed.members.iter().filter_map(|state| state.member.as_ref());
         if members.any(|member| member.client_urls.len() == 2) {
             break;
         }
@@ -61,8 +61,8 @@ async fn a_member_that_also_advertises_a_url_without_tls_gets_no_password_there(
 /// Each row says that it is a matter of who asks, and nothing that is secret.
 #[track_caller]
 fn all_denied(evidence: &Evidence, words: &str) {
-    for seen in &evidence.observed.members {
-        let (kind, message) = cause(seen);
+    for state in &evidence.observed.members {
+        let (kind, message) = cause(state);
         assert_eq!(kind, CauseKind::Auth, "{message}");
         assert!(message.starts_with(words) && !message.contains("guessed"), "{message}");
     }
@@ -87,7 +87,7 @@ async fn auth_without_credentials_still_proves_quorum_and_only_then() {
         let known = transport(&cluster, Some(user("secret")));
         let whole = observe_with_evidence(&cluster, &known, Span::seconds(10), Depth::Thorough).await;
         assert_eq!(judged(&whole, &cluster).verdict, ClusterVerdict::Healthy, "{version}: {whole:#?}");
-        assert!(whole.observed.members.iter().all(|seen| seen.revision.is_some()));
+        assert!(whole.observed.members.iter().all(|state| state.revision.is_some()));
 
         // Up to 3.4 the status needs no login.
         if !["3.3.25", "3.4.23"].contains(&version) {
@@ -101,7 +101,7 @@ async fn auth_without_credentials_still_proves_quorum_and_only_then() {
         etcds.freeze(2);
         let bound = Span::seconds(4);
         // The first look may still catch the old leader's last moments.
-        until(&cluster, "the quorum is gone", |seen| !seen.quorum_proved).await;
+        until(&cluster, "the quorum is gone", |observed| !observed.quorum_proved).await;
         let evidence = query(&cluster, bound).await;
         assert!(!evidence.observed.quorum_proved, "{version}: a denied read proved a quorum that is not there");
         // Logins fail now: calls without credentials still show it.

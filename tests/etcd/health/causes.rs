@@ -18,7 +18,7 @@ async fn an_endpoint_that_is_no_member_is_a_row() {
     cluster.endpoints.push(etcds.url(0).replace("127.0.0.1", "localhost"));
     let evidence = query(&cluster, Span::seconds(5)).await;
     assert_eq!(evidence.observed.members.len(), 2);
-    let stray = evidence.observed.members.iter().find(|seen| seen.member.is_none()).unwrap();
+    let stray = evidence.observed.members.iter().find(|state| state.member.is_none()).unwrap();
     assert!(cause(stray).1.contains("load balancer"), "{stray:#?}");
     let health = judged(&evidence, &cluster);
     assert_eq!((health.verdict, health.quorum.voters), (ClusterVerdict::Healthy, 1));

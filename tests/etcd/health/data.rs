@@ -106,7 +106,7 @@ async fn a_large_database_is_compared_after_a_restart_and_before_a_removal() {
         client.put(format!("large/{number}"), vec![b'x'; 1 << 20], None).await.unwrap();
     }
     until(&cluster, "all have the data", |observed| {
-        all_healthy(observed) && observed.members.iter().all(|seen| seen.db_size_in_use > Some(64 << 20))
+        all_healthy(observed) && observed.members.iter().all(|state| state.db_size_in_use > Some(64 << 20))
     })
     .await;
     let inventory = format!("clusters: {{c: {{endpoints: {:?}}}}}\n", etcds.urls());

@@ -1,6 +1,6 @@
 //! The document of `health -o json`, word for word: what could not be learned is null, neither left out nor zero.
 
-use etcdops::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use etcdops::cluster::observed::{MemberState, Observed, Role, Standing};
 use serde_json::Value;
 
 use super::{all_healthy, cluster_of, until};
@@ -88,10 +88,10 @@ async fn what_could_not_be_learned_is_null() {
     until(&cluster, "healthy", all_healthy).await;
     etcds.kill(2);
     // The one that was killed may have led, and is called the leader until the others have elected another one.
-    let leads = |seen: &MemberSeen| seen.role == Some(Role::Leader) && seen.standing == Standing::Healthy;
-    let two = |seen: &Observed| seen.quorum_proved && seen.members.iter().any(leads);
+    let leads = |state: &MemberState| state.role == Some(Role::Leader) && state.standing == Standing::Healthy;
+    let two = |observed_state: &Observed| observed_state.quorum_proved && observed_state.members.iter().any(leads);
     let observed = until(&cluster, "two go on", two).await;
-    let leading = observed.members.iter().find(|seen| leads(seen));
+    let leading = observed.members.iter().find(|state| leads(state));
     let leader = leading.unwrap().member.as_ref().unwrap().name.clone();
 
     let nobody = Port::take();

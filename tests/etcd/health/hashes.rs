@@ -2,7 +2,7 @@
 
 use etcdops::base::duration::Span;
 use etcdops::observe::see;
-use etcdops::op::{Observation, Query, StoreSeen};
+use etcdops::op::{Observation, Query, StoreState};
 
 use super::{all_healthy, cluster_of, transport, until};
 use crate::support::etcd::{Etcds, USUAL};
@@ -21,12 +21,12 @@ async fn members_that_are_written_to_are_not_taken_to_differ() {
     let transport = transport(&cluster, None);
     let mut whole = 0;
     for _ in 0..50 {
-        let seen = see(&Query::Hashes { revision: 0 }, &cluster, &transport, Span::seconds(5)).await;
-        let Observation::Hashes(hashes) = &seen else {
-            panic!("{seen:?}");
+        let observation = see(&Query::Hashes { revision: 0 }, &cluster, &transport, Span::seconds(5)).await;
+        let Observation::Hashes(hashes) = &observation else {
+            panic!("{observation:?}");
         };
         // One that has not got that far yet says so, and is asked again.
-        let known: Vec<StoreSeen> = hashes.iter().filter_map(|(_, store)| store.clone().ok()).collect();
+        let known: Vec<StoreState> = hashes.iter().filter_map(|(_, store)| store.clone().ok()).collect();
         assert!(known.windows(2).all(|pair| pair[0].hash == pair[1].hash), "{hashes:?}");
         whole += usize::from(known.len() == 3);
     }

@@ -32,8 +32,8 @@ async fn is_mute(etcds: &mut Etcds, mut cluster: ClusterConfig) {
     let health = judged(&evidence, &cluster);
     assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "etcd {version}: {evidence:#?}");
     let url = etcds.url(0);
-    let seen = evidence.observed.members.iter().find(|seen| seen.endpoint == url);
-    let (_, message) = cause(seen.unwrap());
+    let state = evidence.observed.members.iter().find(|state| state.endpoint == url);
+    let (_, message) = cause(state.unwrap());
     assert!(message.contains("accepts connections but does not respond"), "etcd {version}: {message}");
 }
 
@@ -44,7 +44,7 @@ async fn lost_quorum_is_told_and_a_restarted_member_is_mute() {
     until(&cluster, "healthy", all_healthy).await;
     etcds.kill(1);
     etcds.kill(2);
-    until(&cluster, "no leader", |seen| seen.leader.is_none()).await;
+    until(&cluster, "no leader", |observed| observed.leader.is_none()).await;
     let evidence = query(&cluster, Span::seconds(10)).await;
     let health = judged(&evidence, &cluster);
     assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "{health:#?}");

@@ -11,9 +11,9 @@ use crate::support::etcd::etcdctl;
 impl Play {
     /// Clients that a marker file stops; on their start they write down the present member list. Returns its path.
     fn with_clients(&self, etcd: &Path, endpoint: &str) -> PathBuf {
-        let (mark, seen) = (self.folder().join("clients-stopped"), self.folder().join("clients-saw"));
+        let (mark, observed) = (self.folder().join("clients-stopped"), self.folder().join("clients-saw"));
         let etcdctl = etcd.join("etcdctl");
-        let (mark_path, seen_path, etcdctl) = (mark.display(), seen.display(), etcdctl.display());
+        let (mark_path, seen_path, etcdctl) = (mark.display(), observed.display(), etcdctl.display());
         let list = format!("ETCDCTL_API=3 {etcdctl} --endpoints {endpoint} member list");
         let clients = format!(
             "    clients:\n      stop: \"touch {mark_path}\"\n      start: \"{list} >> {seen_path} && rm {mark_path}\"\n      \
@@ -24,7 +24,7 @@ impl Play {
         let place = text.find("    hosts:\n").unwrap();
         let text = format!("{}{clients}{}", &text[..place], &text[place..]);
         etcdops::base::files::replace(&path, text.as_bytes()).unwrap();
-        seen
+        observed
     }
 
     /// The steps of the newest run, as they began.
@@ -60,8 +60,8 @@ fn where_all_data_is_lost_nothing_is_started_empty_and_the_backup_brings_it_back
         play.kill(number);
         fs::remove_dir_all(play.host(number).join("data")).unwrap();
     }
-    let seen = play.run(&["health", "--timeout", "5s"]).code(11);
-    let said = seen.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    let observed = play.run(&["health", "--timeout", "5s"]).code(11);
+    let said = observed.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(said.contains("holds no data") && said.contains("Run: etcdops recover"), "{said}");
     assert!(!said.contains("etcdops start"), "{said}");
     let _ = play.run(&["start", "etcd-1", "etcd-2", "etcd-3", "--yes"]).code(3).says(&[
@@ -122,9 +122,9 @@ fn who_joins_a_survivor_that_was_killed_gets_all_that_it_has() {
         for number in 1..=3 {
             play.kill(number);
         }
-        let seen = copy();
+        let observed = copy();
         if version.starts_with("3.4") {
-            assert!(index(&seen, "consistent_index") > index(&seen, "commit"), "{seen:#}");
+            assert!(index(&observed, "consistent_index") > index(&observed, "commit"), "{observed:#}");
         }
         for number in 2..=3 {
             fs::remove_dir_all(play.host(number).join("data")).unwrap();

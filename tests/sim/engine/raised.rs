@@ -31,13 +31,13 @@ fn raises(plan: &Plan) -> bool {
 
 /// Runs the plan, and checks that all three members are at the same revision, above `seen`.
 #[track_caller]
-fn ends_above(world: &World, plan: &Plan, seen: u64) {
+fn ends_above(world: &World, plan: &Plan, observed: u64) {
     let kept = KeptJournal::until(usize::MAX);
     let ending = carried_out(world, plan, &kept).unwrap();
     let events = kept.events.lock().unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}\n{:#?}", &events[events.len().saturating_sub(9)..]);
     let revisions = HOSTS.map(|host| world.revision_on(host));
-    assert!(revisions[0] > seen && revisions == [revisions[0]; 3], "{revisions:?}");
+    assert!(revisions[0] > observed && revisions == [revisions[0]; 3], "{revisions:?}");
     assert_eq!(world.members().len(), 3);
 }
 

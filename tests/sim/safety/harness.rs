@@ -166,13 +166,13 @@ impl Journal for Sink<'_> {
 
 impl Witness<'_> {
     fn query(&self, record: &Record, event: &Event) {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         if let EventKind::CallStarted { step, .. } = &event.kind
             && !record.started(step)
         {
-            seen.wrong.extend(lies(self.world, self.plan, step));
+            state.wrong.extend(lies(self.world, self.plan, step));
         }
-        seen.moments.push(Moment {
+        state.moments.push(Moment {
             world: self.world.fork(),
             changes: self.world.changes(),
             between_steps: matches!(event.kind, EventKind::StepStarted { .. }),
@@ -313,12 +313,12 @@ pub fn live(world: &World, consent: &Consent<'_>, record: &Record, fate: Fate<'_
 /// The whole plan, undisturbed, with each step's model compared with the world. Returns the ending, the differences between plan and world,
 /// and all moments on the way.
 pub fn live_truly(world: &World, consent: &Consent<'_>, record: &Record) -> (Option<Ending>, Vec<String>, Vec<Moment>) {
-    let seen = Mutex::default();
-    let witness = Witness { world, plan: consent.plan(), seen: &seen };
+    let state = Mutex::default();
+    let witness = Witness { world, plan: consent.plan(), seen: &state };
     let life = Life { witness: Some(witness), ..NEW };
     let ending = drive(world, consent, record, Fate::Peace, life);
-    let seen = seen.into_inner().unwrap_or_else(PoisonError::into_inner);
-    (ending, seen.wrong, seen.moments)
+    let state = state.into_inner().unwrap_or_else(PoisonError::into_inner);
+    (ending, state.wrong, state.moments)
 }
 
 /// The same life from its last moment between two steps at which `early` holds; from the beginning if there is none. Lives that differ only

@@ -65,8 +65,8 @@ fn collect_warnings(scenario: &Scenario, world: &World, departed: &[String]) -> 
             let mut found: Vec<Problem> = examined.health.report.problems().cloned().collect();
             let mut left = leftovers::ask(&cluster.hosts.iter().collect::<Vec<_>>(), world, TIMEOUT).await;
             for (host, answer) in &mut left {
-                if let Ok(seen) = answer {
-                    seen.departed |= departed.contains(host);
+                if let Ok(state) = answer {
+                    state.departed |= departed.contains(host);
                 }
             }
             found.extend(leftovers::problems(&left, &|_| Hint::text("resume")));

@@ -51,8 +51,8 @@ fn a_stop_for_a_while_ends_by_itself_unless_a_later_one_is_to_last() {
     assert!(service(&world, "etcd-3").starts_again);
     on(&world, "etcd-3", STOP).unwrap();
     pass(&world, 120);
-    let seen = service(&world, "etcd-3");
-    assert!(!seen.is_active() && !seen.starts_again);
+    let service_state = service(&world, "etcd-3");
+    assert!(!service_state.is_active() && !service_state.starts_again);
     on(&world, "etcd-3", for_a_while.into()).unwrap();
     pass(&world, 120);
     assert!(service(&world, "etcd-3").is_active());
@@ -120,8 +120,8 @@ fn renames_never_land_on_something_and_mount_points_stay() {
     assert!(on(&world, "etcd-1", rename.into()).unwrap_err().message.contains("mount point"));
     let aside = op::MoveAside { path: path(), to: "/var/lib/etcd/default/aside".to_owned() };
     on(&world, "etcd-1", aside.into()).unwrap();
-    let seen = service(&world, "etcd-1");
-    assert!(seen.data_dir_empty && seen.data_dir_is_mount);
+    let service_state = service(&world, "etcd-1");
+    assert!(service_state.data_dir_empty && service_state.data_dir_is_mount);
     assert_eq!(world.check_promises(), Vec::<String>::new());
     let onto = op::Rename { from: "/var/lib/etcd/default/aside".to_owned(), to: path() };
     assert!(on(&world, "etcd-1", onto.into()).unwrap_err().message.contains("already exists"));
@@ -131,20 +131,20 @@ fn renames_never_land_on_something_and_mount_points_stay() {
 fn a_file_that_somebody_else_has_changed_is_not_written_over() {
     let (world, _) = World::of(V3535, 1).build();
     let path = "/etc/default/etcd";
-    let seen = world.read_file("etcd-1", path).unwrap();
+    let observed = world.read_file("etcd-1", path).unwrap();
     let write = |content: &str| op::WriteFile {
         path: path.to_owned(),
         content: content.to_owned(),
         mode: None,
         owner: None,
-        was: Some(FileState::of(Some(&seen))),
+        was: Some(FileState::of(Some(&observed))),
     };
     world.write_file("etcd-1", path, "theirs");
     let error = on(&world, "etcd-1", write("ours").into()).unwrap_err();
     assert_eq!(error.fault, Fault::Refused);
     assert!(error.message.contains("changed by another program"), "{error}");
     assert_eq!(world.read_file("etcd-1", path).as_deref(), Some("theirs"));
-    world.write_file("etcd-1", path, &seen);
+    world.write_file("etcd-1", path, &observed);
     on(&world, "etcd-1", write("ours").into()).unwrap();
     assert_eq!(world.read_file("etcd-1", path).as_deref(), Some("ours"));
 }

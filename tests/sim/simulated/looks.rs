@@ -74,10 +74,10 @@ fn a_spare_host_that_serves_a_cluster_of_its_own_and_answers_first_is_not_taken_
     for depth in [Depth::Brief, Depth::Thorough] {
         let transport = Odd { world: &world, endpoint: "etcd-4", silent: None };
         let query = observe::observe(&cluster, &transport, Span::seconds(10), depth);
-        let seen = world.drive(query).expect("nobody kills this test");
-        assert_eq!(seen.cluster_id.map(|id| id.0), Some(ours.cluster_id), "{depth:?}: {seen:#?}");
-        let members = seen.members.iter().filter(|seen| seen.member.is_some());
-        let hosts: Vec<_> = members.map(|seen| seen.host.as_deref().unwrap_or("?")).collect();
+        let observed = world.drive(query).expect("nobody kills this test");
+        assert_eq!(observed.cluster_id.map(|id| id.0), Some(ours.cluster_id), "{depth:?}: {observed:#?}");
+        let members = observed.members.iter().filter(|state| state.member.is_some());
+        let hosts: Vec<_> = members.map(|state| state.host.as_deref().unwrap_or("?")).collect();
         assert_eq!(hosts, ["etcd-1", "etcd-2", "etcd-3"], "{depth:?}");
     }
 }
@@ -89,12 +89,12 @@ fn a_brief_look_waits_a_second_for_who_says_nothing_and_hardly_at_all_for_who_sa
         let transport = Odd { world: &world, endpoint: "etcd-3", silent: Some(silent) };
         let before = world.now();
         let query = observe::observe(&cluster, &transport, Span::seconds(10), Depth::Brief);
-        let seen = world.drive(query).expect("nobody kills this test");
+        let observed = world.drive(query).expect("nobody kills this test");
         let took = world.now().duration_since(before).as_millis();
         assert!(took_at_all.contains(&took), "{took} ms, silent for {silent:?} before it");
-        let model = seen.model();
+        let model = observed.model();
         assert_eq!((model.voter_count(), model.healthy_voters()), (3, 2));
-        let member = seen.on_host("etcd-3").unwrap();
+        let member = observed.on_host("etcd-3").unwrap();
         assert_eq!(member.standing, Standing::Unreachable, "{member:#?}");
     }
 }
@@ -138,10 +138,10 @@ fn without_any_answer_in_time_all_are_asked_once_more() {
         let (world, cluster) = World::of(V3535, 3).build();
         let slow = Slow { world: &world, asked: std::sync::Mutex::default() };
         let query = observe::observe(&cluster, &slow, Span::seconds(10), depth);
-        let seen = world.drive(query).unwrap();
-        assert!(seen.member_list_known && seen.quorum_proved, "{depth:?}: {seen:#?}");
-        let well = seen.members.iter().filter(|seen| seen.standing == Standing::Healthy);
-        assert_eq!(well.count(), 3, "{depth:?}: {seen:#?}");
+        let observed = world.drive(query).unwrap();
+        assert!(observed.member_list_known && observed.quorum_proved, "{depth:?}: {observed:#?}");
+        let well = observed.members.iter().filter(|state| state.standing == Standing::Healthy);
+        assert_eq!(well.count(), 3, "{depth:?}: {observed:#?}");
     }
 }
 

@@ -28,8 +28,8 @@ fn without_quorum_reads_fail_status_answers_and_a_restarted_member_is_mute() {
     on(&world, "etcd-1", op::Restart.into()).unwrap();
     pass(&world, 30);
     assert_eq!(rpc(&world, "etcd-1", EtcdOp::Status).unwrap_err().fault, Fault::Silent);
-    let seen = service(&world, "etcd-1");
-    assert_eq!((seen.active.as_str(), seen.ports_open.len()), ("activating", 2));
+    let service_state = service(&world, "etcd-1");
+    assert_eq!((service_state.active.as_str(), service_state.ports_open.len()), ("activating", 2));
     let members = HttpRequest {
         method: "GET".to_owned(),
         url: "http://etcd-1:2380/members".to_owned(),
@@ -123,8 +123,8 @@ fn a_peer_url_that_cannot_be_read_ends_every_other_member_for_good() {
     for host in ["etcd-2", "etcd-3"] {
         let _begun = on(&world, host, start(false));
         pass(&world, 2);
-        let seen = service(&world, host);
-        assert_eq!((seen.main_pid, seen.exit_status), (None, Some(2)), "{host}");
+        let service_state = service(&world, host);
+        assert_eq!((service_state.main_pid, service_state.exit_status), (None, Some(2)), "{host}");
     }
     assert!(!world.write());
 }
@@ -134,8 +134,10 @@ fn removed_members_exit_and_stay_out() {
     let (world, _) = World::of(V3535, 3).build();
     remove(&world, "etcd-1", "etcd-3").unwrap();
     pass(&world, 2);
-    let seen = service(&world, "etcd-3");
-    assert!(!seen.is_active() && seen.last_log.iter().any(|line| line.contains("permanently removed")));
+    let service_state = service(&world, "etcd-3");
+    assert!(
+        !service_state.is_active() && service_state.last_log.iter().any(|line| line.contains("permanently removed"))
+    );
     on(&world, "etcd-3", start(false)).unwrap();
     pass(&world, 5);
     assert!(!service(&world, "etcd-3").is_active(), "its data still says who it was");
@@ -169,21 +171,29 @@ fn a_joiner_with_a_wrong_list_exits_and_one_with_wiped_data_panics() {
     let (world, _) = World::of(V3535, 3).spare(1).build();
     world.configure_joiner("etcd-4");
     on(&world, "etcd-4", start(false)).unwrap();
-    let seen = service(&world, "etcd-4");
-    assert_eq!(seen.exit_status, Some(1));
-    assert!(seen.last_log.iter().any(|line| line.contains("member count is unequal")), "{:?}", seen.last_log);
+    let service_state = service(&world, "etcd-4");
+    assert_eq!(service_state.exit_status, Some(1));
+    assert!(
+        service_state.last_log.iter().any(|line| line.contains("member count is unequal")),
+        "{:?}",
+        service_state.last_log
+    );
     world.stop_etcd("etcd-3");
     world.wipe_data("etcd-3");
     on(&world, "etcd-3", start(false)).unwrap();
-    let seen = service(&world, "etcd-3");
-    assert!(seen.last_log.iter().any(|line| line.contains("has already been bootstrapped")), "{:?}", seen.last_log);
+    let service_state = service(&world, "etcd-3");
+    assert!(
+        service_state.last_log.iter().any(|line| line.contains("has already been bootstrapped")),
+        "{:?}",
+        service_state.last_log
+    );
     let text = world.read_file("etcd-3", "/etc/default/etcd").unwrap();
     world.write_file("etcd-3", "/etc/default/etcd", &text.replace("\"new\"", "\"existing\""));
     on(&world, "etcd-3", start(false)).unwrap();
     pass(&world, 5);
-    let seen = service(&world, "etcd-3");
-    assert_eq!(seen.exit_status, Some(2), "{seen:?}");
-    assert!(seen.last_log.iter().any(|line| line.contains("is out of range")));
+    let service_state = service(&world, "etcd-3");
+    assert_eq!(service_state.exit_status, Some(2), "{service_state:?}");
+    assert!(service_state.last_log.iter().any(|line| line.contains("is out of range")));
 }
 
 #[test]

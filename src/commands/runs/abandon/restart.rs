@@ -9,7 +9,7 @@ use crate::engine::event::CallEnd;
 use crate::engine::plan::types::PlannedStep;
 use crate::engine::run::left;
 use crate::engine::run::store::Stored;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::observe;
 use crate::op::Query;
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -31,7 +31,7 @@ enum Restart {
 
 impl Restart {
     /// The decision after an earlier start. `None`: etcd is running. A start that reaches the host disarms the host's own restart timer.
-    fn after(failure: Option<&str>, service: Option<&ServiceSeen>) -> Option<Self> {
+    fn after(failure: Option<&str>, service: Option<&ServiceState>) -> Option<Self> {
         match service {
             Some(service) if service.is_active() && service.main_pid.is_some() => None,
             Some(service) if !service.starts_again => Some(Self::Skip(failure.map(str::to_owned))),
@@ -59,8 +59,8 @@ impl Restarts {
             if failure.is_none() && !state.abandoned {
                 return Some((host, Restart::First));
             }
-            let seen = observe::see(&Query::service(&host), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
-            Some((host, Restart::after(failure, seen.read().ok())?))
+            let observation = observe::see(&Query::service(&host), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
+            Some((host, Restart::after(failure, observation.read().ok())?))
         });
         Self(join_all(decisions).await.into_iter().flatten().collect())
     }
@@ -116,13 +116,13 @@ mod tests {
 
     #[test]
     fn a_start_is_repeated_only_if_it_never_reached_the_host() {
-        let service = |active: &str, main_pid, starts_again| ServiceSeen {
+        let service = |active: &str, main_pid, starts_again| ServiceState {
             active: active.to_owned(),
             main_pid,
             starts_again,
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
-        let after = |service: Option<&ServiceSeen>| Restart::after(Some("crashed"), service);
+        let after = |service: Option<&ServiceState>| Restart::after(Some("crashed"), service);
         let skip = Some(Restart::Skip(Some("crashed".to_owned())));
         assert_eq!(after(Some(&service("failed", None, false))), skip);
         assert_eq!(after(Some(&service("activating", None, false))), skip, "a crash loop");

@@ -236,8 +236,8 @@ impl Builder<'_> {
         }
         // This includes hosts whose member an earlier step of the plan removes.
         let carries_member = |host: &&str| {
-            let mut members = self.observed.members.iter().filter(|seen| seen.member.is_some());
-            members.any(|seen| seen.host.as_deref() == Some(*host))
+            let mut members = self.observed.members.iter().filter(|state| state.member.is_some());
+            members.any(|state| state.host.as_deref() == Some(*host))
         };
         let runs = |host: &&str| matches!(self.service(host), Some(Ok(service)) if service.is_active());
         let votes = |host: &&str| self.model.on_host(host).is_some_and(|member| !member.learner);

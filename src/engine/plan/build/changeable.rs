@@ -4,7 +4,7 @@ use super::Builder;
 use crate::base::quote::quote;
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
-use crate::host::service::{ServiceSeen, override_target};
+use crate::host::service::{ServiceState, override_target};
 use crate::host::settings::overriding::{attempt, draft};
 use crate::step::actions::service_override::ServiceOverride;
 
@@ -41,7 +41,7 @@ impl Builder<'_> {
         &self,
         call: &PlannedCall,
         host: &str,
-        service: &ServiceSeen,
+        service: &ServiceState,
     ) -> Option<(String, Option<String>)> {
         let wanted: ServiceOverride = serde_json::from_value(call.action.with.clone()).ok()?;
         let to = override_target(self.request.cluster.host(host)?, &wanted.name);
@@ -57,7 +57,7 @@ impl Builder<'_> {
     }
 }
 
-fn failing_fence(call: &PlannedCall, host: &str, service: &ServiceSeen) -> Option<(String, Option<String>)> {
+fn failing_fence(call: &PlannedCall, host: &str, service: &ServiceState) -> Option<(String, Option<String>)> {
     let container = service.config.container.as_ref()?.standalone().filter(|container| container.has_fixed_policy)?;
     (call.action.with["fence"] == true || call.action.with["disable"] == true).then(|| {
         let why = format!(

@@ -13,7 +13,7 @@ use crate::engine::plan::guarded::not_checked_text;
 use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::engine::registry::condition;
 use crate::findings::Check;
-use crate::host::service::{self, ServiceSeen};
+use crate::host::service::{self, ServiceState};
 use crate::host::settings::next_start::uses_certificates;
 use crate::op;
 use crate::step::checks::next_start::{NEXT_START, prepares};
@@ -30,12 +30,12 @@ impl Builder<'_> {
         }
         for call in &planned.calls {
             let Some(host) = call.host.as_deref() else { continue };
-            let Some(Ok(seen)) = self.service(host) else {
+            let Some(Ok(service)) = self.service(host) else {
                 continue;
             };
-            let kind = service::of_kind(seen.kind);
-            let lacks = kind.lacks(&call.action.name, seen).map(|why| (why, None));
-            let blocked = seen.config.blocked.as_ref();
+            let kind = service::of_kind(service.kind);
+            let lacks = kind.lacks(&call.action.name, service).map(|why| (why, None));
+            let blocked = service.config.blocked.as_ref();
             let blocked = blocked.map(|blocked| (blocked.says.clone(), Some(&blocked.remedy)));
             let Some((why, remedy)) = blocked.or(lacks) else {
                 continue;
@@ -67,7 +67,7 @@ impl Builder<'_> {
             for host in call.host.as_deref().into_iter().chain(sources) {
                 let service =
                     self.service(host).and_then(Result::ok).filter(|service| touches_data(&call.action, service));
-                let Some(doubt) = service.and_then(ServiceSeen::data_dir_doubt) else { continue };
+                let Some(doubt) = service.and_then(ServiceState::data_dir_doubt) else { continue };
                 if !self.refusals.iter().any(|known| known.why.contains(host) && known.why.contains(&doubt.says)) {
                     let hint = Some(format!("on {host}: {}\nthen run the command again", doubt.remedy));
                     self.refusals
@@ -127,7 +127,9 @@ impl Builder<'_> {
     /// Refuses a change that could lose the majority's data. Each hint is reported only once per plan.
     pub(super) fn check_majority(&mut self, action: &dyn Action, host: Option<&str>, path: &str) {
         let context = self.context(host, path);
-        let Some(Err(risk)) = self.known.decide(|seen| action.check_majority(&context, &self.model, seen)) else {
+        let Some(Err(risk)) =
+            self.known.decide(|observations| action.check_majority(&context, &self.model, observations))
+        else {
             return;
         };
         if !self.refusals.iter().any(|refusal| refusal.hint.as_ref() == Some(&risk.hint)) {
@@ -148,7 +150,7 @@ impl Builder<'_> {
             return;
         };
         let context = self.context(None, path);
-        let (saw, hint) = match self.known.decide(|seen| condition.judge(&context, seen, None)) {
+        let (saw, hint) = match self.known.decide(|observations| condition.judge(&context, observations, None)) {
             None | Some(Ok(_)) => return,
             Some(Err(Unmet::No { saw, hint })) => (saw, hint),
             Some(Err(Unmet::Unknown(why))) => {
@@ -201,7 +203,7 @@ impl Builder<'_> {
 }
 
 /// Whether an action finds the data directory by itself, or has a parameter with a path in the data or WAL directory.
-fn touches_data(action: &Named, service: &ServiceSeen) -> bool {
+fn touches_data(action: &Named, service: &ServiceState) -> bool {
     let is_data = |path: &str| {
         let mut rests =
             service.data_dir.iter().chain(&service.wal_dir).filter_map(|own| path.strip_prefix(own.as_str()));

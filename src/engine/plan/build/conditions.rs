@@ -105,7 +105,7 @@ impl Builder<'_> {
             let mut alone = failed.clone();
             alone.with[field] = if named.is_array() { Value::Array(vec![host.clone()]) } else { host.clone() };
             let (host, alone) = (host.as_str()?, condition(&alone).ok()?);
-            match self.known.decide(|seen| alone.judge(&self.context(None, at), seen, None))? {
+            match self.known.decide(|observations| alone.judge(&self.context(None, at), observations, None))? {
                 Err(Unmet::No { saw, hint }) => Some(HostFault::new(host, Basis::Guard, saw, hint.unwrap_or_default())),
                 _ => None,
             }
@@ -148,7 +148,7 @@ impl Builder<'_> {
         let verdict = match condition.on_model(&context, &self.model) {
             Some(verdict) if !untouched => verdict,
             _ => {
-                let judge = |seen: &Observations| condition.judge(&context, seen, None);
+                let judge = |observations: &Observations| condition.judge(&context, observations, None);
                 let Some(verdict) = self.known.decide(judge) else {
                     return Ok(());
                 };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use crate::base::quote::quote;
-use crate::cluster::observed::{MemberSeen, Standing, Symptom};
+use crate::cluster::observed::{MemberState, Standing, Symptom};
 use crate::engine::registry;
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::{Fact, Keyed, Unreachable};
@@ -89,8 +89,8 @@ impl Builder<'_> {
 
     /// Whether a host that cannot be used is nevertheless alive: its sshd or its member responds, or it refuses the connection.
     pub(super) fn responds(&self, host: &str) -> bool {
-        let is_up = |seen: &MemberSeen| {
-            seen.standing != Standing::Unreachable || seen.symptom() == Some(Symptom::ConnectionRefused)
+        let is_up = |state: &MemberState| {
+            state.standing != Standing::Unreachable || state.symptom() == Some(Symptom::ConnectionRefused)
         };
         matches!(self.service(host), Some(Err(error)) if error.is_removable_obstacle())
             || self.observed.on_host(host).is_some_and(is_up)
@@ -146,7 +146,7 @@ impl Builder<'_> {
         let named = self.named(&fact.action, scope)?;
         let action = registry::action(&named)?;
         let context = self.context(host, "facts");
-        match self.known.decide(|seen| action.probe(&context, None, seen)).transpose() {
+        match self.known.decide(|observations| action.probe(&context, None, observations)).transpose() {
             Ok(value) => Ok(value),
             Err(Undone::NotYet(why) | Undone::Conflict(why) | Undone::Unknown(why)) => Err(why),
         }

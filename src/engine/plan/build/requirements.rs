@@ -2,7 +2,7 @@
 
 use super::Builder;
 use crate::engine::plan::request::Refusal;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS, Requirement, group_by_tool};
 use crate::op::Query;
 use crate::step::Risk;
@@ -15,8 +15,8 @@ impl Builder<'_> {
         }
         let (known, cluster) = (self.known, self.request.cluster);
         let found = cluster.hosts.iter().flat_map(|host| {
-            let service = known.peek::<ServiceSeen>(&Query::service(&host.name));
-            service.into_iter().flat_map(|seen| &seen.unmet_requirements).map(|unmet| (host.name.as_str(), unmet))
+            let service = known.peek::<ServiceState>(&Query::service(&host.name));
+            service.into_iter().flat_map(|service| &service.unmet_requirements).map(|unmet| (host.name.as_str(), unmet))
         });
         let groups = group_by_tool(found.filter(|(host, unmet)| self.depends_on(host, unmet.requirement)));
         let mut refusals = Vec::new();

@@ -4,13 +4,13 @@ use serde_json::json;
 
 use super::Builder;
 use crate::base::hint::{Hint, etcdops};
-use crate::cluster::observed::{MemberSeen, Standing, Symptom};
+use crate::cluster::observed::{MemberState, Standing, Symptom};
 use crate::engine::plan::guarded::not_checked_text;
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::engine::registry::action;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE, login_hint};
-use crate::op::{self, CallError, CopySeen, EtcdAnswer, Fault, Query};
+use crate::op::{self, CallError, DataDirState, EtcdAnswer, Fault, Query};
 use crate::procedures::recovery::checks::content;
 use crate::step::Named;
 use crate::step::actions::etcd_swap;
@@ -70,7 +70,7 @@ impl<'a> Builder<'a> {
         let has_password = cluster.auth.user.is_some();
         let reads_anonymously = !has_password && cluster.tls.cert.is_none() && observed.read_revision.is_some();
         // Without quorum, only the data directories that a recovery has read show whether authentication is enabled.
-        let copy = |host: &str| self.known.peek::<CopySeen>(&Query::on_host(host, op::ReadCopy));
+        let copy = |host: &str| self.known.peek::<DataDirState>(&Query::on_host(host, op::ReadCopy));
         let on_disk = cluster.hosts.iter().filter_map(|host| Some(copy(&host.name)?.auth)).max();
         if reads_anonymously || !observed.quorum_proved && on_disk == Some(false) {
             return if restores_users { Access::Unknown("the users come from the backup") } else { Access::Granted };
@@ -78,13 +78,13 @@ impl<'a> Builder<'a> {
         let may_be_enabled = restores_users || on_disk.unwrap_or(has_password || cluster.tls.cert.is_some());
         let unknown = |reason| if may_be_enabled { Access::Unknown(reason) } else { Access::Granted };
         // A password login is a Raft proposal. The common name of a certificate works without quorum.
-        let can_respond = |seen: &&MemberSeen| {
-            let is_voter = seen.member.as_ref().map_or(!observed.member_list_known, |member| !member.learner);
-            let needs_no_quorum = !has_password && seen.standing == Standing::Unhealthy;
-            is_voter && (seen.standing == Standing::Healthy || seen.denies_access() || needs_no_quorum)
+        let can_respond = |state: &&MemberState| {
+            let is_voter = state.member.as_ref().map_or(!observed.member_list_known, |member| !member.learner);
+            let needs_no_quorum = !has_password && state.standing == Standing::Unhealthy;
+            is_voter && (state.standing == Standing::Healthy || state.denies_access() || needs_no_quorum)
         };
         let members = observed.members.iter().filter(can_respond);
-        let Some(member) = members.min_by_key(|seen| (seen.standing != Standing::Healthy, seen.raft_term.is_none()))
+        let Some(member) = members.min_by_key(|state| (state.standing != Standing::Healthy, state.raft_term.is_none()))
         else {
             return unknown(if has_password { "a login needs quorum" } else { "no member responds" });
         };

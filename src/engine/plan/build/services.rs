@@ -7,7 +7,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::Checked;
 use crate::host::misplaced::{Homes, Misplaced, SAME_SERVICE, SERVICE_MOVED, Wrong};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::Query;
 use crate::step::Named;
 
@@ -49,8 +49,14 @@ impl Builder<'_> {
         let touched = &self.hosts() | &self.required_services;
         // A misconfigured host may be the cause of any other refusal, even if the plan does not touch it.
         let counts = |host: &&Host| touched.contains(&host.name) || !self.refusals.is_empty();
-        let is_seen = |host: &&Host| self.known.peek::<ServiceSeen>(&Query::service(&host.name)).is_some();
+        let is_inspected = |host: &&Host| self.known.peek::<ServiceState>(&Query::service(&host.name)).is_some();
         let units = |host: &str| self.service(host)?.ok();
-        written.hosts.iter().filter(counts).filter(is_seen).filter_map(|host| homes.misplaced(host, &units)).collect()
+        written
+            .hosts
+            .iter()
+            .filter(counts)
+            .filter(is_inspected)
+            .filter_map(|host| homes.misplaced(host, &units))
+            .collect()
     }
 }

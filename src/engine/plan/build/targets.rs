@@ -9,8 +9,8 @@ use crate::engine::plan::request::Refusal;
 use crate::engine::plan::targets::{Target, Touch};
 use crate::engine::runbook::embedded::is_built_in;
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER};
-use crate::host::service::ServiceSeen;
-use crate::op::{self, CopySeen, Query};
+use crate::host::service::ServiceState;
+use crate::op::{self, DataDirState, Query};
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Footprint, LossLimit, UpTo, is_in_serving_cluster, read_copy};
 use crate::step::Risk;
@@ -23,7 +23,7 @@ impl Builder<'_> {
         let footprint = Footprint { cluster: written, known: &known };
         let (mut refusals, mut unreadable) = (Vec::new(), Vec::new());
         for host in &written.hosts {
-            let Some(service) = self.known.peek::<ServiceSeen>(&Query::service(&host.name)) else { continue };
+            let Some(service) = self.known.peek::<ServiceState>(&Query::service(&host.name)) else { continue };
             let touch = touched.get(&host.name);
             // The data of another cluster would also falsify the facts of a recovery.
             let is_read = self.known.has(&Query::on_host(&host.name, op::ReadCopy)) && footprint.has_host(host);
@@ -93,7 +93,7 @@ impl Builder<'_> {
             ends_history || touch == Touch::Data && has_data && !is_in_serving_cluster(host, self.observed)
         };
         let hosts = touched.iter().filter(|(host, touch)| is_given_up(host, **touch));
-        let copies: Vec<(&str, Option<&CopySeen>)> =
+        let copies: Vec<(&str, Option<&DataDirState>)> =
             hosts.map(|(host, _)| (host.as_str(), read_copy(self.known, host).ok())).collect();
         // In a full recovery, etcdops has chosen the data, and not the operator.
         let name = self.request.name;

@@ -12,7 +12,7 @@ use crate::op::{self, Call, CallError, Fault, Observation, Observations, Query, 
 
 impl Attempt<'_, '_, '_> {
     /// Decides whether to retry a failed call whose effect the probe does not show.
-    pub(super) fn after_failure(&mut self, error: &CallError, saw: &str, seen: &Observations) -> Turn {
+    pub(super) fn after_failure(&mut self, error: &CallError, saw: &str, observations: &Observations) -> Turn {
         let again = error.maybe_done || self.action.is_temporary(error);
         if again && self.has_time() {
             self.waiting(&format!("{error}; {saw}"));
@@ -29,7 +29,7 @@ impl Attempt<'_, '_, '_> {
         if error.maybe_done {
             return Turn::End(CallEnd::InDoubt { why: error.to_string() });
         }
-        let left = self.action.left_behind(&self.context(), error, seen);
+        let left = self.action.left_behind(&self.context(), error, observations);
         Turn::End(CallEnd::Failed { why: error.to_string(), hint: left.or_else(|| error.next_step()) })
     }
 
@@ -73,8 +73,8 @@ impl Attempt<'_, '_, '_> {
         let query =
             Query::Host { host: host.clone(), op: op::Detached { tag: self.tag(self.so_far().last_attempt()) }.into() };
         loop {
-            let seen = self.driver.see(std::slice::from_ref(&query)).await;
-            let seconds = match seen.first() {
+            let observations = self.driver.see(std::slice::from_ref(&query)).await;
+            let seconds = match observations.first() {
                 Some(Observation::Host(HostAnswer::Detached(DetachedState::Running { seconds }))) => *seconds,
                 // The host is unreachable, but the probe may still show the outcome.
                 Some(Observation::Failed(_)) => return Ok(None),

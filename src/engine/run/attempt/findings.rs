@@ -23,14 +23,19 @@ impl<'d> Attempt<'d, '_, '_> {
     }
 
     /// A stop or restart cannot harm a member that is down.
-    pub(super) fn is_stopped_already(&self, guarded: &Guarded<'_>, seen: &Observations) -> bool {
+    pub(super) fn is_stopped_already(&self, guarded: &Guarded<'_>, observations: &Observations) -> bool {
         let host = self.call.host.as_deref().filter(|_| guarded.change == Change::Stop);
-        host.is_some_and(|host| seen.service(host).is_ok_and(|service| !service.is_active()))
+        host.is_some_and(|host| observations.service(host).is_ok_and(|service| !service.is_active()))
     }
 
     /// The first finding that forbids the change and that the operator has not overridden.
-    pub(super) fn forbidden(&self, guarded: &Guarded<'_>, query: &Query, seen: &Observations) -> Option<Objection> {
-        let (report, observed) = match (seen.read::<Report>(query), seen.cluster()) {
+    pub(super) fn forbidden(
+        &self,
+        guarded: &Guarded<'_>,
+        query: &Query,
+        observations: &Observations,
+    ) -> Option<Objection> {
+        let (report, observed) = match (observations.read::<Report>(query), observations.cluster()) {
             (Ok(report), Ok(observed)) => (report, observed),
             (Err(error), _) | (_, Err(error)) => return Some(format!("not checked: {error}").into()),
         };

@@ -18,7 +18,7 @@ use crate::engine::run::driver::{Driver, Halt};
 use crate::engine::run::guard;
 use crate::engine::run::lock::LockLost;
 use crate::engine::run::state::{CallState, State};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::next_start::StartOutcome;
 use crate::op::{Observation, Observations, Query};
 use crate::step::checks::next_start::{self, NEXT_START};
@@ -43,7 +43,7 @@ pub(super) struct Guards<'d> {
 /// still be pending.
 pub(super) struct EarlyGuards<'d> {
     guards: Guards<'d>,
-    seen: Observations,
+    observations: Observations,
     lost: LocalBoxFuture<'d, Option<LockLost>>,
 }
 
@@ -53,38 +53,49 @@ impl<'d> Attempt<'d, '_, '_> {
         &self,
         so_far: &CallState,
     ) -> Result<(Probe, Observations, Option<EarlyGuards<'d>>), Halt> {
-        let ask = |seen: &Observations| self.ask(so_far.before.as_ref(), seen);
+        let ask = |observations: &Observations| self.ask(so_far.before.as_ref(), observations);
         let begins = so_far.attempts == 0 && self.last_call.is_none() && self.action.risk() > Risk::ReadOnly;
         if !begins {
-            let (probe, seen) = self.driver.observe(ask).await;
-            return Ok((probe, seen, None));
+            let (probe, observations) = self.driver.observe(ask).await;
+            return Ok((probe, observations, None));
         }
         let guards = self.collect_guards()?;
-        let (probed, guarded) = (Observations::wanted(ask), Observations::wanted(|seen| self.refusal(&guards, seen)));
+        let (probed, guarded) =
+            (Observations::wanted(ask), Observations::wanted(|observations| self.refusal(&guards, observations)));
         let queries = [&probed[..], &guarded].concat();
         let driver: &'d Driver<'_, '_> = self.driver;
         // The lock is read only before the first change. After that, copying the journal to the hosts verifies it.
         let first = !driver.recorder.with_state(|state| state.changes_began);
         let lost: LocalBoxFuture<'d, Option<LockLost>> =
             if first { Box::pin(driver.lost_before(&self.step.path)) } else { Box::pin(ready(None)) };
-        let (mut seen, lost) = match select(Box::pin(driver.see_or_recall(&queries)), lost).await {
-            Either::Left((seen, lost)) => (seen, lost),
+        let (mut observations, lost) = match select(Box::pin(driver.see_or_recall(&queries)), lost).await {
+            Either::Left((observations, lost)) => (observations, lost),
             Either::Right((lost, seeing)) => (seeing.await, ready(lost).boxed_local()),
         };
-        let early = EarlyGuards { guards, seen: guarded.into_iter().zip(seen.split_off(probed.len())).collect(), lost };
-        let (probe, seen) = driver.complete(probed.into_iter().zip(seen).collect(), ask).await;
-        Ok((probe, seen, Some(early)))
+        let early = EarlyGuards {
+            guards,
+            observations: guarded.into_iter().zip(observations.split_off(probed.len())).collect(),
+            lost,
+        };
+        let (probe, observations) = driver.complete(probed.into_iter().zip(observations).collect(), ask).await;
+        Ok((probe, observations, Some(early)))
     }
 
     /// Returns the guard that still fails after [`GUARD_TIMEOUT`], if any.
     pub(super) async fn guards(&mut self, mut early: Option<EarlyGuards<'d>>) -> Result<Option<Objection>, Halt> {
         let until = self.driver.deadline(PATIENCE);
         loop {
-            let ((refusal, _), lost) = if let Some(EarlyGuards { guards, seen, lost }) = early.take() {
-                tokio::join!(self.driver.complete(seen, |seen| self.refusal(&guards, seen)), lost)
+            let ((refusal, _), lost) = if let Some(EarlyGuards { guards, observations, lost }) = early.take() {
+                tokio::join!(
+                    self.driver.complete(observations, |observations| self.refusal(&guards, observations)),
+                    lost
+                )
             } else {
                 let guards = self.collect_guards()?;
-                tokio::join!(self.driver.observe(|seen| self.refusal(&guards, seen)), self.driver.lost())
+                tokio::join!(
+                    self.driver.observe(|observations| self.refusal(&guards, observations)),
+                    self.driver.lost()
+                )
             };
             match lost {
                 None => {}
@@ -124,8 +135,9 @@ impl<'d> Attempt<'d, '_, '_> {
     }
 
     /// Refuses to start an etcd whose data has disappeared, for example because the host rebooted without its disk.
-    pub(super) async fn check_data(&self, seen: &Observations) -> Result<Option<Objection>, Halt> {
-        let is_empty = self.service_to_start(seen).is_some_and(|service| missing_data_dir(service, false).is_some());
+    pub(super) async fn check_data(&self, observations: &Observations) -> Result<Option<Objection>, Halt> {
+        let is_empty =
+            self.service_to_start(observations).is_some_and(|service| missing_data_dir(service, false).is_some());
         if !is_empty || !self.had_data() {
             return Ok(None);
         }
@@ -145,8 +157,8 @@ impl<'d> Attempt<'d, '_, '_> {
         };
         let until = self.driver.deadline(PATIENCE);
         loop {
-            let seen = self.driver.see_or_recall(&[Query::Cluster]).await;
-            let Some(Observation::Cluster(observed)) = seen.first() else {
+            let observations = self.driver.see_or_recall(&[Query::Cluster]).await;
+            let Some(Observation::Cluster(observed)) = observations.first() else {
                 return Ok(end);
             };
             // If the others have no quorum on their own, none of them may respond until this member serves.
@@ -168,19 +180,19 @@ impl<'d> Attempt<'d, '_, '_> {
     }
 
     /// The service on the host, if the call starts its member.
-    pub(super) fn service_to_start<'s>(&self, seen: &'s Observations) -> Option<&'s ServiceSeen> {
-        seen.service(self.call.host.as_deref().filter(|_| self.call.starts_member())?).ok()
+    pub(super) fn service_to_start<'s>(&self, observations: &'s Observations) -> Option<&'s ServiceState> {
+        observations.service(self.call.host.as_deref().filter(|_| self.call.starts_member())?).ok()
     }
 
     /// Refuses to start etcd with unsafe settings. They may have changed since planning.
-    pub(super) fn check_settings(&self, seen: &Observations) -> Option<Objection> {
-        let service = match seen.service(self.call.host.as_deref().filter(|_| self.call.starts_member())?) {
+    pub(super) fn check_settings(&self, observations: &Observations) -> Option<Objection> {
+        let service = match observations.service(self.call.host.as_deref().filter(|_| self.call.starts_member())?) {
             Ok(service) => service,
             Err(error) => return Some(format!("not checked: the configuration of {} ({error})", self.place()).into()),
         };
         // This action sets `force-new-cluster` on purpose.
         let own = self.call.action.name == "etcd.force_new_cluster";
-        let around = next_start::around(seen.peek(&Query::Cluster), &self.place());
+        let around = next_start::around(observations.peek(&Query::Cluster), &self.place());
         let trouble = next_start::refused(service, &around, own)?;
         let accepted = self.driver.plan.accepted.iter().any(|name| name == NEXT_START);
         if accepted && trouble.outcome != StartOutcome::Forces {
@@ -197,20 +209,20 @@ impl<'d> Attempt<'d, '_, '_> {
         !accepted && (required || self.step.gives_back() || self.so_far().earlier > 0)
     }
 
-    fn refusal(&self, guards: &Guards<'_>, seen: &Observations) -> Option<Objection> {
-        let own = guards.own.judge(&self.context(), seen, None);
+    fn refusal(&self, guards: &Guards<'_>, observations: &Observations) -> Option<Objection> {
+        let own = guards.own.judge(&self.context(), observations, None);
         let begun = self.step.model_after.as_ref().filter(|_| self.so_far().attempts > 0);
         let is_between =
             |before: &Model, observed: &Observed| begun.is_some_and(|after| guard::is_between(before, after, observed));
-        let differs = guards.model.as_ref().and_then(|(model, down)| match seen.cluster() {
+        let differs = guards.model.as_ref().and_then(|(model, down)| match observations.cluster() {
             Ok(observed) if is_between(model, observed) => None,
             Ok(observed) => guard::differs(model, observed, down).or_else(|| self.costs_quorum(model, observed)),
             Err(error) => Some(error.to_string()),
         });
-        let health = guards.health.as_ref().filter(|(guarded, _)| !self.is_stopped_already(guarded, seen));
+        let health = guards.health.as_ref().filter(|(guarded, _)| !self.is_stopped_already(guarded, observations));
         // The health query is the most expensive, so it runs only once the other guards hold.
-        let finding = || health.and_then(|(guarded, query)| self.forbidden(guarded, query, seen));
-        let wrong = self.driver.wrong_target((self.step, self.call), seen).map(Objection::from);
+        let finding = || health.and_then(|(guarded, query)| self.forbidden(guarded, query, observations));
+        let wrong = self.driver.wrong_target((self.step, self.call), observations).map(Objection::from);
         differs.map(Objection::from).or(own.err()).or(wrong).or_else(finding)
     }
 
@@ -305,7 +317,7 @@ impl<'d> Attempt<'d, '_, '_> {
     /// Returns `None` if the cluster matches the model, or if no model applies.
     pub(super) async fn model_differs(&self) -> Option<String> {
         let guards = Guards { own: Conditions::default(), model: Some(self.expected_model()?), health: None };
-        let (refusal, _) = self.driver.observe(|seen| self.refusal(&guards, seen)).await;
+        let (refusal, _) = self.driver.observe(|observations| self.refusal(&guards, observations)).await;
         refusal.map(|refusal| refusal.saw)
     }
 

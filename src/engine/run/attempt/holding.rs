@@ -64,14 +64,16 @@ impl Attempt<'_, '_, '_> {
             if earlier.is_some() {
                 self.pause().await?;
             }
-            let judge = |seen: &Observations| conditions.judge(&context, seen, earlier.as_ref());
-            let (verdict, seen) = if earlier.is_some() {
+            let judge = |observations: &Observations| conditions.judge(&context, observations, earlier.as_ref());
+            let (verdict, observations) = if earlier.is_some() {
                 self.driver.observe(judge).await
             } else {
                 // Fresh observations of the step before are reused.
                 self.driver.observe_or_recall(judge).await
             };
-            if let Some(broken) = seen.peek(&Query::Cluster).and_then(|now| self.driver.wrong_cluster(self.step, now)) {
+            if let Some(broken) =
+                observations.peek(&Query::Cluster).and_then(|now| self.driver.wrong_cluster(self.step, now))
+            {
                 let why = format!("the plan promised {}, but {}", broken.promised, broken.found.trim_end_matches('.'));
                 let hint = "check which data directory etcd uses there: etcdops config check".to_owned();
                 return Ok(CallEnd::Failed { why, hint: Some(hint) });
@@ -79,7 +81,7 @@ impl Attempt<'_, '_, '_> {
             match verdict {
                 Err(Objection { saw: why, .. }) => {
                     in_a_row = 0;
-                    match self.check_progress(&mut patience, &conditions, &seen, earlier.as_ref(), &why).await {
+                    match self.check_progress(&mut patience, &conditions, &observations, earlier.as_ref(), &why).await {
                         Ok(progress) => self.waiting(&progress),
                         Err(Objection { saw, hint }) => return Ok(CallEnd::Failed { why: saw, hint }),
                     }
@@ -90,7 +92,7 @@ impl Attempt<'_, '_, '_> {
                     self.pause = BETWEEN_POLLS;
                 }
             }
-            earlier = Some(seen);
+            earlier = Some(observations);
         }
         // A step that only waits reports what its conditions saw.
         let says = self.call.action.name == "wait" && !found.is_empty();
@@ -119,7 +121,7 @@ impl Attempt<'_, '_, '_> {
     pub(super) async fn judge(&self, list: &[Named]) -> Result<Verdicts, Halt> {
         let context = self.context();
         let conditions = Conditions(self.conditions(list)?);
-        Ok(self.driver.observe(|seen| conditions.judge(&context, seen, None)).await.0)
+        Ok(self.driver.observe(|observations| conditions.judge(&context, observations, None)).await.0)
     }
 }
 
@@ -132,10 +134,10 @@ impl Conditions {
     pub(super) fn judge(
         &self,
         context: &StepContext<'_>,
-        seen: &Observations,
+        observations: &Observations,
         earlier: Option<&Observations>,
     ) -> Verdicts {
-        let verdicts: Vec<_> = self.0.iter().map(|condition| condition.judge(context, seen, earlier)).collect();
+        let verdicts: Vec<_> = self.0.iter().map(|condition| condition.judge(context, observations, earlier)).collect();
         verdicts.into_iter().map(|verdict| verdict.map_err(Objection::from)).collect()
     }
 }

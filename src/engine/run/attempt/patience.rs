@@ -141,7 +141,7 @@ impl Attempt<'_, '_, '_> {
         &mut self,
         patience: &mut Patience,
         conditions: &Conditions,
-        seen: &Observations,
+        observations: &Observations,
         earlier: Option<&Observations>,
         saw: &str,
     ) -> Result<String, Objection> {
@@ -150,20 +150,21 @@ impl Attempt<'_, '_, '_> {
         // Most waits end within seconds and need no progress queries.
         if now >= later(patience.watched.1, WATCH_EVERY) {
             let watch = |watched: &Observations| {
-                conditions.0.iter().for_each(|one| drop(one.progress(&context, seen, watched)))
+                conditions.0.iter().for_each(|one| drop(one.progress(&context, observations, watched)))
             };
             patience.watched = (self.driver.observe(watch).await.1, now);
         }
-        let unmet = conditions.0.iter().enumerate().filter(|(_, one)| one.judge(&context, seen, earlier).is_err());
+        let unmet =
+            conditions.0.iter().enumerate().filter(|(_, one)| one.judge(&context, observations, earlier).is_err());
         let reports: UnmetConditions =
-            unmet.map(|(place, one)| (place, one.progress(&context, seen, &patience.watched.0))).collect();
+            unmet.map(|(place, one)| (place, one.progress(&context, observations, &patience.watched.0))).collect();
         let needs = |model: &Model| Needs {
-            host: self.call.host.clone().filter(|host| seen.has_failed(&Query::service(host))),
+            host: self.call.host.clone().filter(|host| observations.has_failed(&Query::service(host))),
             members: reports
                 .iter()
                 .flat_map(|(place, _)| conditions.0[*place].awaited_hosts(&context, model))
                 .collect(),
-            quorum: seen.has(&Query::Cluster),
+            quorum: observations.has(&Query::Cluster),
         };
         let dead_end = self.watchdog.check(needs).await;
         let dead_end = dead_end.map(|DeadEnd { why, hint }| Obstacle { text: why, hint, outlook: Outlook::CannotRun });

@@ -38,11 +38,11 @@ pub(in crate::engine::run) async fn give_back(driver: &Driver<'_, '_>, step: &Pl
     };
     let context = attempt.context();
     while attempt.has_time() {
-        let (probe, seen) = driver.observe(|seen| attempt.ask(None, seen)).await;
+        let (probe, observations) = driver.observe(|observations| attempt.ask(None, observations)).await;
         if probe.is_ok() {
             return true;
         }
-        if let Some(next) = attempt.action.call(&context, &seen) {
+        if let Some(next) = attempt.action.call(&context, &observations) {
             let _replied = driver.transport.perform(&next, &attempt).await;
         }
         driver.transport.pause(LONGEST_PAUSE).await;
@@ -53,6 +53,6 @@ pub(in crate::engine::run) async fn give_back(driver: &Driver<'_, '_>, step: &Pl
 impl Attempt<'_, '_, '_> {
     async fn probe(&self) -> Probe {
         let (context, before) = (self.context(), self.so_far().before);
-        self.driver.observe(|seen| self.action.probe(&context, before.as_ref(), seen)).await.0
+        self.driver.observe(|observations| self.action.probe(&context, before.as_ref(), observations)).await.0
     }
 }

@@ -27,7 +27,7 @@ impl Attempt<'_, '_, '_> {
             return Ok(None);
         }
         let host = self.place();
-        if let (Some(why), _) = self.driver.observe(|seen| why_not_start(&host, seen)).await {
+        if let (Some(why), _) = self.driver.observe(|observations| why_not_start(&host, observations)).await {
             let why = format!("The cluster lost quorum when {host} stopped. It is not safe to start {host}: {why}");
             return Ok(Some(failed(why)));
         }
@@ -79,8 +79,9 @@ impl Attempt<'_, '_, '_> {
         let until = self.driver.deadline(within);
         let mut claimed = false;
         loop {
-            let read =
-                |seen: &Observations| seen.cluster().ok().map(|now| (now.quorum_proved, now.model().has_quorum()));
+            let read = |observations: &Observations| {
+                observations.cluster().ok().map(|now| (now.quorum_proved, now.model().has_quorum()))
+            };
             let (proved, claims) = self.driver.observe(read).await.0.unwrap_or_default();
             // The credentials may not allow a read. One poll is not enough then, because members notice a loss late.
             if proved || claimed && claims {
@@ -104,7 +105,8 @@ impl Attempt<'_, '_, '_> {
         let mut before = None;
         loop {
             let context = self.context();
-            let (probe, seen) = self.driver.observe(|seen| start.probe(&context, before.as_ref(), seen)).await;
+            let (probe, observations) =
+                self.driver.observe(|observations| start.probe(&context, before.as_ref(), observations)).await;
             let mut why = match probe {
                 Ok(_) => return Ok(None),
                 Err(Undone::Conflict(why)) => return Ok(Some(failed(format!("{lost}: {why}")))),
@@ -113,10 +115,10 @@ impl Attempt<'_, '_, '_> {
             if self.driver.transport.now() >= until {
                 return Ok(Some(CallEnd::InDoubt { why: format!("{lost}: {why}") }));
             }
-            if let Some(call) = start.call(&context, &seen).filter(|_| before.is_none()) {
+            if let Some(call) = start.call(&context, &observations).filter(|_| before.is_none()) {
                 match self.perform_revert(call).await? {
                     Ok(()) => {
-                        before = Some(start.before(&context, &seen));
+                        before = Some(start.before(&context, &observations));
                         continue;
                     }
                     Err(error) => why = error.to_string(),
@@ -157,8 +159,8 @@ impl Attempt<'_, '_, '_> {
 }
 
 /// Why a start could do more harm than the outage, such as a setting that would force a new cluster.
-pub(in crate::engine::run) fn why_not_start(host: &str, seen: &Observations) -> Option<String> {
-    let (service, observed) = (seen.service(host), seen.cluster());
+pub(in crate::engine::run) fn why_not_start(host: &str, observations: &Observations) -> Option<String> {
+    let (service, observed) = (observations.service(host), observations.cluster());
     let service = match service {
         Ok(service) => service,
         Err(error) => return Some(format!("its configuration was not checked ({error})")),

@@ -15,7 +15,7 @@ use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::attempt::{give_back, why_not_start};
 use crate::engine::run::left;
 use crate::engine::run::lock::LockLost;
-use crate::op::{self, CopySeen, Observations};
+use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
 use crate::procedures::recovery::assess::{DataMark, UpTo};
 use crate::step::{Named, Risk};
@@ -36,7 +36,7 @@ impl Driver<'_, '_> {
     pub(in crate::engine::run) fn wrong_target(
         &self,
         (step, call): StepCall<'_>,
-        seen: &Observations,
+        observations: &Observations,
     ) -> Option<String> {
         let (host, target) = (call.host.as_deref()?, self.plan.targets.of_call(call)?);
         let is_own_data = self.has_begun(|other| {
@@ -46,7 +46,7 @@ impl Driver<'_, '_> {
         if step.risk == Risk::ReadOnly || step.gives_back() || target.touch(call) == Touch::Nothing || is_own_data {
             return None;
         }
-        let found = match seen.service(host) {
+        let found = match observations.service(host) {
             Ok(service) => service.ids?,
             Err(error) => return Some(format!("not checked: the identity of the etcd on {host} ({error})")),
         };
@@ -55,7 +55,7 @@ impl Driver<'_, '_> {
             None => Some(found.cluster) == self.plan.baseline.cluster_id,
         };
         // A host that boots without data may bootstrap an empty cluster.
-        if is_expected || seen.ask(host, op::ReadCopy).is_ok_and(CopySeen::is_blank) {
+        if is_expected || observations.ask(host, op::ReadCopy).is_ok_and(DataDirState::is_blank) {
             return None;
         }
         let planned = target.ids.map_or_else(|| "no data".to_owned(), |ids| ids.to_string());
@@ -86,7 +86,7 @@ impl Driver<'_, '_> {
         let until = self.deadline(READ_TIMEOUT);
         loop {
             let ((excess, unread), _) =
-                self.observe(|seen| self.compare_disks(&marks, is_reversible && !is_final, seen)).await;
+                self.observe(|observations| self.compare_disks(&marks, is_reversible && !is_final, observations)).await;
             if !excess.reasons.is_empty() {
                 if is_reversible {
                     return Err(Halt::Exceeded(excess));
@@ -108,7 +108,7 @@ impl Driver<'_, '_> {
         &self,
         marks: &[(&String, &DataMark)],
         is_before_stop: bool,
-        seen: &Observations,
+        observations: &Observations,
     ) -> (Excess, Option<String>) {
         let (mut excess, mut unread) = (Excess::default(), None);
         let model = &self.plan.baseline.model;
@@ -116,12 +116,12 @@ impl Driver<'_, '_> {
             !model.has_quorum() && !model.proved && self.plan.loss.0.values().all(|mark| mark.up_to == UpTo::LastEntry);
         if is_before_stop
             && was_down
-            && seen.cluster().is_ok_and(|now| now.quorum_proved && now.read_revision > Some(1))
+            && observations.cluster().is_ok_and(|now| now.quorum_proved && now.read_revision > Some(1))
         {
             excess.reasons.push(format!("{} has quorum again.", self.plan.cluster.name));
         }
         for &(host, mark) in marks {
-            match seen.ask(host, op::ReadCopy).map(DataMark::of) {
+            match observations.ask(host, op::ReadCopy).map(DataMark::of) {
                 Ok(now) => {
                     excess.reasons.extend(mark.excess(host, &now));
                     excess.served.extend((mark.intact && now.last_entry > mark.last_entry).then(|| host.clone()));
@@ -191,7 +191,7 @@ impl Driver<'_, '_> {
 
     async fn start_again(&self, (step, fence): StepCall<'_>, host: &str) -> bool {
         let action = Named { name: "service.start".to_owned(), with: json!({ "unfence": true }) };
-        self.observe(|seen| why_not_start(host, seen)).await.0.is_none()
+        self.observe(|observations| why_not_start(host, observations)).await.0.is_none()
             && give_back(self, step, &PlannedCall { action, ..fence.clone() }).await
     }
 }

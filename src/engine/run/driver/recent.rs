@@ -49,11 +49,12 @@ impl Driver<'_, '_> {
     /// Runs the queries in parallel, and caches the service states.
     pub(in crate::engine::run) async fn see(&self, queries: &[Query]) -> Vec<Observation> {
         let (cluster, began) = (&self.plan.cluster, self.transport.now());
-        let seen = together(queries, cluster, self.transport, cluster.call_timeout).await;
-        let units = queries.iter().zip(&seen).filter_map(|(query, observation)| Some((unit(query)?, observation)));
+        let observations = together(queries, cluster, self.transport, cluster.call_timeout).await;
+        let units =
+            queries.iter().zip(&observations).filter_map(|(query, observation)| Some((unit(query)?, observation)));
         let answered = units.filter(|(_, observation)| !matches!(observation, Observation::Failed(_)));
         self.recent.units().extend(answered.map(|(host, observation)| (host.clone(), (began, observation.clone()))));
-        seen
+        observations
     }
 
     /// Runs every query that `read` requests, and returns its result with the observations.
@@ -67,25 +68,25 @@ impl Driver<'_, '_> {
         read: impl Fn(&Observations) -> T,
     ) -> (T, Observations) {
         let queries = Observations::wanted(&read);
-        let seen = self.see_or_recall(&queries).await;
-        self.complete(queries.into_iter().zip(seen).collect(), read).await
+        let observations = self.see_or_recall(&queries).await;
+        self.complete(queries.into_iter().zip(observations).collect(), read).await
     }
 
     /// Like `observe`, but starts from existing observations.
     pub(in crate::engine::run) async fn complete<T>(
         &self,
-        mut seen: Observations,
+        mut observations: Observations,
         read: impl Fn(&Observations) -> T,
     ) -> (T, Observations) {
         loop {
-            let result = read(&seen);
-            let missing = seen.take_missing();
+            let result = read(&observations);
+            let missing = observations.take_missing();
             if missing.is_empty() {
-                return (result, seen);
+                return (result, observations);
             }
 
             let answers = self.see(&missing).await;
-            std::iter::zip(missing, answers).for_each(|(query, observation)| seen.add(query, observation));
+            std::iter::zip(missing, answers).for_each(|(query, observation)| observations.add(query, observation));
         }
     }
 
@@ -101,8 +102,8 @@ impl Driver<'_, '_> {
         };
         let unknown = queries.iter().zip(&recalled).filter(|(_, known)| known.is_none());
         let unknown: Vec<Query> = unknown.map(|(query, _)| query.clone()).collect();
-        let mut seen = self.see(&unknown).await.into_iter();
-        recalled.into_iter().filter_map(|known| known.or_else(|| seen.next())).collect()
+        let mut observations = self.see(&unknown).await.into_iter();
+        recalled.into_iter().filter_map(|known| known.or_else(|| observations.next())).collect()
     }
 
     /// Like `check_lock`, but all calls of a step share the result.

@@ -28,10 +28,10 @@ pub async fn undone_services<'p>(
     let doubtful = doubtful_services(plan, state);
     let queries: Vec<Query> =
         doubtful.iter().filter_map(|(_, call)| call.host.as_deref().map(Query::service)).collect();
-    let seen = together(&queries, &plan.cluster, transport, plan.cluster.call_timeout).await;
+    let observations = together(&queries, &plan.cluster, transport, plan.cluster.call_timeout).await;
     let mut undone = Vec::new();
-    for ((step, call), seen) in doubtful.into_iter().zip(seen) {
-        let Observation::Host(HostAnswer::Service(service)) = seen else { continue };
+    for ((step, call), observation) in doubtful.into_iter().zip(observations) {
+        let Observation::Host(HostAnswer::Service(service)) = observation else { continue };
         let saw = format!("its unit is {}", service.active);
         if call.starts_member() {
             undone.extend(service.proved_stopped().then_some((step, call, saw)));

@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 
 use super::judge::{self, AT_ONCE, Expected, Issue, RETRY};
-use crate::cluster::observed::{MemberSeen, Observed};
+use crate::cluster::observed::{MemberState, Observed};
 use crate::engine::plan::promises::{Content, Promise};
 use crate::engine::run::driver::Driver;
 use crate::observe::stores::StoreReader;
@@ -13,7 +13,11 @@ use crate::op::etcd::COMPACTED;
 
 impl Driver<'_, '_> {
     /// Returns as much of the digest as could be read, and the error if it is incomplete.
-    pub(super) async fn content_before(&self, member: &MemberSeen, revision: u64) -> (Option<Content>, Option<String>) {
+    pub(super) async fn content_before(
+        &self,
+        member: &MemberState,
+        revision: u64,
+    ) -> (Option<Content>, Option<String>) {
         let store = StoreReader::new(member, self.transport, self.plan.cluster.call_timeout);
         match tokio::join!(store.count_keys(revision), store.hash(revision)) {
             (Ok(keys), Ok(found)) => {
@@ -37,7 +41,7 @@ impl Driver<'_, '_> {
         issues
     }
 
-    async fn compare_content(&self, member: &MemberSeen, wanted: Content) -> Result<(), Issue> {
+    async fn compare_content(&self, member: &MemberState, wanted: Content) -> Result<(), Issue> {
         let store = StoreReader::new(member, self.transport, self.plan.cluster.call_timeout);
         let (host, revision) = (place_of(member), wanted.revision);
         let broken = |found: String| Issue::broken(Promise::Data, RETRY, found).on(&host);

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use super::judge::{self, Expected, Issue};
 use crate::base::duration::Span;
 use crate::cluster::host::ServiceKind;
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::engine::plan::promises::{Before, Data, OnDisk};
 use crate::engine::plan::types::PlannedStep;
 use crate::engine::run::driver::Driver;
@@ -14,7 +14,7 @@ use crate::observe::streams::{self, Logs, Stream};
 use crate::observe::{Depth, Evidence, compare, observe_with_metrics, stores};
 use crate::op::comparison::Comparison;
 use crate::op::host::inspect_control_plane::Readiness;
-use crate::op::{self, Call, CallError, CopySeen, EtcdAnswer, EtcdOp, Observations, Reply, To, Unwatched};
+use crate::op::{self, Call, CallError, DataDirState, EtcdAnswer, EtcdOp, Observations, Reply, To, Unwatched};
 use crate::step::api_server::ApiServer;
 use crate::transport::ask_host;
 
@@ -29,7 +29,8 @@ impl Driver<'_, '_> {
         // A recovery promises nothing about the old cluster, whose members may take long to time out.
         let cluster =
             async { if self.promises.replacement.is_some() { Before::default() } else { self.cluster_before().await } };
-        let (before, (api_servers, _)) = tokio::join!(cluster, self.observe(|seen| self.api_servers(seen)));
+        let (before, (api_servers, _)) =
+            tokio::join!(cluster, self.observe(|observations| self.api_servers(observations)));
         let with = |wanted: fn(&Readiness) -> bool| api_servers.iter().filter(move |(_, found)| wanted(found));
         Before {
             api_servers: with(|found| *found == Readiness::Ready).map(|(api, _)| api.clone()).collect(),
@@ -74,24 +75,24 @@ impl Driver<'_, '_> {
     pub(super) async fn on_disk(&self, step: &PlannedStep) -> Option<OnDisk> {
         let hosts = step.service_hosts().filter(|host| self.locked.hosts.iter().any(|locked| locked == host));
         let read = join_all(hosts.map(|host| ask_host(host, op::ReadCopy, self.transport, READ_WITHIN))).await;
-        let copies: Vec<CopySeen> = read.into_iter().flatten().filter(CopySeen::intact).collect();
+        let copies: Vec<DataDirState> = read.into_iter().flatten().filter(DataDirState::intact).collect();
         let cluster_id = copies.first()?.cluster.filter(|id| copies.iter().all(|copy| copy.cluster == Some(*id)));
         Some(OnDisk { cluster_id, revision: copies.iter().map(|copy| copy.revision).min()? })
     }
 
     /// The API servers that use this cluster.
-    fn api_servers(&self, seen: &Observations) -> Vec<(ApiServer, Readiness)> {
+    fn api_servers(&self, observations: &Observations) -> Vec<(ApiServer, Readiness)> {
         let cluster = &self.plan.cluster;
         let may_have_one =
             |name: &&String| cluster.host(name).is_some_and(|host| host.service.kind != ServiceKind::Process);
         let hosts = self.locked.hosts.iter().filter(may_have_one).filter(|_| self.promises.changes_members());
-        let found = seen.ask_each(hosts, &READYZ).into_iter().filter_map(|(host, plane)| {
+        let found = observations.ask_each(hosts, &READYZ).into_iter().filter_map(|(host, plane)| {
             let readiness = match plane {
                 Ok(plane) => plane.readiness.clone().filter(|found| *found != Readiness::ABSENT)?,
                 Err(_) => Readiness::Unverified("the query failed"),
             };
-            seen.service(host).ok()?;
-            Some((ApiServer::on(cluster, host, seen)?, readiness))
+            observations.service(host).ok()?;
+            Some((ApiServer::on(cluster, host, observations)?, readiness))
         });
         found.collect()
     }
@@ -101,7 +102,7 @@ impl Driver<'_, '_> {
         let cluster = &self.plan.cluster;
         let evidence = observe_with_metrics(cluster, self.transport, cluster.call_timeout, Depth::Brief, true).await;
         let observed = &evidence.observed;
-        let alarms = if observed.members.iter().any(|seen| seen.member.is_some() && seen.alarms.is_some()) {
+        let alarms = if observed.members.iter().any(|state| state.member.is_some() && state.alarms.is_some()) {
             Some(evidence.alarms.clone())
         } else if let Some(member) = judge::healthy_voters(observed).next().filter(|_| observed.quorum_proved)
             // etcd 3.3 has no alarms in its status.
@@ -133,16 +134,16 @@ impl Driver<'_, '_> {
     }
 
     pub(super) async fn client_issues(&self, expected: &Expected<'_>) -> Vec<Issue> {
-        let judged = |seen: &Observations| -> Vec<Issue> {
-            let planes = seen.ask_each(expected.api_servers(), &READYZ).into_iter();
+        let judged = |observations: &Observations| -> Vec<Issue> {
+            let planes = observations.ask_each(expected.api_servers(), &READYZ).into_iter();
             planes.filter_map(|(host, plane)| judge::api_server(host, plane)).collect()
         };
         self.observe(judged).await.0
     }
 
     pub(super) async fn unit_issues(&self, expected: &Expected<'_>) -> Vec<Issue> {
-        let judged = |seen: &Observations| -> Vec<Issue> {
-            let units = seen.ask_each(&expected.started, &op::InspectService).into_iter();
+        let judged = |observations: &Observations| -> Vec<Issue> {
+            let units = observations.ask_each(&expected.started, &op::InspectService).into_iter();
             units.filter_map(|(host, unit)| expected.unit(host, unit.ok()?)).collect()
         };
         self.observe(judged).await.0
@@ -157,7 +158,7 @@ impl Driver<'_, '_> {
         streams::all(evidence, logs, self.transport, self.plan.cluster.call_timeout).await
     }
 
-    pub(super) async fn ask_member(&self, member: &MemberSeen, op: EtcdOp) -> Result<EtcdAnswer, CallError> {
+    pub(super) async fn ask_member(&self, member: &MemberState, op: EtcdOp) -> Result<EtcdAnswer, CallError> {
         let timeout = stores::time_limit(member, self.plan.cluster.call_timeout);
         let (what, endpoint) = (op.what(), member.endpoint.clone());
         match self.perform(&Call { to: To::Etcd { endpoint, op }, timeout }, &Unwatched).await? {

@@ -6,16 +6,16 @@ use crate::base::size::bytes;
 use crate::cluster::member::Id;
 use crate::cluster::metrics::whole;
 use crate::cluster::model::{Model, ModelMember};
-use crate::cluster::observed::{MemberSeen, Observed, Standing, Symptom};
+use crate::cluster::observed::{MemberState, Observed, Standing, Symptom};
 use crate::engine::plan::promises::{Before, Checkpoint, Content, Data, Promise, Promises, Shortfall};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::observe::Evidence;
 use crate::observe::alarms::Alarm;
 use crate::observe::streams::{Stream, StreamState};
 use crate::op::Answered;
 use crate::op::comparison::{Comparison, place_of, votes};
-use crate::op::host::inspect_control_plane::{ControlPlaneSeen, Readiness};
+use crate::op::host::inspect_control_plane::{ControlPlaneState, Readiness};
 use crate::step::membership::{is_healthy_voter, same_urls};
 
 pub(super) const NOSPACE: &str = "NOSPACE";
@@ -182,8 +182,8 @@ impl<'p> Expected<'p> {
     /// The members that serve another cluster than the promised one.
     pub(super) fn identity(&self, observed: &Observed) -> Vec<Issue> {
         let promised = self.cluster_id();
-        let foreign = observed.members.iter().filter_map(|seen| {
-            let (host, found, promised) = (seen.host.as_deref()?, seen.cluster_id?, promised?);
+        let foreign = observed.members.iter().filter_map(|state| {
+            let (host, found, promised) = (state.host.as_deref()?, state.cluster_id?, promised?);
             (found != promised && self.model.on_host(host)?.up).then(|| {
                 let found = format!("{host} serves cluster {found} instead of {promised}.");
                 Issue::broken(Promise::Data, AT_ONCE, found).on(host)
@@ -211,26 +211,26 @@ impl<'p> Expected<'p> {
     fn member(&self, planned: &ModelMember, observed: &Observed, goal: Option<u64>) -> Option<Issue> {
         let name = planned.host.as_deref().unwrap_or(&planned.name);
         let broken = |timeout: Span, found: String| Issue::broken(Promise::Quorum, timeout, found).on(name);
-        let has_urls = |seen: &&MemberSeen| {
-            seen.member.as_ref().is_some_and(|found| same_urls(&found.peer_urls, &planned.peer_urls))
+        let has_urls = |state: &&MemberState| {
+            state.member.as_ref().is_some_and(|found| same_urls(&found.peer_urls, &planned.peer_urls))
         };
-        let seen = planned.id.map_or_else(|| observed.members.iter().find(has_urls), |id| observed.by_id(id));
-        let Some(seen) = seen else {
+        let state = planned.id.map_or_else(|| observed.members.iter().find(has_urls), |id| observed.by_id(id));
+        let Some(state) = state else {
             return Some(broken(SETTLE, format!("{name} is not a member.")));
         };
         let is_started = self.started.contains(&name);
-        if seen.standing != Standing::Healthy {
-            let may_be_loading = is_started && seen.symptom() != Some(Symptom::ConnectionRefused);
-            let cause = seen.cause.as_ref().map(|cause| format!(" ({})", cause.message)).unwrap_or_default();
+        if state.standing != Standing::Healthy {
+            let may_be_loading = is_started && state.symptom() != Some(Symptom::ConnectionRefused);
+            let cause = state.cause.as_ref().map(|cause| format!(" ({})", cause.message)).unwrap_or_default();
             return Some(broken(if may_be_loading { START } else { SETTLE }, format!("{name} is not healthy{cause}.")));
         }
-        let (applied, goal) = (seen.raft_applied_index.or(seen.raft_index)?, goal?);
+        let (applied, goal) = (state.raft_applied_index.or(state.raft_index)?, goal?);
         (is_started && applied < goal)
             .then(|| broken(START, format!("{name} has applied {applied} of {goal} entries.")))
     }
 
     /// The issue if a started member serves, but its unit does not become active.
-    pub(super) fn unit(&self, host: &str, unit: &ServiceSeen) -> Option<Issue> {
+    pub(super) fn unit(&self, host: &str, unit: &ServiceState) -> Option<Issue> {
         self.model.on_host(host).filter(|member| member.up && unit.awaits_readiness())?;
         let found =
             format!("The unit on {host} is still activating, because systemd is not notified that etcd is ready.");
@@ -259,7 +259,7 @@ impl<'p> Expected<'p> {
         let recorded =
             observed.recorded_revision.filter(|_| self.promises.data == Data::Kept && self.before.revision.is_none());
         let Some((found, member)) =
-            healthy_voters(observed).filter_map(|seen| Some((seen.revision?, place_of(seen)))).min()
+            healthy_voters(observed).filter_map(|state| Some((state.revision?, place_of(state)))).min()
         else {
             return unverified("No member reports its revision.");
         };
@@ -413,27 +413,27 @@ pub(super) fn serves(observed: &Observed) -> bool {
     observed.quorum_proved || observed.leader.is_some() && observed.model().has_quorum()
 }
 
-pub(super) fn healthy_voters(observed: &Observed) -> impl Iterator<Item = &MemberSeen> {
-    observed.members.iter().filter(|seen| is_healthy_voter(seen))
+pub(super) fn healthy_voters(observed: &Observed) -> impl Iterator<Item = &MemberState> {
+    observed.members.iter().filter(|state| is_healthy_voter(state))
 }
 
 /// A revision that all healthy voters have reached. Without quorum, all responding voters count.
 pub(super) fn common_revision(observed: &Observed) -> Option<u64> {
-    let responding = || observed.members.iter().filter(|seen| votes(seen)).filter_map(|seen| seen.revision).min();
-    healthy_voters(observed).filter_map(|seen| seen.revision).min().or_else(responding)
+    let responding = || observed.members.iter().filter(|state| votes(state)).filter_map(|state| state.revision).min();
+    healthy_voters(observed).filter_map(|state| state.revision).min().or_else(responding)
 }
 
 /// The members that raise NOSPACE at the next write, each with its database size and its quota.
 pub(super) fn over_quota(evidence: &Evidence) -> impl Iterator<Item = (String, u64, u64)> {
-    evidence.observed.members.iter().filter(|seen| seen.member.is_some()).filter_map(|seen| {
+    evidence.observed.members.iter().filter(|state| state.member.is_some()).filter_map(|state| {
         let metric =
-            evidence.metrics.get(&seen.endpoint).and_then(|metrics| metrics.value("etcd_server_quota_backend_bytes"));
-        let (size, quota) = (seen.db_size?, metric.map(whole).or(seen.db_quota)?);
-        (quota > 0 && size >= quota).then(|| (place_of(seen), size, quota))
+            evidence.metrics.get(&state.endpoint).and_then(|metrics| metrics.value("etcd_server_quota_backend_bytes"));
+        let (size, quota) = (state.db_size?, metric.map(whole).or(state.db_quota)?);
+        (quota > 0 && size >= quota).then(|| (place_of(state), size, quota))
     })
 }
 
-pub(super) fn api_server(host: &str, plane: Answered<'_, ControlPlaneSeen>) -> Option<Issue> {
+pub(super) fn api_server(host: &str, plane: Answered<'_, ControlPlaneState>) -> Option<Issue> {
     let unverified =
         |why: &str| Issue::unverified(Promise::Clients, SETTLE, format!("/readyz was not checked on {host} ({why})."));
     let broken = |why: &str| Issue::broken(Promise::Clients, START, format!("On {host}, {why}.")).on(host);

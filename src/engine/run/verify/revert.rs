@@ -97,7 +97,7 @@ impl Driver<'_, '_> {
                 if alarms.is_some_and(|alarms| alarms.is_empty()) {
                     return true;
                 }
-                let member = observed.on_host(host).and_then(|seen| seen.member.as_ref());
+                let member = observed.on_host(host).and_then(|state| state.member.as_ref());
                 if let Some((through, member)) = judge::healthy_voters(observed).next().zip(member) {
                     let disarm = EtcdOp::AlarmDisarm { member: Some(member.id), alarm: NOSPACE.to_owned() };
                     let _checked_next_round = self.ask_member(through, disarm).await;

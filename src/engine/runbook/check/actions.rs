@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::Checker;
-use super::seen::VisibleNames;
+use super::resolve::VisibleNames;
 use super::texts::Timing;
 use crate::base::nearest::nearest;
 use crate::engine::registry::{
@@ -31,7 +31,7 @@ impl<'a> Checker<'a> {
         &mut self,
         keyed: &Keyed,
         pointer: &str,
-        seen: &VisibleNames<'a>,
+        scope: &VisibleNames<'a>,
         known: Timing,
     ) -> Option<&'static ActionKind> {
         let (name, with) = keyed.iter().next()?;
@@ -40,17 +40,17 @@ impl<'a> Checker<'a> {
             let is_condition = condition_kind(name).is_some();
             let names = ACTIONS.iter().map(|kind| kind.name);
             self.unknown(&below, "action", name, &names.collect::<Vec<_>>(), is_condition);
-            self.unread(with, &below, seen);
+            self.unread(with, &below, scope);
             return None;
         };
         let before = self.found.len();
-        self.with(with, &(kind.schema)().to_value(), &below, seen, known);
+        self.with(with, &(kind.schema)().to_value(), &below, scope, known);
         if self.found.len() == before && is_literal(with) {
             let built = with_sizes(name, with).and_then(|named| action(&named));
             self.found.extend(built.err().map(|why| self.place.at_value(&below, why)));
         }
         self.either(name, with, &below);
-        if kind.on_hosts && !seen.on_hosts {
+        if kind.on_hosts && !scope.on_hosts {
             self.wrong_key(
                 &below,
                 format!("`{name}` runs on hosts, but the step has no `hosts`"),
@@ -60,7 +60,7 @@ impl<'a> Checker<'a> {
         Some(kind)
     }
 
-    pub(super) fn condition(&mut self, keyed: &Keyed, pointer: &str, seen: &VisibleNames<'a>, known: Timing) {
+    pub(super) fn condition(&mut self, keyed: &Keyed, pointer: &str, scope: &VisibleNames<'a>, known: Timing) {
         let Some((name, with)) = keyed.iter().next() else {
             return;
         };
@@ -69,15 +69,15 @@ impl<'a> Checker<'a> {
             let is_action = action_kind(name).is_some();
             let names = CONDITIONS.iter().map(|kind| kind.name);
             self.unknown(&below, "condition", name, &names.collect::<Vec<_>>(), is_action);
-            self.unread(with, &below, seen);
+            self.unread(with, &below, scope);
             return;
         };
-        if let Some(parameter) = asks_steps_host(name, with).filter(|_| !seen.on_hosts) {
+        if let Some(parameter) = asks_steps_host(name, with).filter(|_| !scope.on_hosts) {
             let message = format!("`{name}` needs a host");
             self.wrong_key(&below, message, format!("set `{parameter}: HOST`, or add `hosts:` to the step"));
         }
         let before = self.found.len();
-        self.with(with, &(kind.schema)().to_value(), &below, seen, known);
+        self.with(with, &(kind.schema)().to_value(), &below, scope, known);
         if self.found.len() == before && is_literal(with) {
             let built = with_sizes(name, with).and_then(|named| condition(&named));
             self.found.extend(built.err().map(|why| self.place.at_value(&below, why)));
@@ -110,18 +110,25 @@ impl<'a> Checker<'a> {
     }
 
     /// Checks the expressions in the parameters of an unknown action or condition.
-    fn unread(&mut self, with: &Value, pointer: &str, seen: &VisibleNames<'a>) {
+    fn unread(&mut self, with: &Value, pointer: &str, scope: &VisibleNames<'a>) {
         let _ = misfits(self.place, with, &Value::Bool(true), pointer, "parameter", &mut |pointer, text, _| {
-            seen.template(pointer, text, Timing::Deferred, &mut self.found)
+            scope.template(pointer, text, Timing::Deferred, &mut self.found)
         });
     }
 
     /// Validates parameters against a schema, and checks each string as a template.
-    pub(super) fn with(&mut self, with: &Value, schema: &Value, pointer: &str, seen: &VisibleNames<'a>, known: Timing) {
+    pub(super) fn with(
+        &mut self,
+        with: &Value,
+        schema: &Value,
+        pointer: &str,
+        scope: &VisibleNames<'a>,
+        known: Timing,
+    ) {
         let mut told = Vec::new();
         let found = misfits(self.place, with, schema, pointer, "parameter", &mut |pointer, text, late| {
             let known = if late { known } else { Timing::Early };
-            seen.template(pointer, text, known, &mut told)
+            scope.template(pointer, text, known, &mut told)
         });
         self.found.extend(found);
         self.found.extend(told);

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::Checker;
 use super::parameters::schema_of;
-use super::seen::VisibleNames;
+use super::resolve::VisibleNames;
 use super::texts::Timing;
 use crate::base::counted::grouped;
 use crate::engine::runbook::catalogue::{Catalogue, CatalogueError};
@@ -16,7 +16,7 @@ use crate::engine::runbook::types::{Keyed, MOST_STEPS, Runbook};
 
 impl<'a> Checker<'a> {
     /// `at` and `with_at` are the JSON pointers of the name and the parameters.
-    pub(super) fn include(&mut self, name: &str, with: &Value, (at, with_at): (&str, &str), seen: &VisibleNames<'a>) {
+    pub(super) fn include(&mut self, name: &str, with: &Value, (at, with_at): (&str, &str), scope: &VisibleNames<'a>) {
         let included = match self.catalogue.load(name) {
             Ok(document) => &document.runbook,
             Err(CatalogueError::Unknown { near, .. }) => {
@@ -43,23 +43,23 @@ impl<'a> Checker<'a> {
             let message = format!("the includes expand to more than {} steps", grouped(MOST_STEPS as u64));
             self.wrong_value(at, message, "split the work into several runbooks");
         }
-        self.given(with, included, with_at, seen);
+        self.given(with, included, with_at, scope);
     }
 
     /// An entry of `requires`: a condition, or a part that consists of conditions.
-    pub(super) fn requirement(&mut self, keyed: &Keyed, pointer: &str, seen: &VisibleNames<'a>) {
+    pub(super) fn requirement(&mut self, keyed: &Keyed, pointer: &str, scope: &VisibleNames<'a>) {
         let Some((name, with)) = keyed.iter().next().filter(|(name, _)| is_part(name)) else {
-            return self.condition(keyed, pointer, seen, Timing::Early);
+            return self.condition(keyed, pointer, scope, Timing::Early);
         };
         let at = child(pointer, name);
         if self.catalogue.load(name).is_ok_and(|part| !part.runbook.steps.is_empty()) {
             self.wrong_key(&at, format!("`{name}` has steps"), format!("make it a step: `include: {name}`"));
         }
-        self.include(name, with, (&at, &at), seen);
+        self.include(name, with, (&at, &at), scope);
     }
 
     /// Validates `with` against the parameters of the included runbook.
-    fn given(&mut self, with: &Value, included: &Runbook, pointer: &str, seen: &VisibleNames<'a>) {
+    fn given(&mut self, with: &Value, included: &Runbook, pointer: &str, scope: &VisibleNames<'a>) {
         let parameters = included.parameters.iter();
         let required = parameters.clone().filter(|(_, parameter)| parameter.default.is_none());
         let required: Vec<&String> = required.map(|(name, _)| name).collect();
@@ -71,7 +71,7 @@ impl<'a> Checker<'a> {
             "required": required,
             "additionalProperties": false,
         });
-        self.with(with, &schema, pointer, seen, Timing::Early);
+        self.with(with, &schema, pointer, scope, Timing::Early);
     }
 
     /// Counts the steps that an include adds. The error is the chain of includes that leads back to its start.

@@ -3,7 +3,7 @@
 mod actions;
 mod includes;
 mod parameters;
-mod seen;
+mod resolve;
 mod steps;
 mod texts;
 
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use self::includes::Included;
-use self::seen::{Gives, VisibleNames, reaches};
+use self::resolve::{Gives, VisibleNames, reaches};
 use self::texts::Timing;
 use super::catalogue::Catalogue;
 use super::place::{CheckedFile, Document, child};
@@ -66,7 +66,7 @@ struct Checker<'a> {
 
 impl<'a> Checker<'a> {
     /// The variables that are visible outside of steps, for example in the title.
-    fn seen(&self) -> VisibleNames<'a> {
+    fn root_scope(&self) -> VisibleNames<'a> {
         VisibleNames {
             place: self.place,
             runbook: self.runbook,
@@ -88,7 +88,7 @@ impl<'a> Checker<'a> {
     }
 
     fn head(&mut self) {
-        let whole = self.seen();
+        let whole = self.root_scope();
         whole.template("/title", &self.runbook.title, Timing::Early, &mut self.found);
         for (name, parameter) in &self.runbook.parameters {
             self.parameter(name, parameter);
@@ -122,7 +122,7 @@ impl<'a> Checker<'a> {
             self.wrong_key(&pointer, format!("`{name}` refers to itself"), "names under `let` must not form a cycle");
             return;
         }
-        let mut best = self.seen();
+        let mut best = self.root_scope();
         best.on_hosts = true;
         let rounds = self.runbook.all_steps().into_iter().rev().filter(|step| step.for_each.is_some());
         best.items = rounds.map(|step| (step.item.as_deref().unwrap_or("item"), Type::Any)).collect();
@@ -136,14 +136,14 @@ impl<'a> Checker<'a> {
         if !is_identifier(name) {
             self.bad_name(&pointer, name, "fact");
         }
-        let mut seen = self.seen();
-        seen.facts = false;
+        let mut scope = self.root_scope();
+        scope.facts = false;
         if let Some(hosts) = &fact.hosts {
-            self.hosts(hosts, &child(&pointer, "hosts"), &seen);
-            seen.on_hosts = true;
+            self.hosts(hosts, &child(&pointer, "hosts"), &scope);
+            scope.on_hosts = true;
         }
         let below = child(&pointer, "do");
-        self.action(&fact.action, &below, &seen, Timing::Early);
+        self.action(&fact.action, &below, &scope, Timing::Early);
         if let Some((name, with)) = fact.action.iter().next()
             && is_literal(with)
             && crate::engine::registry::risk(name, with).is_some_and(|risk| risk != Risk::ReadOnly)
@@ -157,10 +157,10 @@ impl<'a> Checker<'a> {
     }
 
     /// Accepts a host, a list of hosts, or an expression for either that does not depend on step output.
-    fn hosts(&mut self, hosts: &Value, pointer: &str, seen: &VisibleNames<'a>) {
+    fn hosts(&mut self, hosts: &Value, pointer: &str, scope: &VisibleNames<'a>) {
         match hosts {
             Value::String(text) => {
-                let Given::Typed(of) = seen.template(pointer, text, Timing::Early, &mut self.found) else { return };
+                let Given::Typed(of) = scope.template(pointer, text, Timing::Early, &mut self.found) else { return };
                 let hint = match of {
                     Type::Host | Type::Text | Type::Any | Type::List(Type::Host | Type::Text | Type::Any) => return,
                     Type::Member => "append `.host`",
@@ -173,7 +173,7 @@ impl<'a> Checker<'a> {
                 for (index, item) in items.iter().enumerate() {
                     let below = child(pointer, &index.to_string());
                     if item.is_string() {
-                        self.hosts(item, &below, seen);
+                        self.hosts(item, &below, scope);
                     } else {
                         self.found.push(self.place.at_value(&below, "expected a host name"));
                     }

@@ -72,11 +72,11 @@ impl Checker<'_> {
     }
 
     fn computed(&mut self, name: &str, parameter: &Parameter, text: &str, pointer: &str) {
-        let mut seen = self.seen();
-        seen.facts = false;
-        seen.names = false;
+        let mut scope = self.root_scope();
+        scope.facts = false;
+        scope.names = false;
         let before = self.found.len();
-        let of = seen.bare(pointer, text, &mut self.found);
+        let of = scope.bare(pointer, text, &mut self.found);
         if self.found.len() > before && parameter.kind.is_text() {
             let literal = format!("for literal text, write \"'{text}'\"");
             for one in &mut self.found[before..] {

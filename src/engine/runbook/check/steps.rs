@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::seen::VisibleNames;
+use super::resolve::VisibleNames;
 use super::texts::Timing;
 use super::{Checker, gives, identifier, is_identifier};
 use crate::engine::registry::ACTIONS;
@@ -16,24 +16,24 @@ const GROUP_ONLY: [&str; 3] = ["for_each", "as", "hold"];
 
 impl<'a> Checker<'a> {
     pub(super) fn steps(&mut self) {
-        let mut seen = self.seen();
+        let mut scope = self.root_scope();
         let mut known = BTreeSet::new();
-        self.list(&self.runbook.steps, "/steps", &mut seen, &mut known);
+        self.list(&self.runbook.steps, "/steps", &mut scope, &mut known);
     }
 
     /// Checks steps in order, and adds each step's output to the scope of the following ones.
-    fn list(&mut self, steps: &'a [Step], pointer: &str, seen: &mut VisibleNames<'a>, known: &mut BTreeSet<&'a str>) {
+    fn list(&mut self, steps: &'a [Step], pointer: &str, scope: &mut VisibleNames<'a>, known: &mut BTreeSet<&'a str>) {
         for (index, step) in steps.iter().enumerate() {
             let below = child(pointer, &index.to_string());
             self.id(step, &below, known);
             self.misplaced(step, &below);
-            let mut inner = seen.clone();
+            let mut inner = scope.clone();
             self.step(step, &below, &mut inner, known);
             // Outputs inside a loop are not visible outside, because each iteration has its own.
             if step.for_each.is_none() {
-                seen.steps = inner.steps;
+                scope.steps = inner.steps;
             }
-            seen.steps.push((&step.id, gives(step)));
+            scope.steps.push((&step.id, gives(step)));
         }
     }
 
@@ -89,42 +89,42 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn step(&mut self, step: &'a Step, pointer: &str, seen: &mut VisibleNames<'a>, known: &mut BTreeSet<&'a str>) {
+    fn step(&mut self, step: &'a Step, pointer: &str, scope: &mut VisibleNames<'a>, known: &mut BTreeSet<&'a str>) {
         if let Some(text) = &step.for_each {
             // The marker of a loop is evaluated once, outside the loop, unless it uses the item.
             if !step.marks_each_item() {
-                self.phase(step, pointer, seen);
+                self.phase(step, pointer, scope);
             }
-            self.for_each(step, text, pointer, seen);
+            self.for_each(step, text, pointer, scope);
         }
         if let Some(hosts) = &step.hosts {
-            self.hosts(hosts, &child(pointer, "hosts"), seen);
-            seen.on_hosts = true;
+            self.hosts(hosts, &child(pointer, "hosts"), scope);
+            scope.on_hosts = true;
         }
         if let Some(text) = &step.when {
-            self.when(text, &child(pointer, "when"), seen);
+            self.when(text, &child(pointer, "when"), scope);
         }
         if step.for_each.is_none() || step.marks_each_item() {
-            self.phase(step, pointer, seen);
+            self.phase(step, pointer, scope);
         }
         if let Some(title) = &step.title {
-            seen.template(&child(pointer, "title"), title, Timing::Early, &mut self.found);
+            scope.template(&child(pointer, "title"), title, Timing::Early, &mut self.found);
         }
         if let Some(text) = &step.if_stuck {
-            seen.template(&child(pointer, "if_stuck"), text, Timing::Early, &mut self.found);
+            scope.template(&child(pointer, "if_stuck"), text, Timing::Early, &mut self.found);
         }
         if let Some(hold) = &step.hold {
-            self.hold(hold, &child(pointer, "hold"), seen);
+            self.hold(hold, &child(pointer, "hold"), scope);
         }
         if let Some(also) = &step.also {
-            let (at, mut there) = (child(pointer, "also"), seen.clone());
+            let (at, mut there) = (child(pointer, "also"), scope.clone());
             self.hosts(&also.hosts, &child(&at, "hosts"), &there);
             there.on_hosts = true;
             self.hold(&also.hold, &child(&at, "hold"), &there);
         }
         if let Some(action) = &step.action {
-            self.action(action, &child(pointer, "do"), seen, Timing::Deferred);
-            self.conditions(step, pointer, seen);
+            self.action(action, &child(pointer, "do"), scope, Timing::Deferred);
+            self.conditions(step, pointer, scope);
         }
         if let Some(name) = &step.include {
             let known = self.found.len();
@@ -132,14 +132,14 @@ impl<'a> Checker<'a> {
                 name,
                 &serde_json::json!(step.with),
                 (&child(pointer, "include"), &child(pointer, "with")),
-                seen,
+                scope,
             );
             self.included.errors.extend(self.found.get(known).map(|error| (step.id.clone(), error.message.clone())));
         }
-        self.list(&step.steps, &child(pointer, "steps"), seen, known);
+        self.list(&step.steps, &child(pointer, "steps"), scope, known);
     }
 
-    fn phase(&mut self, step: &Step, pointer: &str, seen: &VisibleNames<'a>) {
+    fn phase(&mut self, step: &Step, pointer: &str, scope: &VisibleNames<'a>) {
         let at = child(pointer, "phase");
         let texts = match &step.phase {
             None => return,
@@ -155,7 +155,7 @@ impl<'a> Checker<'a> {
             if text.trim().is_empty() {
                 self.wrong_value(&below, "the name of a phase cannot be empty", "write for example `Restart etcd`");
             }
-            seen.template(&below, text, Timing::Early, &mut self.found);
+            scope.template(&below, text, Timing::Early, &mut self.found);
         }
         let mut marked = self.runbook.all_steps().into_iter().filter(|other| other.phase.is_some());
         if marked.nth(MOST_PHASES).is_some_and(|extra| std::ptr::eq(extra, step)) {
@@ -164,23 +164,23 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn conditions(&mut self, step: &'a Step, pointer: &str, seen: &VisibleNames<'a>) {
-        let mut after = seen.clone();
+    fn conditions(&mut self, step: &'a Step, pointer: &str, scope: &VisibleNames<'a>) {
+        let mut after = scope.clone();
         // The expectations after the call may read the call's own output.
         after.steps.push((&step.id, gives(step)));
         let lists =
-            [("guard", &step.guard, seen), ("done_when", &step.done_when, seen), ("expect", &step.expect, &after)];
-        for (key, conditions, seen) in lists {
+            [("guard", &step.guard, scope), ("done_when", &step.done_when, scope), ("expect", &step.expect, &after)];
+        for (key, conditions, scope) in lists {
             for (index, condition) in conditions.iter().enumerate() {
                 let below = child(&child(pointer, key), &index.to_string());
-                self.condition(condition, &below, seen, Timing::Deferred);
+                self.condition(condition, &below, scope, Timing::Deferred);
             }
         }
     }
 
-    fn for_each(&mut self, step: &'a Step, text: &str, pointer: &str, seen: &mut VisibleNames<'a>) {
+    fn for_each(&mut self, step: &'a Step, text: &str, pointer: &str, scope: &mut VisibleNames<'a>) {
         let at = child(pointer, "for_each");
-        let item = match seen.bare(&at, text, &mut self.found) {
+        let item = match scope.bare(&at, text, &mut self.found) {
             Type::List(item) => *item,
             Type::Any => Type::Any,
             other => {
@@ -196,11 +196,11 @@ impl<'a> Checker<'a> {
                 if is_taken { "this name is already in use" } else { "write lower-case letters, digits and `_`" };
             self.wrong_value(&child(pointer, "as"), format!("`{name}` cannot be the name of the item"), hint);
         }
-        seen.items.push((name, item));
+        scope.items.push((name, item));
     }
 
-    fn when(&mut self, text: &str, pointer: &str, seen: &VisibleNames<'a>) {
-        let of = seen.bare(pointer, text, &mut self.found);
+    fn when(&mut self, text: &str, pointer: &str, scope: &VisibleNames<'a>) {
+        let of = scope.bare(pointer, text, &mut self.found);
         if !matches!(of, Type::Bool | Type::Any) {
             let hint =
                 if matches!(of, Type::List(_)) { "write `… | length > 0`" } else { "compare it with something" };
@@ -208,8 +208,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn hold(&mut self, hold: &crate::engine::runbook::types::Keyed, pointer: &str, seen: &VisibleNames<'a>) {
-        let Some(kind) = self.action(hold, pointer, seen, Timing::Early) else {
+    fn hold(&mut self, hold: &crate::engine::runbook::types::Keyed, pointer: &str, scope: &VisibleNames<'a>) {
+        let Some(kind) = self.action(hold, pointer, scope, Timing::Early) else {
             return;
         };
         if !kind.holds {

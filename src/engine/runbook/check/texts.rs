@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::seen::{VisibleNames, is_path, single};
+use super::resolve::{VisibleNames, is_path, single};
 use crate::base::expr::{Expr, ExprError, Template, unwrapped};
 use crate::base::yaml::Diagnostic;
 use crate::engine::runbook::scope::Type;

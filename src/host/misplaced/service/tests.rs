@@ -2,7 +2,7 @@ use super::super::tests::{etcd, member, usual};
 use super::*;
 use crate::cluster::host::{ClusterConfig, Service};
 use crate::cluster::inventory::ClusterEntry;
-use crate::cluster::observed::{MemberSeen, Observed, Remembered};
+use crate::cluster::observed::{MemberState, Observed, Remembered};
 use crate::host::service::identity::Candidate;
 
 fn unit(name: &str) -> ServiceName {
@@ -22,44 +22,44 @@ fn server(service: Option<ServiceName>, at: &[&str]) -> Server {
 }
 
 /// A package's stopped and disabled unit, next to an enabled unit with this name.
-fn leftover(next_to: &str) -> ServiceSeen {
-    let mut seen =
-        ServiceSeen { exists: true, active: "inactive".to_owned(), enabled: Some(false), ..ServiceSeen::default() };
-    seen.identity.units = Some(["etcd".to_owned(), next_to.to_owned()].into());
-    seen.identity.candidates = vec![Candidate { service: unit(next_to), enabled: true }];
-    seen
+fn leftover(next_to: &str) -> ServiceState {
+    let mut service =
+        ServiceState { exists: true, active: "inactive".to_owned(), enabled: Some(false), ..ServiceState::default() };
+    service.identity.units = Some(["etcd".to_owned(), next_to.to_owned()].into());
+    service.identity.candidates = vec![Candidate { service: unit(next_to), enabled: true }];
+    service
 }
 
 /// The package's unit while this server runs.
-fn beside(server: Server) -> ServiceSeen {
-    let mut seen = leftover("etcd-docker");
-    (seen.identity.servers, seen.identity.candidates) = (vec![server], Vec::new());
-    seen
+fn beside(server: Server) -> ServiceState {
+    let mut service = leftover("etcd-docker");
+    (service.identity.servers, service.identity.candidates) = (vec![server], Vec::new());
+    service
 }
 
-fn running_in(service: ServiceName) -> ServiceSeen {
+fn running_in(service: ServiceName) -> ServiceState {
     beside(server(Some(service), &["0.0.0.0:2379", "0.0.0.0:2380"]))
 }
 
-fn own(number: u64) -> ServiceSeen {
-    let mut seen = usual(number);
-    seen.identity.servers = vec![Server { is_own: true, ..server(None, &["0.0.0.0:2379", "0.0.0.0:2380"]) }];
-    seen
+fn own(number: u64) -> ServiceState {
+    let mut service = usual(number);
+    service.identity.servers = vec![Server { is_own: true, ..server(None, &["0.0.0.0:2379", "0.0.0.0:2380"]) }];
+    service
 }
 
 /// The finding for the first host. The hosts are etcd-1, etcd-2 and so on, and all members respond.
-fn finding(hosts: &[(Service, ServiceSeen)]) -> Option<Misplaced> {
+fn finding(hosts: &[(Service, ServiceState)]) -> Option<Misplaced> {
     let name = |number: u64| format!("etcd-{number}");
     let listed = hosts
         .iter()
         .zip(1..)
         .map(|((service, _), number)| Host { service: service.clone(), ..Host::named(&name(number)) });
     let cluster = ClusterConfig { hosts: listed.collect(), ..ClusterEntry::empty("c").config };
-    let row = |(_, number)| MemberSeen {
+    let row = |(_, number)| MemberState {
         member: Some(member(number, &usual(number))),
         host: Some(name(number)),
         standing: Standing::Healthy,
-        ..MemberSeen::without_answer("")
+        ..MemberState::without_answer("")
     };
     let observed = Observed { members: hosts.iter().zip(1_u64..).map(row).collect(), ..Observed::default() };
     let before = Remembered::default();
@@ -67,7 +67,7 @@ fn finding(hosts: &[(Service, ServiceSeen)]) -> Option<Misplaced> {
     Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &units)
 }
 
-fn first(hosts: &[(Service, ServiceSeen)]) -> Option<(Wrong, String)> {
+fn first(hosts: &[(Service, ServiceState)]) -> Option<(Wrong, String)> {
     finding(hosts).map(|found| (found.wrong, found.line))
 }
 
@@ -84,9 +84,9 @@ fn the_running_member_names_its_service() {
         (ServiceName::Container("123".to_owned()), "container: \"123\""),
         (ServiceName::StaticPod, "kind: static-pod"),
     ] {
-        let missing = ServiceSeen { exists: false, ..running_in(service.clone()) };
-        for seen in [running_in(service), missing] {
-            assert_eq!(first(&[(default_service(), seen)]), Some(expected(Wrong::Service, keys)));
+        let missing = ServiceState { exists: false, ..running_in(service.clone()) };
+        for service_state in [running_in(service), missing] {
+            assert_eq!(first(&[(default_service(), service_state)]), Some(expected(Wrong::Service, keys)));
         }
     }
     let published = Server { published: vec!["0.0.0.0:2380".parse().unwrap()], ..server(Some(unit("kv")), &[]) };
@@ -97,11 +97,11 @@ fn the_running_member_names_its_service() {
 
 #[test]
 fn a_container_that_a_unit_starts_is_not_managed_through_the_engine() {
-    let mut seen = ServiceSeen { kind: ServiceKind::StandaloneContainer, ..own(1) };
+    let mut service = ServiceState { kind: ServiceKind::StandaloneContainer, ..own(1) };
     let container = Service::of_container("etcd", None);
-    assert_eq!(first(&[(container.clone(), seen.clone())]), None);
-    seen.identity.servers[0].service = Some(unit("etcd"));
-    assert_eq!(first(&[(container, seen)]), Some(expected(Wrong::Service, "unit: etcd")));
+    assert_eq!(first(&[(container.clone(), service.clone())]), None);
+    service.identity.servers[0].service = Some(unit("etcd"));
+    assert_eq!(first(&[(container, service)]), Some(expected(Wrong::Service, "unit: etcd")));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn other_servers_on_the_host_contradict_nothing() {
     let mut running = own(1);
     running.identity.servers.insert(0, neighbor.clone());
     assert_eq!(first(&[(named("etcd"), running)]), None);
-    let stopped = ServiceSeen { settings: usual(1).settings, ..beside(neighbor) };
+    let stopped = ServiceState { settings: usual(1).settings, ..beside(neighbor) };
     assert_eq!(first(&[(named("etcd"), stopped)]), None, "the same ports at another address");
     let mut alias = running_in(unit("etcd"));
     alias.identity.aliases = vec!["etcd".to_owned(), "etcd2".to_owned()];
@@ -122,9 +122,9 @@ fn other_servers_on_the_host_contradict_nothing() {
 
 #[test]
 fn the_record_counts_until_the_member_runs_elsewhere_or_its_unit_is_gone() {
-    let remembering = |mut seen: ServiceSeen| {
-        seen.identity.last_seen = [("etcd-1".to_owned(), unit("etcd-docker"))].into();
-        seen
+    let remembering = |mut service: ServiceState| {
+        service.identity.last_seen = [("etcd-1".to_owned(), unit("etcd-docker"))].into();
+        service
     };
     let stopped = remembering(leftover("etcd-docker"));
     let refused = Some(expected(Wrong::ServiceOfStopped, "unit: etcd-docker"));
@@ -159,9 +159,9 @@ fn without_any_running_member_a_disabled_default_is_not_used() {
     let refused = Some(expected(Wrong::ServiceOfStopped, "unit: etcd-docker"));
     assert_eq!(first(&[(default_service(), leftover("etcd-docker"))]), refused);
     assert_eq!(first(&[(named("etcd"), leftover("etcd-docker"))]), None);
-    let stopped_pod = ServiceSeen { kind: ServiceKind::StaticPod, ..leftover("etcd") };
+    let stopped_pod = ServiceState { kind: ServiceKind::StaticPod, ..leftover("etcd") };
     assert_eq!(first(&[(default_service(), stopped_pod)]), None);
-    assert_eq!(first(&[(default_service(), ServiceSeen { enabled: Some(true), ..leftover("etcd-docker") })]), None);
+    assert_eq!(first(&[(default_service(), ServiceState { enabled: Some(true), ..leftover("etcd-docker") })]), None);
 }
 
 #[test]

@@ -10,7 +10,7 @@ fn record(name: &str, text: &str) -> String {
 }
 
 /// The findings on a host: these manifests, with etcd's process or without, and kubelet.
-fn found(manifests: &[&str], process: Option<&str>, kubelet: bool) -> (ServiceSeen, ConfigSeen) {
+fn found(manifests: &[&str], process: Option<&str>, kubelet: bool) -> (ServiceState, ConfigState) {
     let mut records = record("kind", "static-pod") + &record("aside", &format!("{FOLDER}.etcdops"));
     for path in manifests {
         records += &record("source", &format!("manifest\nyes\n{path}\n{path}\n{ETCD}"));
@@ -18,9 +18,9 @@ fn found(manifests: &[&str], process: Option<&str>, kubelet: bool) -> (ServiceSe
     records += &process.map_or_else(String::new, |process| record("process", process));
     records += &record("kubelet", if kubelet { "yes" } else { "" });
     let frame = Frame::parse(format!("{records}end x 0\n").as_bytes(), "x").unwrap();
-    let mut seen = ServiceSeen::default();
-    let config = StaticPod.read(&Host::named("cp-1"), &frame, &mut seen);
-    (seen, config)
+    let mut service = ServiceState::default();
+    let config = StaticPod.read(&Host::named("cp-1"), &frame, &mut service);
+    (service, config)
 }
 
 #[test]
@@ -34,16 +34,16 @@ fn the_state_follows_from_manifest_and_process() {
         (&moved, Some("41 1234"), true, "deactivating", false),
         (&moved, None, true, "inactive", false),
     ] {
-        let (seen, config) = found(&[path.as_str()], process, kubelet);
-        assert_eq!((seen.active.as_str(), seen.enabled), (active, Some(enabled)), "{path}");
-        assert_eq!(seen.unit_file.as_ref(), Some(&live));
-        assert_eq!(seen.main_pid, process.map(|_| 41));
-        assert_eq!(seen.version, Some(Version::new(3, 5, 21)));
+        let (service, config) = found(&[path.as_str()], process, kubelet);
+        assert_eq!((service.active.as_str(), service.enabled), (active, Some(enabled)), "{path}");
+        assert_eq!(service.unit_file.as_ref(), Some(&live));
+        assert_eq!(service.main_pid, process.map(|_| 41));
+        assert_eq!(service.version, Some(Version::new(3, 5, 21)));
         assert_eq!((config.live, config.value("name")), (enabled, Some("cp-1")));
         assert_eq!(config.blocked.is_some(), !kubelet);
     }
-    let (seen, config) = found(&[], None, true);
-    assert!(!seen.exists && !config.exists);
+    let (service, config) = found(&[], None, true);
+    assert!(!service.exists && !config.exists);
 }
 
 #[test]
@@ -66,10 +66,10 @@ fn with_temporary_settings_kubelet_runs_a_copy_of_the_manifest() {
         + &record("linked", "yes")
         + &record("kubelet", "yes");
     let frame = Frame::parse(format!("{records}end x 0\n").as_bytes(), "x").unwrap();
-    let mut seen = ServiceSeen::default();
-    let config = StaticPod.read(&Host::named("cp-1"), &frame, &mut seen);
+    let mut service = ServiceState::default();
+    let config = StaticPod.read(&Host::named("cp-1"), &frame, &mut service);
     assert!(config.live && config.blocked.is_none());
-    assert_eq!(seen.active, "active");
+    assert_eq!(service.active, "active");
 }
 
 #[test]

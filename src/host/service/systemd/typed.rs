@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::super::{Intent, ServiceSeen, override_target};
+use super::super::{Intent, ServiceState, override_target};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::host::settings::overriding::draft;
 use crate::host::settings::variable_of;
 
 /// One command on each line.
-pub(super) fn commands(host: &Host, fence: &str, intent: Intent<'_>, seen: Option<&ServiceSeen>) -> Vec<String> {
+pub(super) fn commands(host: &Host, fence: &str, intent: Intent<'_>, service: Option<&ServiceState>) -> Vec<String> {
     let unit = host.service.unit.as_str();
     let drop_in = |name: &str| format!("/run/systemd/system/{unit}.service.d/zz-etcdops-{name}.conf");
     let fence_conf = format!("/etc/systemd/system/{unit}.service.d/zz-etcdops-fence.conf");
@@ -49,8 +49,8 @@ pub(super) fn commands(host: &Host, fence: &str, intent: Intent<'_>, seen: Optio
             reload(),
         ],
         Intent::Override { name, settings } => {
-            if let Some(seen) = seen {
-                return override_of(host, name, settings, seen);
+            if let Some(service) = service {
+                return override_of(host, name, settings, service);
             }
             let variables =
                 settings.iter().map(|(key, value)| quote(&format!("Environment={}={value}", variable_of(key))));
@@ -68,9 +68,9 @@ pub(super) fn commands(host: &Host, fence: &str, intent: Intent<'_>, seen: Optio
 }
 
 /// Commands that write the same files as etcdops itself.
-fn override_of(host: &Host, name: &str, settings: &BTreeMap<String, String>, seen: &ServiceSeen) -> Vec<String> {
+fn override_of(host: &Host, name: &str, settings: &BTreeMap<String, String>, service: &ServiceState) -> Vec<String> {
     let to = override_target(host, name);
-    let draft = match draft(&seen.config, to, settings) {
+    let draft = match draft(&service.config, to, settings) {
         Ok(draft) => draft,
         Err(why) => return vec![format!("# {why}")],
     };
@@ -103,20 +103,20 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
+    use crate::host::settings::{ConfigState, Setting, SettingFrom};
 
     #[test]
     fn a_flag_is_changed_in_the_command_and_anything_else_in_the_environment() {
         let typed = |key: &str, exec: &str| {
             let setting = Setting { value: "info".to_owned(), from: SettingFrom::Flag };
-            let config = ConfigSeen {
+            let config = ConfigState {
                 command: Some(exec.to_owned()),
                 settings: BTreeMap::from([(key.to_owned(), setting)]),
-                ..ConfigSeen::default()
+                ..ConfigState::default()
             };
-            let seen = ServiceSeen { config: Arc::new(config), ..ServiceSeen::default() };
+            let service = ServiceState { config: Arc::new(config), ..ServiceState::default() };
             let wanted = BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
-            override_of(&Host::named("etcd-1"), "debug-log", &wanted, &seen).join("\n")
+            override_of(&Host::named("etcd-1"), "debug-log", &wanted, &service).join("\n")
         };
         let flag = typed("log-level", "/usr/bin/etcd --log-level info");
         assert!(flag.contains("'ExecStart=/usr/bin/etcd --log-level debug'"), "{flag}");

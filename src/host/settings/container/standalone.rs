@@ -8,7 +8,7 @@ use super::{Container, Launcher, Mount, without_end_slash};
 use crate::base::quote::{join, quote};
 use crate::cluster::version::Version;
 use crate::host::settings::reader::{Variables, finish};
-use crate::host::settings::{Blocked, ConfigKind, ConfigSeen, ConfigText, Doubt, SettingFrom, literal};
+use crate::host::settings::{Blocked, ConfigKind, ConfigState, ConfigText, Doubt, SettingFrom, literal};
 use crate::host::systemd::Argument;
 
 /// A container that only its engine manages.
@@ -72,7 +72,7 @@ impl Standalone {
     }
 }
 
-impl ConfigSeen {
+impl ConfigState {
     /// Why the container that the inventory names was not found. `None`: it exists.
     pub fn why_no_container(&self) -> Option<Blocked> {
         let missing = || Blocked {
@@ -97,7 +97,7 @@ pub fn read(
     inspected: &Inspected<'_>,
     version: Option<Version>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
-) -> ConfigSeen {
+) -> ConfigState {
     let Inspected { engine, name, container: found, has_fixed_policy, .. } = *inspected;
     let standalone = Standalone { name: name.to_owned(), compose: compose(found), has_fixed_policy };
     let container = Container {
@@ -128,16 +128,16 @@ pub fn read(
     });
     let user = text(found, "/Config/User").split(':').next().filter(|user| user.parse().is_ok_and(|uid: u32| uid != 0));
     let version = version.or_else(|| container.version());
-    let seen = ConfigSeen {
+    let config = ConfigState {
         exists: true,
         doubts: doubt.into_iter().collect(),
         user: user.map(str::to_owned),
         container: Some(container),
-        ..ConfigSeen::default()
+        ..ConfigState::default()
     };
-    let mut seen = finish(seen, &environment, &arguments, version, file);
-    seen.blocked = seen.blocked.or_else(|| not_ours_to_stop(inspected));
-    seen
+    let mut config = finish(config, &environment, &arguments, version, file);
+    config.blocked = config.blocked.or_else(|| not_ours_to_stop(inspected));
+    config
 }
 
 fn compose(found: &Value) -> Option<Compose> {

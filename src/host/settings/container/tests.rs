@@ -2,14 +2,14 @@ use std::collections::BTreeMap;
 
 use crate::host::settings::overriding::{OverridePath, draft};
 use crate::host::settings::reader::{self, Sources};
-use crate::host::settings::{ConfigKind, ConfigSeen, ConfigText, running};
+use crate::host::settings::{ConfigKind, ConfigState, ConfigText, running};
 
 fn file(path: &str, kind: ConfigKind, text: Option<&str>) -> ConfigText {
     ConfigText::new(path, kind, text.map(str::to_owned))
 }
 
 /// A unit with this command line, and a config file on the host.
-fn seen(exec: &str) -> ConfigSeen {
+fn read_config(exec: &str) -> ConfigState {
     let unit = format!(
         "[Service]\nEnvironment=ETCD_LOG_LEVEL=none ARGS=--quota-backend-bytes=7 ETCD_NAME=passed\nExecStart={exec}\n"
     );
@@ -30,7 +30,7 @@ fn seen(exec: &str) -> ConfigSeen {
 
 #[test]
 fn settings_of_a_container_have_the_paths_of_the_host() {
-    let config = seen(
+    let config = read_config(
         "/usr/bin/podman --log-level warn run -dit --cidfile=%t/%n.ctr-id --rm --replace --net host --name etcd -v /srv/etcd/:/data:Z \
          --mount type=bind,src=/etc/pki/etcd,target=/certs -v named:/wal -e ETCD_NAME quay.io/coreos/etcd:v3.5.16 \
          /usr/local/bin/etcd --data-dir /data/member-1 --wal-dir=/wal --cert-file=/certs/a.crt $ARGS",
@@ -54,8 +54,9 @@ fn settings_of_a_container_have_the_paths_of_the_host() {
 
 #[test]
 fn a_config_file_is_read_on_the_host_and_its_changed_copy_is_mounted() {
-    let config =
-        seen("/usr/bin/docker run -v /srv/conf:/conf:ro -v /srv/etcd:/data etcd:3.5 --config-file=/conf/etcd.yaml");
+    let config = read_config(
+        "/usr/bin/docker run -v /srv/conf:/conf:ro -v /srv/etcd:/data etcd:3.5 --config-file=/conf/etcd.yaml",
+    );
     assert_eq!(config.value("data-dir"), Some("/srv/etcd/one"));
     let changed = overridden(&config);
     let copy = "/run/etcdops/etcd/debug-log.yaml";
@@ -63,7 +64,7 @@ fn a_config_file_is_read_on_the_host_and_its_changed_copy_is_mounted() {
     assert!(changed.ends_with(&format!("etcd:3.5 --config-file={copy}")), "{changed}");
 }
 
-fn overridden(config: &ConfigSeen) -> String {
+fn overridden(config: &ConfigState) -> String {
     let to = OverridePath { unit: "etcd", name: "debug-log", process: false };
     let wanted = BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
     draft(config, to, &wanted).unwrap().exec.unwrap()
@@ -79,14 +80,14 @@ fn a_temporary_setting_is_written_where_the_container_has_it() {
         // A name like that of the image, and options in a variable.
         ("run --name etcd $OPTIONS etcd etcd --log-level=info", "run --name etcd $OPTIONS etcd etcd --log-level=debug"),
     ] {
-        let config = seen(&format!("/usr/bin/docker {line}"));
+        let config = read_config(&format!("/usr/bin/docker {line}"));
         assert_eq!(overridden(&config), format!("/usr/bin/docker {changed}"));
     }
 }
 
 #[test]
 fn a_container_that_restarts_itself_or_holds_the_data_is_not_changed() {
-    let blocked = |line: &str| seen(&format!("/usr/bin/docker run {line}")).blocked.map(|why| why.says);
+    let blocked = |line: &str| read_config(&format!("/usr/bin/docker run {line}")).blocked.map(|why| why.says);
     let restarts = blocked("--restart=always -v /d:/d etcd:3.5 --data-dir=/d").unwrap();
     assert!(restarts.contains("--restart"), "{restarts}");
     let inside = blocked("--rm -v /d:/d etcd:3.5 --data-dir=/data").unwrap();
@@ -96,14 +97,14 @@ fn a_container_that_restarts_itself_or_holds_the_data_is_not_changed() {
 
 #[test]
 fn a_unit_that_starts_an_existing_container_cannot_be_read() {
-    let config = seen("/usr/bin/podman start -a etcd");
+    let config = read_config("/usr/bin/podman start -a etcd");
     assert!(config.unreadable().unwrap().contains("`/usr/bin/podman start -a etcd` starts"));
     assert_eq!(config.container, None);
 }
 
 #[test]
 fn a_shell_may_start_the_container() {
-    let config = seen(
+    let config = read_config(
         "/bin/sh -c 'docker rm -f etcd; exec docker run --name etcd -v /srv/e:/data etcd:3.5 etcd --data-dir=/data'",
     );
     assert_eq!(config.value("data-dir"), Some("/srv/e"));
@@ -121,7 +122,7 @@ fn a_switch_does_not_consume_the_next_word() {
         "--future-switch --volume /srv/e:/data",
         "--oom-score-adj -999 -v /srv/e:/data",
     ] {
-        let config = seen(&format!("/usr/bin/podman run {options} etcd:3.5 etcd --data-dir=/data"));
+        let config = read_config(&format!("/usr/bin/podman run {options} etcd:3.5 etcd --data-dir=/data"));
         assert_eq!(config.value("data-dir"), Some("/srv/e"), "{options}");
         assert_eq!(config.container.unwrap().image, "etcd:3.5", "{options}");
     }

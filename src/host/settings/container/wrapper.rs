@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Container;
 use crate::base::quote::quote;
-use crate::host::settings::{ConfigSeen, Place, SettingFrom, variable_of};
+use crate::host::settings::{ConfigState, Place, SettingFrom, variable_of};
 use crate::host::systemd::{command_of, words};
 
 /// A script around `docker run` or `podman run`.
@@ -54,10 +54,10 @@ impl Wrapper {
     pub(in crate::host::settings) fn channel<'a>(
         &self,
         container: &'a Container,
-        seen: &'a ConfigSeen,
+        config: &'a ConfigState,
         key: &str,
     ) -> Result<Channel<'a>, String> {
-        let from = |key: &str| seen.settings.get(key).map(|setting| &setting.from);
+        let from = |key: &str| config.settings.get(key).map(|setting| &setting.from);
         // Of two flags, etcd uses the last.
         if from(key) == Some(&SettingFrom::Flag) && self.takes_flags {
             return Ok(Channel::Flag);
@@ -82,14 +82,14 @@ impl Wrapper {
     /// The script with these settings and engine options. An option overrides environment files, and a later flag an earlier one.
     pub(in crate::host::settings) fn changed(
         &self,
-        seen: &ConfigSeen,
+        config: &ConfigState,
         settings: &BTreeMap<String, String>,
         mut options: Vec<String>,
     ) -> Option<String> {
         let mut flags = String::new();
         for (key, value) in settings {
             // etcd does not start if a setting has both a flag and a variable.
-            match seen.settings.get(key).map(|setting| &setting.from) {
+            match config.settings.get(key).map(|setting| &setting.from) {
                 Some(SettingFrom::Flag | SettingFrom::ArgsVariable { .. }) => {
                     flags = format!("{flags} {}", quote(&format!("--{key}={value}")));
                 }

@@ -99,7 +99,7 @@ spec:
     name: kube-apiserver
 ";
 
-fn seen(text: &str) -> ConfigSeen {
+fn read_config(text: &str) -> ConfigState {
     let path = "/etc/kubernetes/manifests/etcd.yaml";
     let manifest = ConfigText::new(path, ConfigKind::Manifest, Some(text.to_owned()));
     read(manifest, None, &|path, kind| ConfigText::new(path, kind, None))
@@ -115,22 +115,22 @@ fn wanted(set: &[(&str, &str)], without: &[&str]) -> WantedSettings {
 }
 
 fn written(text: &str, wanted: &WantedSettings) -> String {
-    let edits = edits("etcd", &seen(text), wanted).unwrap();
+    let edits = edits("etcd", &read_config(text), wanted).unwrap();
     let [edit] = edits.as_slice() else {
         panic!("one file changes: {edits:?}");
     };
-    assert_eq!(super::super::writer::edits("etcd", &seen(&edit.after), wanted), Ok(Vec::new()));
+    assert_eq!(super::super::writer::edits("etcd", &read_config(&edit.after), wanted), Ok(Vec::new()));
     edit.after.clone()
 }
 
 #[test]
 fn the_command_of_a_manifest_has_the_settings() {
-    let seen = seen(KUBEADM);
-    assert!(seen.doubts.is_empty(), "{:?}", seen.doubts);
-    assert_eq!(seen.value("name"), Some("cp-1"));
-    assert_eq!(seen.value("initial-cluster"), Some("cp-1=https://10.0.0.11:2380"));
-    assert_eq!(seen.value("feature-gates"), Some("InitialCorruptCheck=true"));
-    let place = seen.place_of("election-timeout").unwrap();
+    let config = read_config(KUBEADM);
+    assert!(config.doubts.is_empty(), "{:?}", config.doubts);
+    assert_eq!(config.value("name"), Some("cp-1"));
+    assert_eq!(config.value("initial-cluster"), Some("cp-1=https://10.0.0.11:2380"));
+    assert_eq!(config.value("feature-gates"), Some("InitialCorruptCheck=true"));
+    let place = config.place_of("election-timeout").unwrap();
     assert_eq!(place.to_string(), "/etc/kubernetes/manifests/etcd.yaml line 20");
     assert_eq!(version(KUBEADM), Some(Version::new(3, 6, 5)));
     assert!(runs_etcd(KUBEADM) && !runs_etcd(API_SERVER) && !runs_etcd("not a manifest"));
@@ -176,7 +176,7 @@ spec:
         .replace("lib/etcd'\n", "lib/etcd'\n    - '--log-level=warn'\n");
     assert_eq!(written(text, &settings), expected);
     let quota = wanted(&[("quota-backend-bytes", "1")], &[]);
-    let refused = edits("etcd", &seen(text), &quota).unwrap_err();
+    let refused = edits("etcd", &read_config(text), &quota).unwrap_err();
     assert!(refused.why.contains("gets its value from elsewhere"), "{refused:?}");
 }
 
@@ -185,7 +185,7 @@ fn paths_are_translated_through_the_volumes() {
     let moved = KUBEADM
         .replace(" path: /var/lib/etcd\n", " path: /srv/etcd/\n")
         .replace(" path: /etc/kubernetes/pki/etcd\n", " path: /srv/tls\n");
-    let read = seen(&moved);
+    let read = read_config(&moved);
     assert_eq!((read.value("data-dir"), read.value("key-file")), (Some("/srv/etcd"), Some("/srv/tls/server.key")));
     assert_eq!((read.unreadable(), &read.unmapped_data), (None, &None));
     assert_eq!(
@@ -194,7 +194,7 @@ fn paths_are_translated_through_the_volumes() {
     );
     assert!(edits("etcd", &read, &wanted(&[("key-file", "/root/new.key")], &[])).is_err());
     let below = moved.replace("      name: etcd-data\n", "      name: etcd-data\n      subPath: main\n");
-    assert_eq!(seen(&below).value("data-dir"), Some("/srv/etcd/main"));
+    assert_eq!(read_config(&below).value("data-dir"), Some("/srv/etcd/main"));
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn data_without_a_single_host_directory_is_reported() {
         ("mountPath: /etc/kubernetes/pki/etcd", "mountPath: /var/lib/etcd/member/wal", false),
         ("--snapshot-count=10000", "--config-file=/etcd.yaml", false),
     ] {
-        let read = seen(&KUBEADM.replace(old, new));
+        let read = read_config(&KUBEADM.replace(old, new));
         assert_eq!((read.unmapped_data.is_some(), read.blocked.is_some()), (true, is_lost_with_pod), "{new}");
     }
 }
@@ -217,7 +217,7 @@ fn data_without_a_single_host_directory_is_reported() {
 #[test]
 fn a_manifest_on_one_line_is_not_changed() {
     let on_one_line = "spec: {containers: [{command: [etcd, --name=a]}]}";
-    let refused = edits("etcd", &seen(on_one_line), &wanted(&[], &["name"])).unwrap_err();
+    let refused = edits("etcd", &read_config(on_one_line), &wanted(&[], &["name"])).unwrap_err();
     assert!(refused.why.contains("cannot be edited safely"), "{refused:?}");
 }
 

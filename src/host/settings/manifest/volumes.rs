@@ -3,7 +3,7 @@
 use serde_yaml::Value;
 
 use crate::host::settings::container::{Container, Mount};
-use crate::host::settings::{Blocked, ConfigSeen};
+use crate::host::settings::{Blocked, ConfigState};
 
 /// Where the files of a volume are.
 enum Storage {
@@ -36,7 +36,7 @@ impl Volumes {
     }
 
     /// Records why `path`, a data or WAL directory in the container, is not one known directory on the host.
-    pub(super) fn check(&self, path: &str, manifest: &str, seen: &mut ConfigSeen) {
+    pub(super) fn check(&self, path: &str, manifest: &str, config: &mut ConfigState) {
         let around = self.mounts.iter().filter(|(inside, _)| is_within(path, inside));
         let storage = around.max_by_key(|(inside, _)| inside.len()).map(|(_, storage)| storage);
         let member = format!("{}/member", clean(path));
@@ -49,17 +49,17 @@ impl Volumes {
             (Some(Storage::Host(_)), None) => return,
             (Some(Storage::Unknown), None) => format!("the pod's volume for {path} has no fixed path on the host"),
             (Some(Storage::Ephemeral) | None, None) => {
-                seen.blocked = Some(Blocked {
+                config.blocked = Some(Blocked {
                     says: format!("{path} is not on a hostPath volume, so kubelet deletes the data with the pod"),
                     remedy: format!(
                         "take a backup with `etcdops backup`, then mount a hostPath volume at {path} in {manifest}"
                     ),
                 });
-                seen.unmapped_data.clone_from(&seen.blocked);
+                config.unmapped_data.clone_from(&config.blocked);
                 return;
             }
         };
-        seen.unmapped_data = Some(Blocked { says, remedy });
+        config.unmapped_data = Some(Blocked { says, remedy });
     }
 }
 

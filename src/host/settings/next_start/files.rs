@@ -4,7 +4,7 @@ use super::needs::Purpose;
 use super::{Start, StartTrouble, name_in_source};
 use crate::cluster::certificate::Certificate;
 use crate::findings::Check;
-use crate::host::settings::ConfigSeen;
+use crate::host::settings::ConfigState;
 
 /// Settings that name a file that etcd needs for TLS. In etcd's config file they are in a section.
 const NEEDED: [&str; 10] = [
@@ -24,7 +24,7 @@ const NEEDED: [&str; 10] = [
 const REVOCATION_LISTS: [&str; 2] = ["client-crl-file", "peer-crl-file"];
 
 /// Whether etcd will use certificates.
-pub fn names_any(config: &ConfigSeen) -> bool {
+pub fn names_any(config: &ConfigState) -> bool {
     config.settings.keys().any(|key| names_file(key))
 }
 
@@ -34,7 +34,7 @@ fn names_file(key: &str) -> bool {
 }
 
 /// The settings with a TLS file that etcd will open, each with its path. Client TLS counts only with an https listener.
-pub fn in_use(config: &ConfigSeen) -> impl Iterator<Item = (&str, &str)> {
+pub fn in_use(config: &ConfigState) -> impl Iterator<Item = (&str, &str)> {
     let is_secure =
         |key: &str| config.value(key).is_some_and(|urls| urls.contains("https:") || urls.contains("unixs:"));
     let for_clients =
@@ -65,7 +65,7 @@ pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
 }
 
 /// The keys that sign and verify JWT tokens.
-fn token_keys(config: &ConfigSeen) -> impl Iterator<Item = (&str, &str)> {
+fn token_keys(config: &ConfigState) -> impl Iterator<Item = (&str, &str)> {
     let options = config.value("auth-token").unwrap_or_default().split(',').filter_map(|option| option.split_once('='));
     options.filter(|(name, _)| matches!(*name, "priv-key" | "pub-key")).map(|(_, path)| ("auth-token", path))
 }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use super::{Ground, StartTrouble, name_in_source};
 use crate::cluster::inventory::address::{Address, parse_url};
-use crate::host::settings::ConfigSeen;
+use crate::host::settings::ConfigState;
 
 /// The settings with the URLs at which etcd listens: for peers, for clients and for metrics. Each with etcd's own default.
 pub const LISTENERS: [(&str, &str); 3] = [
@@ -64,7 +64,7 @@ pub fn excludes(one: &Address, other: &Address) -> bool {
     overlap && one.port == other.port && one.port != 0
 }
 
-pub(super) fn troubles(config: &ConfigSeen, ground: &Ground) -> Vec<StartTrouble> {
+pub(super) fn troubles(config: &ConfigState, ground: &Ground) -> Vec<StartTrouble> {
     let mut found = Vec::new();
     for (key, _) in LISTENERS {
         for url in config.value(key).unwrap_or_default().split(',') {

@@ -19,12 +19,12 @@ pub(super) fn unusable(path: &str, purpose: Purpose, fault: PathFault, at: &str)
     Unusable { path: path.to_owned(), purpose, fault, at: at.to_owned(), owner, mode }
 }
 
-fn with_lines(lines: &str) -> ConfigSeen {
+fn with_lines(lines: &str) -> ConfigState {
     config(VERSION, &[(UNIT, SERVICE), (ENV, &format!("{URLS}{lines}\n"))])
 }
 
 /// Each fault with its remedy.
-fn troubles(before: &ConfigSeen, next: &ConfigSeen, needs: Needs) -> Vec<String> {
+fn troubles(before: &ConfigState, next: &ConfigState, needs: Needs) -> Vec<String> {
     let addresses = Some(["10.0.0.1", "10.0.1.1"].map(|address| address.parse().unwrap()).into());
     let ground = Ground { addresses, needs, ..running(VERSION) };
     let around = KnownCluster {
@@ -137,7 +137,7 @@ fn the_fix_for_permissions_starts_at_the_first_closed_directory() {
 #[test]
 fn a_masked_unit_is_the_only_trouble_although_it_has_no_settings() {
     let needs = Needs { unit: Some(UnitFault::Masked("etcd.service".to_owned())), ..Needs::default() };
-    assert_one(&troubles(&with_lines(""), &ConfigSeen::default(), needs), "systemctl unmask etcd.service");
+    assert_one(&troubles(&with_lines(""), &ConfigState::default(), needs), "systemctl unmask etcd.service");
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn unit(environment: &str, flags: &str) -> String {
 }
 
 /// The settings read from a host with these files.
-pub(super) fn config(version: Version, files: &[(&str, &str)]) -> ConfigSeen {
+pub(super) fn config(version: Version, files: &[(&str, &str)]) -> ConfigState {
     let text = |path: &str, kind| {
         let found = files.iter().find(|(name, _)| *name == path);
         ConfigText::new(path, kind, found.map(|(_, text)| (*text).to_owned()))

@@ -13,7 +13,7 @@ impl UnitReading<'_> {
         let Some(line) = container::read(&words, self.sources.volume) else {
             if words.first().is_some_and(|program| container::is_engine(program)) {
                 let why = format!("`{}` starts a container whose settings are elsewhere", words.join(" "));
-                self.seen.doubts.push(Doubt::of_all(why));
+                self.config.doubts.push(Doubt::of_all(why));
             }
             return arguments;
         };
@@ -27,7 +27,7 @@ impl UnitReading<'_> {
             let from = SettingFrom::EnvFile(path.clone());
             let variables = container::variables(file.text.as_deref().unwrap_or_default());
             own.extend(variables.map(|(name, value)| (name.to_owned(), (value.to_owned(), from.clone()))));
-            self.seen.files.push(file);
+            self.config.files.push(file);
         }
         let passed = container.passed.iter();
         own.extend(passed.filter_map(|name| Some((name.clone(), self.environment.get(name)?.clone()))));
@@ -45,15 +45,15 @@ impl UnitReading<'_> {
             rest.insert(0, literal("etcd"));
         } else if !rest[0].text.ends_with("etcd") {
             let why = format!("the container starts {}, and what that starts etcd with is not known", rest[0].text);
-            self.seen.doubts.push(Doubt::of_all(why));
+            self.config.doubts.push(Doubt::of_all(why));
         }
-        self.seen.container = Some(container);
+        self.config.container = Some(container);
         rest
     }
 
     /// The word of the command line that expands to this text.
     fn word_for(&self, text: &str) -> Option<String> {
-        let written = self.seen.command.as_ref()?;
+        let written = self.config.command.as_ref()?;
         let (command, expand) = systemd::command_of(written);
         let values_of = values_of(&self.environment);
         let mut words = systemd::words(command)?.into_iter();

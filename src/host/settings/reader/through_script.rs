@@ -17,7 +17,7 @@ impl UnitReading<'_> {
     /// Returns etcd's arguments in the container. `None`: the unit starts no such script.
     pub(super) fn through_script(&mut self, arguments: &[Argument]) -> Option<Vec<Argument>> {
         let script = StartScript::of(arguments, self.sources.file)?;
-        let env_files = self.seen.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
+        let env_files = self.config.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
         let env_files: Vec<String> = env_files.map(|file| file.path.clone()).collect();
         let (machine, file) = (self.sources.machine, self.sources.file);
         let run = engine::read(
@@ -26,8 +26,8 @@ impl UnitReading<'_> {
         )?;
         let words: Vec<&str> = run.words.iter().map(|word| word.argument.text.as_str()).collect();
         let line = container::read(&words, self.sources.volume)?;
-        self.seen.doubts.extend(run.doubts.iter().cloned());
-        self.seen
+        self.config.doubts.extend(run.doubts.iter().cloned());
+        self.config
             .doubts
             .extend(not_understood(&run, &line).map(|why| Doubt { place: run.place.clone(), ..Doubt::of_all(why) }));
 
@@ -67,11 +67,11 @@ impl UnitReading<'_> {
             path: script.path,
             text: script.text,
         };
-        self.seen.through = wrapper.path.clone().or_else(|| Some(arguments.first()?.text.clone()));
-        self.seen.files.extend(wrapper.path.as_ref().map(|path| file(path, ConfigKind::Script)));
+        self.config.through = wrapper.path.clone().or_else(|| Some(arguments.first()?.text.clone()));
+        self.config.files.extend(wrapper.path.as_ref().map(|path| file(path, ConfigKind::Script)));
         let restarts = line.container.restarts && !line.can_be_kept_stopped();
         let launcher = Launcher::Script(Box::new(wrapper));
-        self.seen.container = Some(container::Container { restarts, launcher, ..line.container });
+        self.config.container = Some(container::Container { restarts, launcher, ..line.container });
         Some(command.into_iter().map(|word| word.argument.clone()).collect())
     }
 
@@ -94,11 +94,11 @@ impl UnitReading<'_> {
                 own.insert(name.to_owned(), (value.to_owned(), SettingFrom::EnvFile(path.clone())));
                 fixed.remove(name);
             }
-            if !file.there && is_plain_path(path) && !run.written.contains(path) && !self.seen.lacks.contains(path) {
-                self.seen.lacks.push(path.clone());
+            if !file.there && is_plain_path(path) && !run.written.contains(path) && !self.config.lacks.contains(path) {
+                self.config.lacks.push(path.clone());
             }
-            if self.seen.files.iter().all(|known| known.path != *path) {
-                self.seen.files.push(file);
+            if self.config.files.iter().all(|known| known.path != *path) {
+                self.config.files.push(file);
             }
         }
         for name in &line.container.passed {
@@ -114,7 +114,7 @@ impl UnitReading<'_> {
     fn note_computed(&mut self, variable: &str, value: &str, place: Option<&Place>) {
         if value.contains(COMPUTED) {
             let why = format!("the script computes the value of {variable}");
-            self.seen.doubts.push(Doubt { place: place.cloned(), why, about: About::Variable(variable.to_owned()) });
+            self.config.doubts.push(Doubt { place: place.cloned(), why, about: About::Variable(variable.to_owned()) });
         }
     }
 }

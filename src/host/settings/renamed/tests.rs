@@ -6,7 +6,7 @@ const ENV_FILE: &str = "/etc/default/etcd";
 const CONFIG_FILE: &str = "/etc/etcd.yaml";
 
 /// The configuration of a unit that reads its settings from this text.
-fn read(path: &str, text: &str) -> ConfigSeen {
+fn read(path: &str, text: &str) -> ConfigState {
     let flags = if path == CONFIG_FILE { " --config-file /etc/etcd.yaml" } else { "" };
     let unit = format!("[Service]\nEnvironmentFile=-{ENV_FILE}\nExecStart=/usr/bin/etcd{flags}\n");
     reader::read(&Sources {

@@ -9,7 +9,9 @@ use super::Edit;
 use super::shared::is_shared;
 use crate::host::settings::container::Channel;
 use crate::host::settings::overriding::set_in_config;
-use crate::host::settings::{ConfigKind, ConfigSeen, SettingFrom, container, escape_for_command, unclear, variable_of};
+use crate::host::settings::{
+    ConfigKind, ConfigState, SettingFrom, container, escape_for_command, unclear, variable_of,
+};
 use crate::host::systemd::{command_of, env_file, flags, unit_file};
 
 /// A new setting is written where the first of these is set.
@@ -27,20 +29,20 @@ const SIBLINGS: [&str; 9] = [
 
 /// The files being changed.
 pub(super) struct SettingsDraft<'a> {
-    seen: &'a ConfigSeen,
+    config: &'a ConfigState,
     unit: &'a str,
     /// By path.
     edits: BTreeMap<String, Edit>,
 }
 
 impl<'a> SettingsDraft<'a> {
-    pub(super) fn new(unit: &'a str, seen: &'a ConfigSeen) -> Self {
-        Self { seen, unit: unit.trim_end_matches(".service"), edits: BTreeMap::new() }
+    pub(super) fn new(unit: &'a str, config: &'a ConfigState) -> Self {
+        Self { config, unit: unit.trim_end_matches(".service"), edits: BTreeMap::new() }
     }
 
     /// Changes the file that the unit names as `path`.
     fn change(&mut self, path: &str, says: &str, edit: impl FnOnce(&str) -> Option<String>) -> Result<(), String> {
-        let (target, before) = match self.seen.files.iter().find(|file| file.path == path) {
+        let (target, before) = match self.config.files.iter().find(|file| file.path == path) {
             Some(known) if known.there && known.text.is_none() => return Err(format!("{path} is not a text file")),
             Some(known) if is_shared(self.unit, known) => {
                 return Err(format!("other units than {} may read {path}", self.unit));
@@ -74,7 +76,7 @@ impl<'a> SettingsDraft<'a> {
 
     /// etcd's config file. With it, etcd ignores all other settings.
     fn config_file(&self) -> Option<String> {
-        self.seen.value("config-file").map(str::to_owned)
+        self.config.value("config-file").map(str::to_owned)
     }
 
     /// Our drop-in, which overrides a package's unit. systemd reads it after all others except our temporary ones.
@@ -88,7 +90,7 @@ impl<'a> SettingsDraft<'a> {
     }
 
     fn is_shared(&self, path: &str) -> bool {
-        self.seen.files.iter().any(|file| file.path == path && is_shared(self.unit, file))
+        self.config.files.iter().any(|file| file.path == path && is_shared(self.unit, file))
     }
 
     /// The administrator's files under /etc are edited. Those of packages, generators and other units are overridden.
@@ -102,8 +104,8 @@ impl<'a> SettingsDraft<'a> {
         if !self.is_shared(path) {
             return Ok(path.to_owned());
         }
-        let seen = self.seen;
-        let later = seen.files.iter().filter(|file| file.kind == ConfigKind::EnvFile).rev();
+        let config = self.config;
+        let later = config.files.iter().filter(|file| file.kind == ConfigKind::EnvFile).rev();
         let mut later = later.take_while(|file| file.path != path);
         let own = if let Some(file) = later.find(|file| self.is_editable(&file.path)) {
             file.path.clone()
@@ -115,7 +117,7 @@ impl<'a> SettingsDraft<'a> {
             })?;
             own
         };
-        if let Some(value) = seen.text(path).and_then(|text| env_file::value(text, variable)) {
+        if let Some(value) = config.text(path).and_then(|text| env_file::value(text, variable)) {
             self.change(&own, says, |text| match env_file::value(text, variable) {
                 Some(_) => Some(text.to_owned()),
                 None => env_file::add(text, "ETCD_", variable, &value),
@@ -128,7 +130,7 @@ impl<'a> SettingsDraft<'a> {
     fn unit_texts(&self) -> Vec<(String, String)> {
         let mut found: Vec<(String, String)> = Vec::new();
         let own = self.own_drop_in();
-        let known = self.seen.files.iter();
+        let known = self.config.files.iter();
         for file in known.filter(|file| matches!(file.kind, ConfigKind::Unit | ConfigKind::DropIn)) {
             let changed = self.edits.get(&file.target).map(|edit| &edit.after);
             let text = changed.or(file.text.as_ref()).cloned();
@@ -144,18 +146,18 @@ impl<'a> SettingsDraft<'a> {
     }
 
     pub(super) fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
-        let is_valid = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.' && self.seen.uses_config_file();
+        let is_valid = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.' && self.config.uses_config_file();
         if value.contains(['\n', '\r', '\0']) || !key.chars().all(is_valid) {
             return Err(format!("`{key}` cannot be set to `{value}`"));
         }
-        let container = self.seen.container.as_ref();
-        let inside = self.seen.mounts().map(|container| container.value_inside(key, value)).transpose()?;
+        let container = self.config.container.as_ref();
+        let inside = self.config.mounts().map(|container| container.value_inside(key, value)).transpose()?;
         let value = inside.as_deref().unwrap_or(value);
         if let Some(path) = self.config_file() {
             return self.change(&path, key, |text| set_in_config(text, key, value));
         }
         match container
-            .and_then(|container| Some(container.wrapper()?.channel(container, self.seen, key)))
+            .and_then(|container| Some(container.wrapper()?.channel(container, self.config, key)))
             .transpose()?
         {
             Some(Channel::EnvFile(path)) => {
@@ -171,7 +173,7 @@ impl<'a> SettingsDraft<'a> {
             }
             Some(Channel::Unit) | None => {}
         }
-        let from = self.seen.settings.get(key).map(|setting| setting.from.clone());
+        let from = self.config.settings.get(key).map(|setting| setting.from.clone());
         if let Some(container) = container.filter(|container| container.decides(key, from.as_ref())) {
             return match from {
                 Some(SettingFrom::EnvFile(path)) => {
@@ -203,7 +205,7 @@ impl<'a> SettingsDraft<'a> {
     /// Fails if a flag and a variable set the same setting: etcd 3.4 and later does not start then.
     fn refuse_second_source(&self, key: &str) -> Result<(), String> {
         let name = variable_of(key);
-        if self.seen.variables.get(&name).is_some_and(|value| !value.is_empty()) {
+        if self.config.variables.get(&name).is_some_and(|value| !value.is_empty()) {
             return Err(format!("both --{key} and {name} are set, with which etcd does not start"));
         }
         Ok(())
@@ -272,7 +274,7 @@ impl<'a> SettingsDraft<'a> {
 
     /// Sets a setting in the last environment file, or in our drop-in if there is none.
     fn set_outside_unit(&mut self, key: &str, value: &str) -> Result<(), String> {
-        let files = &self.seen.files;
+        let files = &self.config.files;
         match files.iter().rfind(|file| file.kind == ConfigKind::EnvFile) {
             Some(file) => self.set_in_env_file(&file.path, key, value),
             None => self.set_in_own_drop_in(key, &variable_of(key), &value.replace('%', "%%")),
@@ -291,7 +293,7 @@ impl<'a> SettingsDraft<'a> {
     /// Sets a setting that is not set anywhere yet, next to related ones.
     fn set_new(&mut self, key: &str, value: &str) -> Result<(), String> {
         let siblings = SIBLINGS.iter().filter_map(|sibling| {
-            let setting = self.seen.settings.get(*sibling)?;
+            let setting = self.config.settings.get(*sibling)?;
             Some((variable_of(sibling), setting.from.clone()))
         });
         let mut in_unit = None;
@@ -302,7 +304,7 @@ impl<'a> SettingsDraft<'a> {
                     return self.set_in_args(&variable, file.as_deref(), key, value);
                 }
                 // Without a shell in between, a sibling's flag is on this command line.
-                SettingFrom::Flag if self.seen.through.is_none() => {
+                SettingFrom::Flag if self.config.through.is_none() => {
                     return self.edit_command(key, |command| {
                         let end = command.len();
                         Some(vec![(end..end, flags::add(command, key, &escape_for_command(value))?)])

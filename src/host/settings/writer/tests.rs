@@ -20,7 +20,7 @@ fn unit_name(files: &Files) -> &'static str {
     if files.contains_key(TEMPLATE) { "etcd@main" } else { "etcd" }
 }
 
-fn seen(files: &Files) -> ConfigSeen {
+fn read_config(files: &Files) -> ConfigState {
     let is_unit = |path: &&str| path.ends_with(".service");
     let unit = files.keys().find(|path| is_unit(path)).expect("a unit");
     let mut parts = vec![text(files, unit, ConfigKind::Unit)];
@@ -62,13 +62,13 @@ fn joining() -> WantedSettings {
 /// Edits, writes, reads again: everything is as wanted, and a second time changes nothing. The paths that changed.
 fn configured(files: &mut Files) -> Vec<String> {
     let wanted = joining();
-    let edits = edits(unit_name(files), &seen(files), &wanted).unwrap();
+    let edits = edits(unit_name(files), &read_config(files), &wanted).unwrap();
     let mut paths = Vec::new();
     for edit in edits {
         paths.push(edit.path.clone());
         files.insert(Box::leak(edit.path.into_boxed_str()), edit.after);
     }
-    let after = seen(files);
+    let after = read_config(files);
     for (key, value) in &wanted.set {
         assert_eq!(after.settings.get(key).map(|setting| &setting.value), Some(value), "{key} in {files:#?}");
     }
@@ -247,7 +247,7 @@ fn members_in_another_order_are_the_same_members() {
         let env = format!("ETCD_NAME={name}\nETCD_INITIAL_CLUSTER={list}\n");
         let files = Files::from([(LIB_UNIT, UNIT.to_owned()), ("/etc/default/etcd", env)]);
         let wanted = wanted(&[("name", name), ("initial-cluster", "a=http://a:1,b=http://b:1")], &[]);
-        edits("etcd", &seen(&files), &wanted).unwrap().is_empty()
+        edits("etcd", &read_config(&files), &wanted).unwrap().is_empty()
     };
     assert!(says("b=http://b:1/,other=http://a:1", "b"));
     assert!(!says("x=http://b:1,a=http://a:1", "b"), "its own name must be listed");
@@ -256,7 +256,7 @@ fn members_in_another_order_are_the_same_members() {
 
 #[test]
 fn unclear_places_are_refused_with_the_lines_to_write() {
-    let refused = |files: Files| edits("etcd", &seen(&files), &joining()).unwrap_err();
+    let refused = |files: Files| edits("etcd", &read_config(&files), &joining()).unwrap_err();
     let shell = "[Service]\nExecStart=/bin/sh -c \"GOMAXPROCS=2 /usr/bin/etcd --name x\"\n";
     let why = refused(Files::from([(LIB_UNIT, shell.to_owned())]));
     let says = "etcd.service line 2: ExecStart= starts etcd through a shell, with --name";

@@ -111,11 +111,16 @@ impl Condition for BackupIs {
         text
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let name = self.is.known_text();
-        let kept = if self.verified { seen.checked_backup(name) } else { seen.backup(name) };
+        let kept = if self.verified { observations.checked_backup(name) } else { observations.backup(name) };
         // For the hint and the lineage.
-        let library = (self.verified || self.known.is_some()).then(|| seen.library()).and_then(Result::ok);
+        let library = (self.verified || self.known.is_some()).then(|| observations.library()).and_then(Result::ok);
         let Some(kept) = kept? else {
             let saw = format!("there is no backup {name}");
             return refuse(saw, "etcdops backups list");
@@ -155,7 +160,7 @@ impl Condition for BackupIs {
     }
 
     /// A backup of another cluster may be accepted, but never a damaged or unverified one.
-    fn may_accept(&self, _context: &StepContext<'_>, _seen: &Observations) -> bool {
+    fn may_accept(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {
         self.asks_only_whose()
     }
 }
@@ -185,20 +190,20 @@ mod tests {
         let both = BackupIs { of_cluster: Some("2b".to_owned()), ..proved.clone() };
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
         kept.manifest.damage = Some("page 3".to_owned());
-        let seen = [Observation::Library(LibraryAnswer::Found(Some(Box::new(kept))))];
+        let observations = [Observation::Library(LibraryAnswer::Found(Some(Box::new(kept))))];
         with_context(|context| {
             let acceptable =
                 [&proved, &ours, &both].map(|condition| condition.may_accept(context, &Observations::default()));
             assert_eq!(acceptable, [false, true, false]);
             let earlier =
                 Shelf { backups: vec![sample("a", jiff::Timestamp::from_second(-9).unwrap())], broken: Vec::new() };
-            let seen_all = [seen[0].clone(), Observation::Library(LibraryAnswer::Shelf(earlier))];
+            let seen_all = [observations[0].clone(), Observation::Library(LibraryAnswer::Shelf(earlier))];
             let Err(Unmet::No { saw, hint }) = proved.judged(context, &seen_all) else {
                 panic!("damaged");
             };
             assert_eq!(saw, "backup b is damaged: page 3");
             assert!(format!("{hint:?}").contains("etcdops recover --from-backup a"), "{hint:?}");
-            let Err(Unmet::No { saw, .. }) = ours.judged(context, &seen) else {
+            let Err(Unmet::No { saw, .. }) = ours.judged(context, &observations) else {
                 panic!("another cluster's");
             };
             assert!(saw.contains("is of cluster 1a"), "{saw}");
@@ -219,10 +224,10 @@ mod tests {
         };
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
         kept.manifest.source.cluster_id = None;
-        let seen = [Observation::Library(LibraryAnswer::Found(Some(Box::new(kept))))];
+        let observations = [Observation::Library(LibraryAnswer::Found(Some(Box::new(kept))))];
         with_context(|context| {
             assert!(whose.may_accept(context, &Observations::default()));
-            let Err(Unmet::No { saw, .. }) = whose.judged(context, &seen) else {
+            let Err(Unmet::No { saw, .. }) = whose.judged(context, &observations) else {
                 panic!("a stranger's");
             };
             assert!(saw.contains("does not name its cluster"), "{saw}");

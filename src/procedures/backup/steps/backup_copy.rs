@@ -41,9 +41,10 @@ impl Action for BackupCopy {
         format!("copy the data directory, with its WAL, to {}", self.archive(context))
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let path = self.archive(context);
-        let (service, stat) = (seen.service(context.host_name()), seen.stat(context.host_name(), &path)?);
+        let (service, stat) =
+            (observations.service(context.host_name()), observations.stat(context.host_name(), &path)?);
         if stat.kind.as_deref() == Some("file") {
             let says = format!("{} in {path}", bytes(stat.size));
             return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SAYS: says }));
@@ -58,8 +59,8 @@ impl Action for BackupCopy {
         not_yet("not copied yet")
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(context.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let service = observations.service(context.host_name()).ok()?;
         let data_dir = service.data_dir.clone()?;
         let v2 = copies_v2_data(service).then(|| service.tool_command("etcdctl").to_owned());
         Some(self.copy(context, data_dir, service.wal_dir.clone(), v2))
@@ -76,9 +77,9 @@ impl Action for BackupCopy {
 #[cfg(test)]
 mod tests {
     use super::BackupCopy;
-    use crate::host::service::ServiceSeen;
+    use crate::host::service::ServiceState;
     use crate::op::Observation;
-    use crate::op::host::{HostAnswer, StatSeen};
+    use crate::op::host::{HostAnswer, PathState};
     use crate::op::library::LibraryAnswer;
     use crate::procedures::backup::steps::backup_fetch::BackupFetch;
     use crate::procedures::backup::steps::backup_salvage::BackupSalvage;
@@ -88,13 +89,13 @@ mod tests {
 
     #[test]
     fn whoever_needs_a_stopped_etcd_names_the_process_that_holds_its_data() {
-        let service = Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+        let service = Observation::Host(HostAnswer::Service(Box::new(ServiceState {
             exists: true,
             active: "inactive".to_owned(),
             holders: vec!["4711 rsync".to_owned()],
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         })));
-        let no_file = Observation::Host(StatSeen::default().into());
+        let no_file = Observation::Host(PathState::default().into());
         let no_backup = Observation::Library(LibraryAnswer::Found(None));
         let fetch = BackupFetch {
             path: Deferred::Known("/db".to_owned()),
@@ -104,16 +105,16 @@ mod tests {
             purpose: None,
         };
         let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None, replay: false, purpose: None };
-        let seen = "unit is inactive, but data directory held by 4711 rsync";
+        let observed = "unit is inactive, but data directory held by 4711 rsync";
         with_host_context("etcd-1", |context| {
             let stop = ServiceStop::default().probed(context, None, std::slice::from_ref(&service));
-            assert!(matches!(&stop, Err(Undone::NotYet(why)) if why == seen), "{stop:?}");
+            assert!(matches!(&stop, Err(Undone::NotYet(why)) if why == observed), "{stop:?}");
             for probe in [
                 BackupCopy::default().probed(context, None, &[service.clone(), no_file.clone()]),
                 fetch.probed(context, None, &[no_file.clone(), service.clone(), no_backup.clone()]),
                 salvage.probed(context, None, &[no_backup.clone(), service.clone()]),
             ] {
-                assert!(matches!(&probe, Err(Undone::Conflict(why)) if why.ends_with(seen)), "{probe:?}");
+                assert!(matches!(&probe, Err(Undone::Conflict(why)) if why.ends_with(observed)), "{probe:?}");
             }
         });
     }

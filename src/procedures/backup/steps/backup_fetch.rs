@@ -53,10 +53,10 @@ impl Action for BackupFetch {
         }
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let (stat, service) =
-            (seen.stat(context.host_name(), self.path.known_text()), seen.service(context.host_name()));
-        if let Some(kept) = seen.backup(&name(context, self.purpose.as_deref()))? {
+            (observations.stat(context.host_name(), self.path.known_text()), observations.service(context.host_name()));
+        if let Some(kept) = observations.backup(&name(context, self.purpose.as_deref()))? {
             return Ok(output(kept));
         }
         // A reboot of the host may have started etcd again.
@@ -72,14 +72,14 @@ impl Action for BackupFetch {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let observed = seen.cluster().ok();
-        let stat = seen.stat(context.host_name(), self.path.known_text()).ok()?;
-        let version = seen.service(context.host_name()).ok().and_then(|service| service.version);
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let observed = observations.cluster().ok();
+        let stat = observations.stat(context.host_name(), self.path.known_text()).ok()?;
+        let version = observations.service(context.host_name()).ok().and_then(|service| service.version);
         let member = observed.and_then(|observed| observed.on_host(context.host_name()));
         let own = self.database_of.as_ref().and_then(|id| id.parse().ok());
         // The host may have the data of another history than the one that serves.
-        let ids = seen.service(context.host_name()).ok().and_then(|service| service.ids);
+        let ids = observations.service(context.host_name()).ok().and_then(|service| service.ids);
         let fetch = Fetch {
             name: name(context, self.purpose.as_deref()),
             host: context.host_name().to_owned(),

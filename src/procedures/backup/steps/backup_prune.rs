@@ -39,18 +39,18 @@ impl Action for BackupPrune {
         &self,
         context: &StepContext<'_>,
         upcoming: &Upcoming,
-        seen: &Observations,
+        observations: &Observations,
     ) -> Option<NamedDeletions> {
-        let existing = seen.library().map_or(&[][..], |shelf| &shelf.backups);
+        let existing = observations.library().map_or(&[][..], |shelf| &shelf.backups);
         let mut names =
             retention::leaving(&upcoming.added_to(existing, &[]), &context.cluster.backups.keep, upcoming.taken);
         names.retain(|name| self.may_delete(name) && existing.iter().any(|backup| backup.manifest.name == *name));
         Some(NamedDeletions { with: json!(Self { only: Some(names) }), notes: Vec::new() })
     }
 
-    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let found = seen.library()?;
-        let expired = self.expired(context, seen);
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
+        let found = observations.library()?;
+        let expired = self.expired(context, observations);
         if !expired.is_empty() {
             return not_yet(format!("{} are kept by no rule", expired.len()));
         }
@@ -65,12 +65,12 @@ impl Action for BackupPrune {
         Ok(json!({ "kept": kept, "deleted": deleted, SAYS: says }))
     }
 
-    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
-        json!(self.expired(context, seen))
+    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+        json!(self.expired(context, observations))
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let names = self.expired(context, seen);
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let names = self.expired(context, observations);
         Some(context.call(To::Library(LibraryOp::Remove { names })))
     }
 }
@@ -81,8 +81,8 @@ impl BackupPrune {
     }
 
     /// The backups that have expired by now and that the plan names.
-    fn expired(&self, context: &StepContext<'_>, seen: &Observations) -> Vec<String> {
-        let Ok(store) = seen.library() else { return Vec::new() };
+    fn expired(&self, context: &StepContext<'_>, observations: &Observations) -> Vec<String> {
+        let Ok(store) = observations.library() else { return Vec::new() };
         let mut names = expired_in(store, context.run, &context.cluster.backups.keep);
         names.retain(|name| self.may_delete(name));
         names

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::backup_take::output;
 use crate::etcd_files::BackupSource;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::library::{Damaged, Salvage};
 use crate::op::{self, Call, CallError, LibraryOp, Observations, To};
 use crate::procedures::backup::naming::name;
@@ -39,8 +39,11 @@ const OUTPUT: &[Output] = &[
 ];
 
 /// The service on each of the hosts.
-fn services<'s>(hosts: &'s [String], seen: &'s Observations) -> Result<Vec<(&'s str, &'s ServiceSeen)>, String> {
-    let services = seen.ask_each(hosts, &op::InspectService).into_iter();
+fn services<'s>(
+    hosts: &'s [String],
+    observations: &'s Observations,
+) -> Result<Vec<(&'s str, &'s ServiceState)>, String> {
+    let services = observations.ask_each(hosts, &op::InspectService).into_iter();
     services.map(|(host, service)| Ok((host, service?))).collect()
 }
 
@@ -52,8 +55,9 @@ impl Action for BackupSalvage {
         format!("copy the corrupt data of {} and build a backup from its readable pages", self.from.join(", "))
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (kept, services) = (seen.backup(&name(context, self.purpose.as_deref())), services(&self.from, seen));
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let (kept, services) =
+            (observations.backup(&name(context, self.purpose.as_deref())), services(&self.from, observations));
         if let Some(kept) = kept? {
             return Ok(output(kept));
         }
@@ -63,8 +67,8 @@ impl Action for BackupSalvage {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let services = services(&self.from, seen).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let services = services(&self.from, observations).ok()?;
         let from = services.iter().filter_map(|(host, service)| {
             Some(Damaged {
                 host: Some((*host).to_owned()),

@@ -39,9 +39,10 @@ impl Action for BackupSend {
         &self,
         context: &StepContext<'_>,
         upcoming: &Upcoming,
-        seen: &Observations,
+        observations: &Observations,
     ) -> Option<NamedDeletions> {
-        let (copies, library) = (seen.read::<Vec<OffSiteCopies>>(&Query::Library(LibraryOp::Copies)), seen.library());
+        let (copies, library) =
+            (observations.read::<Vec<OffSiteCopies>>(&Query::Library(LibraryOp::Copies)), observations.library());
         let library = library.map_or(&[][..], |shelf| &shelf.backups);
         let backups = &context.cluster.backups;
         let (mut only, mut notes) = (Deletions::new(), Vec::new());
@@ -70,9 +71,9 @@ impl Action for BackupSend {
         Some(NamedDeletions { with: json!(Self { only: Some(only) }), notes })
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         // This machine's own record of the copies, which is written when they are complete.
-        let (record, library) = (seen.read::<Sent>(&Query::Library(LibraryOp::Sent)), seen.library());
+        let (record, library) = (observations.read::<Sent>(&Query::Library(LibraryOp::Sent)), observations.library());
         let (record, library) = (record?, library?);
         if let Some(place) = places(context).find(|place| !is_current(record, place, library)) {
             return not_yet(format!("{place} lacks the newest backup"));
@@ -93,7 +94,7 @@ impl Action for BackupSend {
         Ok(json!({ "copies": places(context).map(count).sum::<u64>(), "deleted": deleted, SAYS: words.join(", ") }))
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         Some(context.call(To::Library(LibraryOp::Send { only: self.only.clone() })))
     }
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::base::size::bytes;
-use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::cluster::version::Version;
 use crate::etcd_files::{Agreement, Manifest, StoredBackup};
 use crate::findings::Change;
@@ -85,19 +85,19 @@ pub(super) fn alarm_note(manifest: &Manifest) -> String {
 }
 
 /// The warning if the cluster has keys of the v2 API. etcd 3.6 has removed that API.
-fn v2_warning(observed: &Observed, seen: &Observations) -> Option<String> {
-    let member = candidates(observed).into_iter().find(|seen| seen.version < Some(Version::new(3, 6, 0)))?;
-    let answer = seen.http(HttpRequest::get(&member.endpoint, "/v2/keys/")).ok()?;
+fn v2_warning(observed: &Observed, observations: &Observations) -> Option<String> {
+    let member = candidates(observed).into_iter().find(|state| state.version < Some(Version::new(3, 6, 0)))?;
+    let answer = observations.http(HttpRequest::get(&member.endpoint, "/v2/keys/")).ok()?;
     let offline = etcdops("backup").args(["--offline", member.host.as_deref().unwrap_or("HOST")]);
     answer.has_v2_keys()?.then(|| format!("The backup lacks the cluster's v2 data. To include it: {offline}"))
 }
 
 impl BackupTake {
-    fn candidates<'o>(&self, observed: &'o Observed) -> Vec<&'o MemberSeen> {
+    fn candidates<'o>(&self, observed: &'o Observed) -> Vec<&'o MemberState> {
         let mut found = candidates(observed);
         if let Some(word) = &self.member {
             let named = observation::member(observed, word).ok().flatten();
-            found.retain(|seen| Some(*seen) == named);
+            found.retain(|state| Some(*state) == named);
         }
         found
     }
@@ -112,12 +112,12 @@ impl Action for BackupTake {
         true
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (kept, observed) = (seen.backup(&name(context, self.purpose.as_deref())), seen.cluster());
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let (kept, observed) = (observations.backup(&name(context, self.purpose.as_deref())), observations.cluster());
         if let Some(kept) = kept? {
             let mut output = output(kept);
             if output["warning"].is_null() {
-                output["warning"] = json!(observed.ok().and_then(|observed| v2_warning(observed, seen)));
+                output["warning"] = json!(observed.ok().and_then(|observed| v2_warning(observed, observations)));
             }
             return Ok(output);
         }
@@ -129,11 +129,11 @@ impl Action for BackupTake {
         not_yet(format!("backup {} is not there", name(context, self.purpose.as_deref())))
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let observed = seen.cluster().ok()?;
-        let majority = Majority::of(seen);
-        let agreement = |seen: &MemberSeen| Some(majority.as_ref()?.agreement(seen.member.as_ref()?.id));
-        let agrees = |seen: &&MemberSeen| agreement(seen) == Some(Agreement::Majority);
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let observed = observations.cluster().ok()?;
+        let majority = Majority::of(observations);
+        let agreement = |state: &MemberState| Some(majority.as_ref()?.agreement(state.member.as_ref()?.id));
+        let agrees = |state: &&MemberState| agreement(state) == Some(Agreement::Majority);
         let mut candidates = self.candidates(observed);
         if candidates.iter().any(agrees) {
             candidates.retain(agrees);
@@ -157,16 +157,19 @@ impl Action for BackupTake {
     }
 
     /// A cold copy needs no quorum.
-    fn instead(&self, seen: &Observations) -> Option<String> {
+    fn instead(&self, observations: &Observations) -> Option<String> {
         // It would go to the same backup store.
-        if seen.all().any(|(query, found)| matches!((query, found), (Query::Library(_), Observation::Failed(_)))) {
+        if observations
+            .all()
+            .any(|(query, found)| matches!((query, found), (Query::Library(_), Observation::Failed(_))))
+        {
             return Some("check the backup store: etcdops backups list".to_owned());
         }
-        let members = &seen.cluster().ok()?.members;
-        let mut there = members.iter().filter(|seen| seen.standing != Standing::Unreachable);
-        let host = there.find_map(|seen| seen.host.as_deref()).unwrap_or("HOST");
+        let members = &observations.cluster().ok()?.members;
+        let mut there = members.iter().filter(|state| state.standing != Standing::Unreachable);
+        let host = there.find_map(|state| state.host.as_deref()).unwrap_or("HOST");
         let offline = format!("copy the data directory of one member: etcdops backup --offline {host}");
-        if members.iter().any(MemberSeen::denies_access) {
+        if members.iter().any(MemberState::denies_access) {
             return Some(format!("{}\nWithout credentials, {offline}", login_hint()));
         }
         Some(offline)
@@ -197,10 +200,10 @@ fn take(
 }
 
 /// The healthy followers by endpoint, then the leader, which has more load than the others.
-fn candidates(observed: &Observed) -> Vec<&MemberSeen> {
-    let healthy = observed.members.iter().filter(|seen| seen.member.is_some() && is_healthy_voter(seen));
-    let mut found: Vec<&MemberSeen> = healthy.collect();
-    found.sort_by_key(|seen| (seen.role == Some(Role::Leader), &seen.endpoint));
+fn candidates(observed: &Observed) -> Vec<&MemberState> {
+    let healthy = observed.members.iter().filter(|state| state.member.is_some() && is_healthy_voter(state));
+    let mut found: Vec<&MemberState> = healthy.collect();
+    found.sort_by_key(|state| (state.role == Some(Role::Leader), &state.endpoint));
     found
 }
 
@@ -208,7 +211,7 @@ fn candidates(observed: &Observed) -> Vec<&MemberSeen> {
 mod tests {
     use super::*;
     use crate::op::Query;
-    use crate::step::membership::tests::{answering, member, seen};
+    use crate::step::membership::tests::{answering, cluster_observations, member};
 
     /// A wrong password was once tried ten times, for half a minute.
     #[test]
@@ -225,7 +228,9 @@ mod tests {
         lonely.standing = Standing::Unhealthy;
         let mut gone = member(1, "etcd-1", false);
         gone.standing = Standing::Unreachable;
-        let hint = |members| BackupTake::default().instead(&answering(vec![Query::Cluster], &seen(members))).unwrap();
+        let hint = |members| {
+            BackupTake::default().instead(&answering(vec![Query::Cluster], &cluster_observations(members))).unwrap()
+        };
         assert!(hint(vec![gone.clone(), lonely]).ends_with("etcdops backup --offline etcd-2"));
         assert!(hint(vec![gone]).ends_with("etcdops backup --offline HOST"));
     }

@@ -40,8 +40,8 @@ impl Action for BackupVerify {
     }
 
     /// Any verification by this run counts, also the one when the backup was taken.
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let Some(kept) = seen.backup(self.backup.known_text())? else {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let Some(kept) = observations.backup(self.backup.known_text())? else {
             return conflict(format!("there is no backup {}", self.backup.known_text()));
         };
         let manifest = &kept.manifest;
@@ -61,7 +61,7 @@ impl Action for BackupVerify {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         Some(context.call(To::Library(LibraryOp::Verify {
             name: self.backup.known_text().to_owned(),
             boot: self.boot,

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use super::{Library, SNAPSHOT};
 use crate::etcd_files::{BackupContent, ClientData, Form, How, Inspected, StoredBackup};
-use crate::op::{Call, CopySeen, LibraryAnswer, LibraryOp, Reply, To, Watch};
+use crate::op::{Call, DataDirState, LibraryAnswer, LibraryOp, Reply, To, Watch};
 use crate::transport::{FutureLogin, FutureReply, Transport};
 
 impl Library {
     /// The backup that a copy of this host's database would be, as far as that is known before it is taken.
-    pub fn expected_database(&self, host: &str, copy: &CopySeen) -> StoredBackup {
+    pub fn expected_database(&self, host: &str, copy: &DataDirState) -> StoredBackup {
         let content = BackupContent {
             revision: copy.reaches(),
             database_size: copy.db_size,

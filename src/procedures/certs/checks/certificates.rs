@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::clock::rfc3339;
 use crate::cluster::host::Host;
-use crate::op::host::{CertificateSeen, CertificatesSeen};
+use crate::op::host::{CertificateState, CertificatesState};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
@@ -24,21 +24,21 @@ pub const KIND: ConditionKind =
     ConditionKind::of::<CertificatesValid>("certificates").acceptable().asks_steps_host(HostParameter::List("of"));
 
 /// Why etcd cannot use the certificate.
-fn why_not(host: &str, one: &CertificateSeen, seen: &CertificatesSeen) -> Option<String> {
-    let CertificateSeen { setting, path, .. } = one;
+fn why_not(host: &str, one: &CertificateState, state: &CertificatesState) -> Option<String> {
+    let CertificateState { setting, path, .. } = one;
     if let Some(trouble) = &one.trouble {
         return Some(format!("{host}: {path}, its {setting}, {trouble}"));
     }
-    let when = if seen.now < one.not_before {
+    let when = if state.now < one.not_before {
         format!("is valid only from {} on", rfc3339(one.not_before))
-    } else if seen.now > one.not_after {
+    } else if state.now > one.not_after {
         format!("was valid until {}", rfc3339(one.not_after))
-    } else if seen.now > seen.chain_expiry(one) {
-        format!("has a CA that expired at {}", rfc3339(seen.chain_expiry(one)))
+    } else if state.now > state.chain_expiry(one) {
+        format!("has a CA that expired at {}", rfc3339(state.chain_expiry(one)))
     } else {
         return None;
     };
-    let now = rfc3339(seen.now);
+    let now = rfc3339(state.now);
     Some(format!("{host}: {path}, its {setting}, {when}; there it is {now}"))
 }
 
@@ -47,22 +47,27 @@ impl Condition for CertificatesValid {
         format!("the certificates of etcd on {} are valid there", hosts(&self.of, context).join(", "))
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let (mut wrong, mut ends) = (Vec::new(), Vec::new());
-        for (host, seen) in seen.ask_each(hosts(&self.of, context), &op::Certificates) {
-            let seen = seen?;
+        for (host, state) in observations.ask_each(hosts(&self.of, context), &op::Certificates) {
+            let state = state?;
             let is_secure = |host: &Host| {
                 [&host.peer_url, &host.client_url].into_iter().flatten().any(|url| url.starts_with("https:"))
             };
-            if self.needed && seen.files.is_empty() && context.cluster.host(host).is_some_and(is_secure) {
+            if self.needed && state.files.is_empty() && context.cluster.host(host).is_some_and(is_secure) {
                 return refuse(
                     format!("{host}: its URLs begin with https:, but etcd has no certificate configured"),
                     "etcdops create-cluster --tls makes them; or name yours in etcd's settings first",
                 );
             }
-            let read = || seen.files.iter().filter(|one| !one.setting.ends_with("auto-tls") && !one.is_of_client());
-            wrong.extend(read().filter_map(|one| why_not(host, one, seen)));
-            ends.extend(read().map(|one| (seen.chain_expiry(one), host, &one.path)));
+            let read = || state.files.iter().filter(|one| !one.setting.ends_with("auto-tls") && !one.is_of_client());
+            wrong.extend(read().filter_map(|one| why_not(host, one, state)));
+            ends.extend(read().map(|one| (state.chain_expiry(one), host, &one.path)));
         }
         if !wrong.is_empty() {
             return refuse(
@@ -87,18 +92,18 @@ mod tests {
     use crate::step::membership::tests::with_context;
 
     fn judged(now: &str, trouble: Option<&str>) -> Verdict {
-        let peer = CertificateSeen {
+        let peer = CertificateState {
             setting: "peer-cert-file".to_owned(),
             path: "/etc/etcd/peer.pem".to_owned(),
             not_before: "2025-01-01T00:00:00Z".parse().unwrap(),
             not_after: "2026-01-01T00:00:00Z".parse().unwrap(),
             trouble: trouble.map(str::to_owned),
-            ..CertificateSeen::default()
+            ..CertificateState::default()
         };
-        let observation = Observation::Host(HostAnswer::Certificates(CertificatesSeen {
+        let observation = Observation::Host(HostAnswer::Certificates(CertificatesState {
             now: now.parse().unwrap(),
             files: vec![peer],
-            ..CertificatesSeen::default()
+            ..CertificatesState::default()
         }));
         let condition = CertificatesValid { of: vec!["etcd-1".to_owned()], needed: false };
         let mut verdict = None;

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::model::needed;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::host::service::ServiceSeen;
+use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::host::service::ServiceState;
 use crate::op::Observations;
 use crate::step::condition::progress::{WaitProgress, Watch};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -27,22 +27,22 @@ pub const KIND: ConditionKind = ConditionKind::of::<Served>("served");
 const SETTLED: u64 = 3;
 
 /// The inventory's hosts with their units; `None`: it cannot be asked.
-type HostUnits<'a> = Vec<(&'a str, Option<&'a ServiceSeen>)>;
+type HostUnits<'a> = Vec<(&'a str, Option<&'a ServiceState>)>;
 
-fn units<'a>(context: &StepContext<'a>, seen: &'a Observations) -> HostUnits<'a> {
-    context.cluster.hosts.iter().map(|host| (host.name.as_str(), seen.service(&host.name).ok())).collect()
+fn units<'a>(context: &StepContext<'a>, observations: &'a Observations) -> HostUnits<'a> {
+    context.cluster.hosts.iter().map(|host| (host.name.as_str(), observations.service(&host.name).ok())).collect()
 }
 
-fn runs(unit: Option<&ServiceSeen>) -> bool {
-    unit.is_some_and(ServiceSeen::is_active)
+fn runs(unit: Option<&ServiceState>) -> bool {
+    unit.is_some_and(ServiceState::is_active)
 }
 
 /// The message if too few members run for a quorum.
 fn too_few(observed: &Observed, units: &HostUnits<'_>) -> Option<String> {
-    let is_voter = |host: &str, unit: Option<&ServiceSeen>| {
+    let is_voter = |host: &str, unit: Option<&ServiceState>| {
         if observed.member_list_known {
-            let mut members = observed.members.iter().filter(|seen| seen.host.as_deref() == Some(host));
-            return members.any(|seen| seen.member.as_ref().is_some_and(|member| !member.learner));
+            let mut members = observed.members.iter().filter(|state| state.host.as_deref() == Some(host));
+            return members.any(|state| state.member.as_ref().is_some_and(|member| !member.learner));
         }
         // Without a member list, every host with data counts as a voter, and every host that cannot be asked.
         unit.is_none_or(|unit| unit.is_active() || unit.data_dir_exists && !unit.data_dir_empty)
@@ -66,20 +66,30 @@ impl Condition for Served {
         format!("{by}: healthy, with quorum once enough members are running")
     }
 
-    fn progress(&self, context: &StepContext<'_>, seen: &Observations, watched: &Observations) -> Option<WaitProgress> {
-        let ours = units(context, seen).into_iter().filter(|(host, _)| self.by.iter().any(|by| by == host));
+    fn progress(
+        &self,
+        context: &StepContext<'_>,
+        latest: &Observations,
+        watched: &Observations,
+    ) -> Option<WaitProgress> {
+        let ours = units(context, latest).into_iter().filter(|(host, _)| self.by.iter().any(|by| by == host));
         let mut units = ours.filter_map(|(host, unit)| Some((host, unit?)));
-        let watch = Watch { context, seen, watched };
+        let watch = Watch { context, latest, watched };
         match units.find(|(_, unit)| !unit.is_active() || unit.is_restarting()) {
             Some((host, unit)) => Some(WaitProgress::of_member(watch, host, [None, None], Some(unit))),
-            None => {
-                Some(WaitProgress::of_cluster(watch, seen.cluster().ok()?, &|host| self.by.iter().any(|by| by == host)))
-            }
+            None => Some(WaitProgress::of_cluster(watch, latest.cluster().ok()?, &|host| {
+                self.by.iter().any(|by| by == host)
+            })),
         }
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let (observed, units) = (seen.cluster(), units(context, seen));
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let (observed, units) = (observations.cluster(), units(context, observations));
         let observed = observed?;
         if let Some(saw) = self.not_running(observed, &units) {
             return refuse(saw, "etcdops health");
@@ -89,12 +99,12 @@ impl Condition for Served {
         {
             return Ok(why);
         }
-        let ours = |seen: &&MemberSeen| seen.host.as_ref().is_some_and(|host| self.by.contains(host));
+        let ours = |state: &&MemberState| state.host.as_ref().is_some_and(|host| self.by.contains(host));
         let still_runs =
-            |seen: &&MemberSeen| units.iter().any(|(host, unit)| seen.host.as_deref() == Some(host) && runs(*unit));
+            |state: &&MemberState| units.iter().any(|(host, unit)| state.host.as_deref() == Some(host) && runs(*unit));
         let unhealthy = observed.members.iter().filter(ours).filter(still_runs);
         let unhealthy: Vec<String> =
-            unhealthy.filter(|seen| seen.standing != Standing::Healthy).map(observation::name).collect();
+            unhealthy.filter(|state| state.standing != Standing::Healthy).map(observation::name).collect();
         match (observed.quorum_proved, unhealthy.is_empty()) {
             (true, true) => Ok("they serve".to_owned()),
             (true, false) => refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health"),
@@ -111,7 +121,7 @@ impl Served {
     fn not_running(&self, observed: &Observed, units: &HostUnits<'_>) -> Option<String> {
         // A removed member runs until another member reports the removal.
         let may_be_removed = |host: &str| {
-            let is_listed = observed.members.iter().any(|seen| seen.host.as_deref() == Some(host));
+            let is_listed = observed.members.iter().any(|state| state.host.as_deref() == Some(host));
             observed.quorum_proved && observed.member_list_known && !is_listed
         };
         let ours = units.iter().filter(|(host, _)| self.by.iter().any(|by| by == host));
@@ -139,26 +149,26 @@ mod tests {
 
     /// Four hosts with data, of which the first two were started. The arguments select which are running and healthy.
     fn judged(running: [bool; 4], quorum: bool, healthy: [bool; 4]) -> String {
-        let members = healthy.iter().enumerate().map(|(place, healthy)| MemberSeen {
+        let members = healthy.iter().enumerate().map(|(place, healthy)| MemberState {
             host: Some(format!("etcd-{}", place + 1)),
             standing: if *healthy { Standing::Healthy } else { Standing::Unreachable },
-            ..MemberSeen::without_answer("http://h:1")
+            ..MemberState::without_answer("http://h:1")
         });
         let observed = Observed { quorum_proved: quorum, members: members.collect(), ..Observed::default() };
         let unit = |runs: &bool| {
-            let service = ServiceSeen {
+            let service = ServiceState {
                 active: if *runs { "active" } else { "inactive" }.to_owned(),
                 data_dir_exists: true,
-                ..ServiceSeen::default()
+                ..ServiceState::default()
             };
             Observation::Host(HostAnswer::Service(Box::new(service)))
         };
-        let seen: Vec<Observation> =
+        let observations: Vec<Observation> =
             std::iter::once(Observation::Cluster(Box::new(observed))).chain(running.iter().map(unit)).collect();
         let by = vec!["etcd-1".to_owned(), "etcd-2".to_owned()];
         let mut said = String::new();
         with_context(|context| {
-            said = match (Served { by }).judged(context, &seen) {
+            said = match (Served { by }).judged(context, &observations) {
                 Ok(saw) => format!("holds: {saw}"),
                 Err(Unmet::No { saw, .. }) => format!("not: {saw}"),
                 Err(Unmet::Unknown(why)) => format!("unknown: {why}"),
@@ -182,11 +192,11 @@ mod tests {
     #[test]
     fn an_etcd_without_a_member_must_run_for_some_seconds() {
         let observed = Observed { quorum_proved: true, member_list_known: true, ..Observed::default() };
-        let service = |age: u64| ServiceSeen {
+        let service = |age: u64| ServiceState {
             active: "active".to_owned(),
             sub: "running".to_owned(),
             age: Some(age),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
         let served = Served { by: vec!["etcd-3".to_owned()] };
         let says = |age: u64| served.not_running(&observed, &vec![("etcd-3", Some(&service(age)))]);

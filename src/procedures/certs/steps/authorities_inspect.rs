@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::certificates_inspect::is_trusted;
 use crate::base::counted::and_list;
 use crate::cluster::certificate::{Certificate, all, chains_to, pem};
-use crate::op::host::{AuthorityKey, CertificateSeen};
+use crate::op::host::{AuthorityKey, CertificateState};
 use crate::op::{self, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, conflict, unknown};
 
@@ -61,14 +61,14 @@ impl AuthoritiesInspect {
         &self,
         context: &StepContext<'_>,
         authorities: &[CertificateDer<'static>],
-        files: &[&Vec<CertificateSeen>],
+        files: &[&Vec<CertificateState>],
     ) -> String {
         if authorities.len() < 2 {
             return String::new();
         }
         let hosts = self.hosts(context);
         let each = authorities.iter().filter_map(|authority| {
-            let is_user = |files: &[CertificateSeen]| {
+            let is_user = |files: &[CertificateState]| {
                 files.iter().any(|file| !is_trusted(file) && chains_to(&file.pem, authority, authorities))
             };
             let users = hosts.iter().zip(files).filter(|(_, files)| is_user(files));
@@ -85,7 +85,7 @@ impl AuthoritiesInspect {
     }
 
     /// The certificates that keep their CAs trusted. `with_clients`: also those of other programs on the hosts.
-    fn in_use<'a>(&'a self, files: &[&'a Vec<CertificateSeen>], with_clients: bool) -> Vec<&'a str> {
+    fn in_use<'a>(&'a self, files: &[&'a Vec<CertificateState>], with_clients: bool) -> Vec<&'a str> {
         let files = files.iter().flat_map(|files| files.iter());
         let used = files.filter(|file| !is_trusted(file) && (with_clients || !file.is_of_client()));
         used.map(|file| file.pem.as_str()).chain(self.clients.iter().map(String::as_str)).collect()
@@ -95,15 +95,15 @@ impl AuthoritiesInspect {
     fn held_by_clients(
         &self,
         context: &StepContext<'_>,
-        bundle: &CertificateSeen,
-        files: &[&Vec<CertificateSeen>],
+        bundle: &CertificateState,
+        files: &[&Vec<CertificateState>],
     ) -> Option<String> {
         let (trusted, needed) = (all(&bundle.pem), self.content(bundle, &self.in_use(files, false)));
-        let is_issued = |file: &CertificateSeen, among: &[CertificateDer<'static>]| {
+        let is_issued = |file: &CertificateState, among: &[CertificateDer<'static>]| {
             among.iter().any(|authority| chains_to(&file.pem, authority, &trusted))
         };
         let clients = files.first()?.iter().filter(|file| file.is_of_client());
-        let held: Vec<&CertificateSeen> =
+        let held: Vec<&CertificateState> =
             clients.filter(|file| is_issued(file, &trusted) && !is_issued(file, &needed)).collect();
         let issuer = Certificate::first(&held.first().filter(|_| !needed.is_empty())?.pem)?.issuer;
         let paths: Vec<&str> = held.iter().map(|file| file.path.as_str()).collect();
@@ -116,7 +116,7 @@ impl AuthoritiesInspect {
     }
 
     /// The new content of a CA bundle.
-    fn content(&self, file: &CertificateSeen, used: &[&str]) -> Vec<CertificateDer<'static>> {
+    fn content(&self, file: &CertificateState, used: &[&str]) -> Vec<CertificateDer<'static>> {
         let mut trusted = all(&file.pem);
         if self.drop_unused {
             let bundle = trusted.clone();
@@ -132,7 +132,7 @@ impl AuthoritiesInspect {
 }
 
 /// Why etcd cannot use one of its files.
-fn trouble(host: &str, files: &[CertificateSeen]) -> Option<String> {
+fn trouble(host: &str, files: &[CertificateState]) -> Option<String> {
     files.iter().find_map(|file| {
         let why = file.trouble.as_ref()?;
         Some(format!("{host}: {}, its {}, {why}", file.path, file.setting))
@@ -140,11 +140,12 @@ fn trouble(host: &str, files: &[CertificateSeen]) -> Option<String> {
 }
 
 /// An installer signs with the key next to the CA file, and fails if they do not match.
-fn stale_key(context: &StepContext<'_>, seen: &Observations, changes: &[Bundle]) -> Option<String> {
+fn stale_key(context: &StepContext<'_>, observations: &Observations, changes: &[Bundle]) -> Option<String> {
     if changes.is_empty() {
         return None;
     }
-    let found = seen.ask(context.host_name(), op::FindAuthority(AuthorityKey { key: None, certificate: None })).ok()?;
+    let found =
+        observations.ask(context.host_name(), op::FindAuthority(AuthorityKey { key: None, certificate: None })).ok()?;
     let is_kept = |bundle: &Bundle| all(&found.pem).iter().any(|authority| all(&bundle.content).contains(authority));
     (!changes.iter().any(is_kept)).then(|| found.key.clone())
 }
@@ -162,9 +163,9 @@ impl Action for AuthoritiesInspect {
         "inspect the CAs that etcd trusts".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let mut files = Vec::new();
-        for (_, certificates) in seen.ask_each(self.hosts(context), &op::Certificates) {
+        for (_, certificates) in observations.ask_each(self.hosts(context), &op::Certificates) {
             files.push(&certificates?.files);
         }
         let Some(own) = files.first() else {
@@ -214,7 +215,7 @@ impl Action for AuthoritiesInspect {
             "trusts": trusts,
             "dropped": dropped.join(" or "),
             "uses": if self.drop_unused { self.uses(context, &kept, &files) } else { String::new() },
-            "stale_key": self.drop_unused.then(|| stale_key(context, seen, &changes)),
+            "stale_key": self.drop_unused.then(|| stale_key(context, observations, &changes)),
             "ready": ready,
             "trouble": trouble,
             SAYS: says,
@@ -227,7 +228,7 @@ mod tests {
     use super::*;
     use crate::cluster::host::Host;
     use crate::op::Observation;
-    use crate::op::host::{CertificatesSeen, HostAnswer};
+    use crate::op::host::{CertificatesState, HostAnswer};
     use crate::step::Undone;
     use crate::step::membership::tests::{WithAnswers, with_context};
 
@@ -254,21 +255,21 @@ mod tests {
         }
     }
 
-    fn file(setting: &str, pem: &str) -> CertificateSeen {
-        CertificateSeen {
+    fn file(setting: &str, pem: &str) -> CertificateState {
+        CertificateState {
             setting: setting.to_owned(),
             path: format!("/pki/{setting}"),
             pem: pem.to_owned(),
-            ..CertificateSeen::default()
+            ..CertificateState::default()
         }
     }
 
-    fn probed(action: &AuthoritiesInspect, hosts: &[Vec<CertificateSeen>]) -> Probe {
-        let seen: Vec<Observation> = hosts
+    fn probed(action: &AuthoritiesInspect, hosts: &[Vec<CertificateState>]) -> Probe {
+        let observations: Vec<Observation> = hosts
             .iter()
             .map(|files| {
-                let seen = CertificatesSeen { files: files.clone(), ..CertificatesSeen::default() };
-                Observation::Host(HostAnswer::Certificates(seen))
+                let state = CertificatesState { files: files.clone(), ..CertificatesState::default() };
+                Observation::Host(HostAnswer::Certificates(state))
             })
             .collect();
         let mut found = None;
@@ -276,7 +277,7 @@ mod tests {
             let mut cluster = context.cluster.clone();
             cluster.hosts = (1..=hosts.len()).map(|number| Host::named(&format!("etcd-{number}"))).collect();
             let there = StepContext { cluster: &cluster, host: cluster.hosts.first(), ..*context };
-            found = Some(action.probed(&there, None, &seen));
+            found = Some(action.probed(&there, None, &observations));
         });
         found.unwrap()
     }
@@ -320,7 +321,7 @@ mod tests {
         let authority = Authority::new("new");
         let query =
             |spare| AuthoritiesInspect { add: Some(authority.0.pem()), drop_unused: false, clients: vec![], spare };
-        let gone = CertificateSeen { trouble: Some("does not exist".to_owned()), ..file("trusted-ca-file", "") };
+        let gone = CertificateState { trouble: Some("does not exist".to_owned()), ..file("trusted-ca-file", "") };
         let files = vec![file("cert-file", &authority.issue("etcd-1")), gone];
         assert!(matches!(probed(&query(false), std::slice::from_ref(&files)), Err(Undone::Unknown(_))));
         let Ok(found) = probed(&query(true), &[files]) else { panic!("it is a spare host") };

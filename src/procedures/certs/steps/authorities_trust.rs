@@ -25,10 +25,10 @@ impl AuthoritiesTrust {
     fn next_file<'s>(
         &'s self,
         context: &StepContext<'_>,
-        seen: &Observations,
+        observations: &Observations,
     ) -> Result<Option<(&'s Bundle, FileState)>, String> {
         let present: Vec<_> =
-            self.files.iter().map(|bundle| (bundle, seen.stat(context.host_name(), &bundle.path))).collect();
+            self.files.iter().map(|bundle| (bundle, observations.stat(context.host_name(), &bundle.path))).collect();
         for (bundle, there) in present {
             let there = there?;
             let wanted = sha256_hex(bundle.content.as_bytes());
@@ -50,15 +50,15 @@ impl Action for AuthoritiesTrust {
         format!("trusted CAs: {}", each.collect::<Vec<_>>().join("; "))
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        match self.next_file(context, seen)? {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        match self.next_file(context, observations)? {
             Some((bundle, _)) => not_yet(format!("{} has other content", bundle.path)),
             None => Ok(json!({ SAYS: "takes effect at the next start" })),
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let (bundle, was) = self.next_file(context, seen).ok()??;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let (bundle, was) = self.next_file(context, observations).ok()??;
         let op = op::WriteFile {
             path: bundle.path.clone(),
             content: bundle.content.clone(),

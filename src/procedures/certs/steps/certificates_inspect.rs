@@ -8,8 +8,8 @@ use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
-use crate::host::service::ServiceSeen;
-use crate::op::host::{AuthorityKey, AuthoritySeen, CertificateSeen, CertificatesSeen, Renewed};
+use crate::host::service::ServiceState;
+use crate::op::host::{AuthorityKey, CaState, CertificateState, CertificatesState, Renewed};
 use crate::op::{self, Observations};
 use crate::procedures::certs::expiry::Expiry;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext};
@@ -43,24 +43,31 @@ const OUTPUT: &[Output] = &[
 ];
 
 /// CA bundles, as opposed to etcd's own certificates.
-pub(super) fn is_trusted(file: &CertificateSeen) -> bool {
+pub(super) fn is_trusted(file: &CertificateState) -> bool {
     file.setting.ends_with("trusted-ca-file")
 }
 
 impl CertificatesInspect {
-    fn is_due(&self, file: &CertificateSeen, now: Timestamp) -> bool {
+    fn is_due(&self, file: &CertificateState, now: Timestamp) -> bool {
         let within = self.ending_in.and_then(|span| SignedDuration::try_from(span.0).ok());
         within.is_none_or(|within| now.saturating_add(within).is_ok_and(|soon| file.not_after <= soon))
     }
 
     /// The files to renew, each once, and remarks about the others.
-    fn due(&self, context: &StepContext<'_>, seen: &Observations) -> Result<(Vec<Renewed>, Vec<String>), String> {
+    fn due(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+    ) -> Result<(Vec<Renewed>, Vec<String>), String> {
         let host = context.host_name();
-        let (found, service, authority) =
-            (seen.ask(host, op::Certificates), seen.service(host), self.authority(context, seen));
+        let (found, service, authority) = (
+            observations.ask(host, op::Certificates),
+            observations.service(host),
+            self.authority(context, observations),
+        );
         let (found, service, authority) = (found?, service?, authority?);
         let (mut due, mut left): (Vec<Renewed>, Vec<String>) = Default::default();
-        let own = |file: &&CertificateSeen| !is_trusted(file) && !file.setting.ends_with("auto-tls");
+        let own = |file: &&CertificateState| !is_trusted(file) && !file.setting.ends_with("auto-tls");
         // A command is written for etcd's own files, and must not fail because it leaves the others alone.
         for file in found.files.iter().filter(own).filter(|file| !self.by_command || !file.is_of_client()) {
             if let Some(trouble) = &file.trouble {
@@ -108,7 +115,7 @@ impl CertificatesInspect {
     }
 
     /// A message if the CA expires more than a day before the new certificates would.
-    fn cut_short(&self, authority: &AuthoritySeen, now: Timestamp) -> Option<String> {
+    fn cut_short(&self, authority: &CaState, now: Timestamp) -> Option<String> {
         let length = SignedDuration::try_from(self.valid_for?.0).ok()? - SignedDuration::from_hours(24);
         let authority = Certificate::first(&authority.pem)?;
         let until = rfc3339(authority.not_after);
@@ -118,8 +125,8 @@ impl CertificatesInspect {
     }
 
     /// No certificate outlasts its CA.
-    fn expiry(&self, authority: &AuthoritySeen, found: &CertificatesSeen, due: &[Renewed]) -> Option<Expiry> {
-        let is_due = |file: &&CertificateSeen| due.iter().any(|one| one.path == file.path);
+    fn expiry(&self, authority: &CaState, found: &CertificatesState, due: &[Renewed]) -> Option<Expiry> {
+        let is_due = |file: &&CertificateState| due.iter().any(|one| one.path == file.path);
         let old = found.files.iter().filter(is_due).map(|file| file.not_after).max()?;
         let wanted = found.now.saturating_add(SignedDuration::try_from(self.valid_for?.0).ok()?).ok()?;
         Some(Expiry { old, new: Certificate::first(&authority.pem).map_or(wanted, |ca| ca.not_after.min(wanted)) })
@@ -129,12 +136,12 @@ impl CertificatesInspect {
     fn authority<'s>(
         &self,
         context: &StepContext<'_>,
-        seen: &'s Observations,
-    ) -> Result<Option<&'s AuthoritySeen>, String> {
+        observations: &'s Observations,
+    ) -> Result<Option<&'s CaState>, String> {
         let key = AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() };
-        let authority = (!self.by_command).then(|| seen.ask(context.host_name(), op::FindAuthority(key)));
-        let found = seen.ask(context.host_name(), op::Certificates)?;
-        let is_signed = |file: &&CertificateSeen| file.setting.ends_with("cert-file") || file.is_of_client();
+        let authority = (!self.by_command).then(|| observations.ask(context.host_name(), op::FindAuthority(key)));
+        let found = observations.ask(context.host_name(), op::Certificates)?;
+        let is_signed = |file: &&CertificateState| file.setting.ends_with("cert-file") || file.is_of_client();
         let uses_any = found.files.iter().filter(is_signed).any(|file| self.is_due(file, found.now));
         authority.filter(|_| uses_any).transpose().map_err(|why| {
             format!("{why}; name it with --ca-key FILE or --ca-key HOST:FILE, or what renews the certificates with --command")
@@ -143,7 +150,7 @@ impl CertificatesInspect {
 }
 
 /// The names in the URLs that others use for etcd.
-fn names(context: &StepContext<'_>, service: &ServiceSeen, setting: &str) -> Vec<String> {
+fn names(context: &StepContext<'_>, service: &ServiceState, setting: &str) -> Vec<String> {
     let host = context.host;
     let (advertised, configured) = match setting {
         "cert-file" => ("advertise-client-urls", host.and_then(|host| host.client_url.as_deref())),
@@ -165,9 +172,9 @@ impl Action for CertificatesInspect {
         "inspect etcd's certificates".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (due, mut left) = self.due(context, seen)?;
-        let found = seen.ask(context.host_name(), op::Certificates)?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let (due, mut left) = self.due(context, observations)?;
+        let found = observations.ask(context.host_name(), op::Certificates)?;
         let clients =
             found.files.iter().filter(|file| file.is_of_client() && due.iter().any(|one| one.path == file.path));
         let clients: Vec<&str> = clients.filter_map(|file| file.path.rsplit('/').next()).collect();
@@ -176,7 +183,7 @@ impl Action for CertificatesInspect {
         let mut made = made.filter(|file| self.is_due(file, found.now));
         // When etcd starts, it creates the certificates that are missing in this directory.
         let made = made.find_map(|file| Some(file.path.strip_suffix("/cert.pem")?.rsplit_once('/')?.0));
-        let authority = self.authority(context, seen).ok().flatten().filter(|_| !due.is_empty());
+        let authority = self.authority(context, observations).ok().flatten().filter(|_| !due.is_empty());
         let key = authority.map(|authority| &authority.key);
         let short = authority.and_then(|authority| self.cut_short(authority, found.now));
         let expiry = authority.and_then(|authority| self.expiry(authority, found, &due));

@@ -45,8 +45,8 @@ impl Action for CertificatesMake {
         )
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let found = seen.ask(context.host_name(), op::Certificates)?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let found = observations.ask(context.host_name(), op::Certificates)?;
         let authorities = all(&self.ca);
         let file =
             found.files.iter().find(|file| file.path == op::MakeCertificates::CERTIFICATE && !file.is_of_client());
@@ -63,7 +63,7 @@ impl Action for CertificatesMake {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let making = op::MakeCertificates {
             ca_key: self.ca_key.clone(),
             ca: self.ca.clone(),

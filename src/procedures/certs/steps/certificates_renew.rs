@@ -56,9 +56,11 @@ impl Action for CertificatesRenew {
         }
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (found, shown) =
-            (seen.ask(context.host_name(), op::Certificates), seen.ask(context.host_name(), op::ShownCertificates));
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let (found, shown) = (
+            observations.ask(context.host_name(), op::Certificates),
+            observations.ask(context.host_name(), op::ShownCertificates),
+        );
         let found = found?;
         let mut until = None;
         for renewed in &self.files {
@@ -78,7 +80,7 @@ impl Action for CertificatesRenew {
         Ok(json!({ "until": until, SAYS: format!("new connections see it; valid until {until}") }))
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let by = match &self.command {
             Some(command) => Issuer::Command(command.clone()),
             None => Issuer::Authority(AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() }),

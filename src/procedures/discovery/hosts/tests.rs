@@ -1,6 +1,6 @@
 use super::*;
 use crate::cluster::member::Id;
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 
 fn member(name: &str, host: &str) -> Member {
     Member {
@@ -17,12 +17,12 @@ fn tls_policy() -> UrlPolicy {
 }
 
 fn answer(ssh: &str) -> (String, ServiceAnswer) {
-    (ssh.to_owned(), Ok(Box::new(ServiceSeen { exists: true, ..ServiceSeen::default() })))
+    (ssh.to_owned(), Ok(Box::new(ServiceState { exists: true, ..ServiceState::default() })))
 }
 
 /// The hosts of these members, if ssh reaches each under its first name.
 fn found(members: Vec<Member>) -> Vec<FoundHost> {
-    let seen = |member| MemberSeen { member: Some(member), ..MemberSeen::without_answer("") };
+    let seen = |member| MemberState { member: Some(member), ..MemberState::without_answer("") };
     let observed = Observed { members: members.into_iter().map(seen).collect(), ..Observed::default() };
     let mut found: Vec<FoundHost> = Vec::new();
     for one in wanted(&observed, &[]) {

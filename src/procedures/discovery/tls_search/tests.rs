@@ -6,7 +6,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, Extend
 use super::*;
 use crate::base::clock::now;
 use crate::host::settings::container::{Container, Mount};
-use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
+use crate::host::settings::{ConfigState, Setting, SettingFrom};
 
 type Ca = CertifiedIssuer<'static, KeyPair>;
 
@@ -29,17 +29,17 @@ fn issue(ca: &Ca, usages: &[ExtendedKeyUsagePurpose]) -> String {
 }
 
 /// A service with these settings, which are also its variables.
-fn service(settings: &[(&str, &str)]) -> ServiceSeen {
+fn service(settings: &[(&str, &str)]) -> ServiceState {
     let setting = |(key, value): &(&str, &str)| {
         ((*key).to_owned(), Setting { value: (*value).to_owned(), from: SettingFrom::Flag })
     };
     let variables = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-    let config = Arc::new(ConfigSeen { variables, ..ConfigSeen::default() });
-    ServiceSeen { settings: settings.iter().map(setting).collect(), config, ..ServiceSeen::default() }
+    let config = Arc::new(ConfigState { variables, ..ConfigState::default() });
+    ServiceState { settings: settings.iter().map(setting).collect(), config, ..ServiceState::default() }
 }
 
 /// What verifies the server, and the keys that are offered in order. Each `.crt` file has a `.key` file next to it.
-async fn found(service: &ServiceSeen, files: &[(&str, &str)]) -> (Option<Trust>, Vec<String>) {
+async fn found(service: &ServiceState, files: &[(&str, &str)]) -> (Option<Trust>, Vec<String>) {
     let read = async |path: &str, length: u64| {
         let (certificate, is_key) = (path.replace(".key", ".crt"), path.contains(".key"));
         assert!(!is_key || length == 1, "{path} was read before the question");
@@ -108,7 +108,7 @@ async fn files_are_found_through_a_yaml_configuration() {
 async fn paths_are_followed_through_volumes_and_the_process() {
     let ca = ca("ca");
     let (root, any) = (ca.pem(), issue(&ca, &[]));
-    let mut seen = service(&[
+    let mut service_state = service(&[
         ("trusted-ca-file", "ca.crt"),
         ("cert-file", "/image/server.crt"),
         ("key-file", "/image/server.key"),
@@ -116,14 +116,14 @@ async fn paths_are_followed_through_volumes_and_the_process() {
         ("ETCDCTL_KEY", "/certs/admin.key"),
     ]);
     let mounts = vec![Mount { inside: "/certs".to_owned(), outside: "/srv/tls".to_owned() }];
-    Arc::make_mut(&mut seen.config).container = Some(Container { mounts, ..Container::default() });
-    seen.main_pid = Some(7);
+    Arc::make_mut(&mut service_state.config).container = Some(Container { mounts, ..Container::default() });
+    service_state.main_pid = Some(7);
     let files = [
         ("/proc/7/cwd/ca.crt", root.as_str()),
         ("/srv/tls/admin.crt", any.as_str()),
         ("/proc/7/root/image/server.crt", any.as_str()),
     ];
-    let (trust, keys) = found(&seen, &files).await;
+    let (trust, keys) = found(&service_state, &files).await;
     assert_eq!(trust.unwrap().file.path, "/proc/7/cwd/ca.crt");
     assert_eq!(keys, ["/srv/tls/admin.key", "/proc/7/root/image/server.key"]);
 }

@@ -1,8 +1,8 @@
 //! Says for every check where it passed and where it could not run. The failures are in the report already.
 
-use crate::cluster::observed::{CauseKind, MemberSeen, Standing};
+use crate::cluster::observed::{CauseKind, MemberState, Standing};
 use crate::findings::{Check, CheckResult, Gap, Outcome};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::observe::Evidence;
 use crate::op::comparison::{place_of, votes};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
@@ -15,17 +15,17 @@ const NEGLIGIBLE_SIZE: u64 = 1 << 20;
 pub(super) fn complete(
     health: &mut Health,
     evidence: &Evidence,
-    hosts: &[(String, ServiceSeen)],
+    hosts: &[(String, ServiceState)],
     gaps: &[(&str, &Gap)],
 ) {
     for &check in Check::ALL {
         let whole = |outcome| vec![CheckResult::of_cluster(check, outcome)];
-        let members = |outcome: &dyn Fn(&MemberSeen) -> Outcome| on_members(check, evidence, outcome);
+        let members = |outcome: &dyn Fn(&MemberState) -> Outcome| on_members(check, evidence, outcome);
         let results = match check {
             Check::Quorum if health.verdict == ClusterVerdict::NoQuorum => Vec::new(),
             Check::Quorum => whole(passed_if(evidence.observed.quorum_proved, || no_read(evidence))),
             Check::Members | Check::Consistency | Check::Versions => members(&|_| Outcome::Passed),
-            Check::DatabaseSize => members(&|seen| database_size(evidence, seen)),
+            Check::DatabaseSize => members(&|state| database_size(evidence, state)),
             Check::Membership => whole(passed_if(evidence.observed.member_list_known, || no_status(evidence))),
             Check::Alarms => whole(alarms(evidence)),
             Check::Writes => whole(writes::outcome(evidence, &health.writes)),
@@ -51,17 +51,17 @@ fn passed_if(passed: bool, gap: impl FnOnce() -> Gap) -> Outcome {
 }
 
 /// The rows of members. Without a member list, every endpoint may be a member.
-fn members(evidence: &Evidence) -> impl Iterator<Item = &MemberSeen> {
+fn members(evidence: &Evidence) -> impl Iterator<Item = &MemberState> {
     let observed = &evidence.observed;
-    observed.members.iter().filter(|seen| seen.member.is_some() || !observed.member_list_known)
+    observed.members.iter().filter(|state| state.member.is_some() || !observed.member_list_known)
 }
 
-fn has_status(seen: &MemberSeen) -> bool {
-    seen.raft_term.is_some()
+fn has_status(state: &MemberState) -> bool {
+    state.raft_term.is_some()
 }
 
-fn is_denied(seen: &MemberSeen) -> bool {
-    seen.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth)
+fn is_denied(state: &MemberState) -> bool {
+    state.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth)
 }
 
 fn denied() -> Gap {
@@ -89,25 +89,25 @@ fn no_read(evidence: &Evidence) -> Gap {
 }
 
 /// A check of each member's status.
-fn on_members(check: Check, evidence: &Evidence, outcome: &dyn Fn(&MemberSeen) -> Outcome) -> Vec<CheckResult> {
+fn on_members(check: Check, evidence: &Evidence, outcome: &dyn Fn(&MemberState) -> Outcome) -> Vec<CheckResult> {
     if !members(evidence).any(has_status) {
         return vec![CheckResult::of_cluster(check, Outcome::NotChecked(no_status(evidence)))];
     }
-    let result = |seen: &MemberSeen| {
-        let outcome = match (has_status(seen), is_denied(seen)) {
+    let result = |state: &MemberState| {
+        let outcome = match (has_status(state), is_denied(state)) {
             // An unhealthy member has a problem, which may be reported for the cluster as a whole.
-            _ if check == Check::Members && seen.standing != Standing::Healthy => return None,
-            (true, _) => outcome(seen),
+            _ if check == Check::Members && state.standing != Standing::Healthy => return None,
+            (true, _) => outcome(state),
             (false, true) => Outcome::NotChecked(denied()),
             (false, false) => Outcome::NotChecked(silent()),
         };
-        Some(CheckResult::of_host(check, &place_of(seen), outcome))
+        Some(CheckResult::of_host(check, &place_of(state), outcome))
     };
     members(evidence).filter_map(result).collect()
 }
 
-fn database_size(evidence: &Evidence, seen: &MemberSeen) -> Outcome {
-    let is_known = seen.db_size <= Some(NEGLIGIBLE_SIZE) || members(evidence).any(|other| other.db_quota.is_some());
+fn database_size(evidence: &Evidence, state: &MemberState) -> Outcome {
+    let is_known = state.db_size <= Some(NEGLIGIBLE_SIZE) || members(evidence).any(|other| other.db_quota.is_some());
     passed_if(is_known, || Gap::Unavailable("etcd did not report its quota".to_owned()))
 }
 
@@ -116,7 +116,7 @@ fn alarms(evidence: &Evidence) -> Outcome {
     if !members(evidence).any(has_status) {
         return Outcome::NotChecked(no_status(evidence));
     }
-    let reported = members(evidence).any(|seen| seen.alarms.is_some());
+    let reported = members(evidence).any(|state| state.alarms.is_some());
     passed_if(reported, || Gap::Unavailable("etcd 3.3 needs --try-write".to_owned()))
 }
 
@@ -132,7 +132,7 @@ fn hashes(evidence: &Evidence) -> Vec<CheckResult> {
         return vec![CheckResult::of_cluster(Check::Hashes, Outcome::NotChecked(gap))];
     };
     // Learners report no hash.
-    let voters: Vec<String> = members(evidence).filter(|seen| votes(seen)).map(place_of).collect();
+    let voters: Vec<String> = members(evidence).filter(|state| votes(state)).map(place_of).collect();
     let verified = compared.verified_among(&voters);
     let equal = verified.groups.iter().filter(|_| !compared.differs()).flat_map(|group| &group.places);
     let passed = equal.map(|place| CheckResult::of_host(Check::Hashes, place, Outcome::Passed));
@@ -142,7 +142,7 @@ fn hashes(evidence: &Evidence) -> Vec<CheckResult> {
 }
 
 /// The same for the runs on the hosts. If all hosts are skipped, the other checks say so once.
-fn runs(evidence: &Evidence, hosts: &[(String, ServiceSeen)], gaps: &[(&str, &Gap)]) -> Vec<CheckResult> {
+fn runs(evidence: &Evidence, hosts: &[(String, ServiceState)], gaps: &[(&str, &Gap)]) -> Vec<CheckResult> {
     let mut results = on_hosts(Check::Runs, evidence, hosts, gaps);
     if let [CheckResult { hosts, outcome: Outcome::NotChecked(gap), .. }] = results.as_mut_slice()
         && hosts.is_empty()
@@ -157,7 +157,7 @@ fn runs(evidence: &Evidence, hosts: &[(String, ServiceSeen)], gaps: &[(&str, &Ga
 fn on_hosts(
     check: Check,
     evidence: &Evidence,
-    hosts: &[(String, ServiceSeen)],
+    hosts: &[(String, ServiceState)],
     gaps: &[(&str, &Gap)],
 ) -> Vec<CheckResult> {
     let observed = &evidence.observed;
@@ -171,7 +171,7 @@ fn on_hosts(
         let gap = if is_spare { Gap::NotRequested(format!("spare host, {}", gap.reason())) } else { (*gap).clone() };
         CheckResult::of_host(check, host, Outcome::NotChecked(gap))
     };
-    let strangers = observed.members.iter().filter(|seen| seen.member.is_some() && seen.host.is_none());
-    let of_stranger = |seen| CheckResult::of_host(check, &place_of(seen), Outcome::NotChecked(not_listed.clone()));
+    let strangers = observed.members.iter().filter(|state| state.member.is_some() && state.host.is_none());
+    let of_stranger = |state| CheckResult::of_host(check, &place_of(state), Outcome::NotChecked(not_listed.clone()));
     gaps.iter().map(of_host).chain(strangers.map(of_stranger)).collect()
 }

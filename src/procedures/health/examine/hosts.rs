@@ -15,7 +15,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{Standing, Symptom};
 use crate::findings::Gap;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::observe::{Depth, Evidence};
 use crate::op::{self, CallError, Fault};
 use crate::step::peer_links::urls_from;
@@ -28,7 +28,7 @@ const SPARE_WAIT: Duration = Duration::from_secs(2);
 const DOWN_WAIT: Duration = Duration::from_secs(1);
 
 /// A host with its service, or with the reason why it was not inspected.
-pub type HostAnswer = (String, Result<ServiceSeen, Gap>);
+pub type HostAnswer = (String, Result<ServiceState, Gap>);
 
 /// The gap that a failed query to a host leaves. SSH may time out long before the time limit of the command.
 pub fn host_gap(error: &CallError) -> Gap {
@@ -51,7 +51,7 @@ async fn inspect(
     members: &[Member],
     transport: &dyn Transport,
     (timeout, leftovers): (Span, bool),
-) -> Result<ServiceSeen, CallError> {
+) -> Result<ServiceState, CallError> {
     let peer_urls = urls_from(cluster, members, host);
     ask_host(host, op::InspectWithLinks { peer_urls, for_upgrade: true, leftovers }, transport, timeout).await
 }
@@ -67,7 +67,7 @@ pub(super) struct Inspection<'a> {
     /// The peer URLs of the member list that the queries are based on. `None`: no query was sent yet.
     peer_urls: Option<BTreeSet<String>>,
     pending: FuturesUnordered<LocalBoxFuture<'a, HostAnswer>>,
-    answers: BTreeMap<String, Result<ServiceSeen, Gap>>,
+    answers: BTreeMap<String, Result<ServiceState, Gap>>,
 }
 
 impl<'a> Inspection<'a> {
@@ -164,12 +164,12 @@ impl<'a> Inspection<'a> {
     /// The timeout of a host that does not get the whole time limit.
     fn short_timeout(&self, host: &str, evidence: &Evidence) -> Option<Duration> {
         let is_brief = self.request.depth == Depth::Brief;
-        let Some(seen) = evidence.observed.on_host(host) else {
+        let Some(state) = evidence.observed.on_host(host) else {
             return evidence.observed.member_list_known.then_some(if is_brief { Duration::ZERO } else { SPARE_WAIT });
         };
         // A host that refuses the connection is up.
-        let is_down = seen.standing == Standing::Unreachable && seen.symptom() != Some(Symptom::ConnectionRefused);
-        let was_down = self.transport.silent_for(&seen.endpoint) >= SUSPICIOUS + self.elapsed();
+        let is_down = state.standing == Standing::Unreachable && state.symptom() != Some(Symptom::ConnectionRefused);
+        let was_down = self.transport.silent_for(&state.endpoint) >= SUSPICIOUS + self.elapsed();
         (is_brief && is_down).then_some(if was_down { Duration::ZERO } else { DOWN_WAIT })
     }
 

@@ -16,9 +16,9 @@ pub(super) async fn run(evidence: &mut Evidence, transport: &dyn Transport, time
     let started = transport.now();
     let members = evidence.observed.members.iter();
     let candidates =
-        members.filter(|seen| votes(seen) && (seen.standing == Standing::Healthy || seen.leader.is_some()));
-    let best = candidates.max_by_key(|seen| (seen.standing == Standing::Healthy, seen.role == Some(Role::Leader)));
-    let Some(endpoint) = best.map(|seen| seen.endpoint.clone()) else { return };
+        members.filter(|state| votes(state) && (state.standing == Standing::Healthy || state.leader.is_some()));
+    let best = candidates.max_by_key(|state| (state.standing == Standing::Healthy, state.role == Some(Role::Leader)));
+    let Some(endpoint) = best.map(|state| state.endpoint.clone()) else { return };
     let call = Call { to: To::Etcd { endpoint: endpoint.clone(), op: EtcdOp::AlarmList }, timeout };
     evidence.tried_write = Some(match transport.perform(&call, &Unwatched).await {
         Ok(Reply::Etcd(EtcdAnswer::Alarms(alarms))) => {
@@ -48,9 +48,9 @@ fn replace_alarms(evidence: &mut Evidence, alarms: Vec<(Id, String)>) {
     let alarms = alarms.into_iter().map(|(by, kind)| Alarm { kind, by: (by != Id(0)).then_some(by) });
     evidence.alarms = alarms.collect();
     evidence.alarms.sort();
-    for seen in evidence.observed.members.iter_mut().filter(|seen| seen.raft_term.is_some()) {
-        let id = seen.member.as_ref().map(|member| member.id);
+    for state in evidence.observed.members.iter_mut().filter(|state| state.raft_term.is_some()) {
+        let id = state.member.as_ref().map(|member| member.id);
         let own = evidence.alarms.iter().filter(|alarm| alarm.by.is_none() || alarm.by == id);
-        seen.alarms = Some(own.map(|alarm| alarm.kind.clone()).collect());
+        state.alarms = Some(own.map(|alarm| alarm.kind.clone()).collect());
     }
 }

@@ -2,7 +2,7 @@ use super::*;
 use crate::cluster::member::Id;
 use crate::findings::Gap;
 use crate::findings::problem::Problem;
-use crate::host::service::{PeerLinkSeen, PeerReply};
+use crate::host::service::{PeerLinkState, PeerReply};
 use crate::host::settings::{Setting, SettingFrom};
 use crate::observe::sample::{assert_contains, member};
 use crate::step::membership::tests::with_context;
@@ -12,25 +12,25 @@ const CLUSTER: Id = Id(0xc1);
 /// Healthy members whose links all work. etcd-1 leads.
 struct Case {
     observed: Observed,
-    hosts: Vec<(String, ServiceSeen)>,
+    hosts: Vec<(String, ServiceState)>,
 }
 
 impl Case {
     fn of(count: u64) -> Self {
-        let row = |id| MemberSeen {
+        let row = |id| MemberState {
             member: Some(member(id)),
             host: Some(format!("etcd-{id}")),
             standing: Standing::Healthy,
             leader: Some(Id(1)),
-            ..MemberSeen::default()
+            ..MemberState::default()
         };
         let members = (1..=count).map(row).collect();
         let observed = Observed { cluster_id: Some(CLUSTER), leader: Some(Id(1)), members, ..Observed::default() };
         let host = |id| {
             let name = format!("etcd-{id}");
-            let link = |url| PeerLinkSeen { url, address: None, reply: PeerReply::Etcd(CLUSTER) };
+            let link = |url| PeerLinkState { url, address: None, reply: PeerReply::Etcd(CLUSTER) };
             let listens = Setting { value: "http://0.0.0.0:2380".to_owned(), from: SettingFrom::Flag };
-            let mut service = ServiceSeen {
+            let mut service = ServiceState {
                 main_pid: Some(7),
                 settings: [("listen-peer-urls".to_owned(), listens)].into(),
                 peer_links: (1..=count)
@@ -38,7 +38,7 @@ impl Case {
                     .flat_map(|other| member(other).peer_urls)
                     .map(link)
                     .collect(),
-                ..ServiceSeen::default()
+                ..ServiceState::default()
             };
             service.ground.addresses = Some(vec![format!("10.0.0.{id}").parse().unwrap()]);
             (name, service)
@@ -46,7 +46,7 @@ impl Case {
         Self { hosts: (1..=count).map(host).collect(), observed }
     }
 
-    fn link(&mut self, from: usize, to: usize) -> &mut PeerLinkSeen {
+    fn link(&mut self, from: usize, to: usize) -> &mut PeerLinkState {
         let url = format!("http://etcd-{to}:2380");
         self.hosts[from - 1].1.peer_links.iter_mut().find(|link| link.url == url).unwrap()
     }

@@ -4,15 +4,15 @@ use super::groups::{ENDPOINT, Trouble};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host, Route};
 use crate::cluster::inventory::address::{Address, parse_url};
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::findings::problem::{Code, Severity};
 use crate::step::explain::HOST;
 
-pub(super) fn advertised(cluster: &ClusterConfig, seen: &MemberSeen) -> Option<Trouble> {
+pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option<Trouble> {
     // Only a response of the member itself shows how it can be reached.
-    let member = seen.member.as_ref().filter(|_| seen.raft_term.is_some())?;
-    let answers = parse_url(&seen.endpoint)?;
-    let host = seen.host.as_ref().and_then(|name| cluster.host(name));
+    let member = state.member.as_ref().filter(|_| state.raft_term.is_some())?;
+    let answers = parse_url(&state.endpoint)?;
+    let host = state.host.as_ref().and_then(|name| cluster.host(name));
     let urls: Vec<Address> = member.client_urls.iter().filter_map(|url| parse_url(url)).collect();
     // One port speaks either with TLS or without.
     let has_other_scheme =
@@ -30,10 +30,10 @@ pub(super) fn advertised(cluster: &ClusterConfig, seen: &MemberSeen) -> Option<T
     } else {
         return None;
     };
-    let right = if only_local { vec![own_url(host, seen)] } else { corrected(&urls, &answers, has_other_scheme) };
+    let right = if only_local { vec![own_url(host, state)] } else { corrected(&urls, &answers, has_other_scheme) };
     // Members whose line differs only in their own URL share one problem.
     let right = match right.as_slice() {
-        [one] if *one == seen.endpoint => ENDPOINT.to_owned(),
+        [one] if *one == state.endpoint => ENDPOINT.to_owned(),
         all => all.join(","),
     };
     Some(Trouble {
@@ -50,8 +50,8 @@ pub(super) fn advertised(cluster: &ClusterConfig, seen: &MemberSeen) -> Option<T
 
 /// The URL at which this machine reaches the member: that of the inventory, since the one that responded may be a load
 /// balancer's.
-fn own_url(host: Option<&Host>, seen: &MemberSeen) -> String {
-    host.and_then(|host| host.client_url.clone()).unwrap_or_else(|| seen.endpoint.clone())
+fn own_url(host: Option<&Host>, state: &MemberState) -> String {
+    host.and_then(|host| host.client_url.clone()).unwrap_or_else(|| state.endpoint.clone())
 }
 
 /// The advertised URLs, with the right one in place of the wrong ones.

@@ -3,7 +3,7 @@
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::findings::Outcome;
 use crate::host::service::LinkFault;
 use crate::observe::Evidence;
@@ -11,8 +11,8 @@ use crate::step::explain::{Case, Explanation, HOST, Party, Reason};
 use crate::step::peer_links::mtu_hint;
 
 /// `None`: the member has no host.
-pub(super) fn case<'a>(evidence: &'a Evidence, cluster: &'a ClusterConfig, seen: &'a MemberSeen) -> Option<Case<'a>> {
-    let own = seen.host.as_deref()?;
+pub(super) fn case<'a>(evidence: &'a Evidence, cluster: &'a ClusterConfig, state: &'a MemberState) -> Option<Case<'a>> {
+    let own = state.host.as_deref()?;
     let party = |host: &'a str| {
         let party = Party::on(host, &evidence.observed);
         let is_there = |member: &&Member| cluster.host_of_member(member).is_some_and(|home| home.name == host);
@@ -27,7 +27,7 @@ pub(super) fn case<'a>(evidence: &'a Evidence, cluster: &'a ClusterConfig, seen:
     Some(Case {
         cluster,
         observed: &evidence.observed,
-        subject: Party { seen: Some(seen), ..party(own) },
+        subject: Party { state: Some(state), ..party(own) },
         others: others.filter(|host| *host != own).map(party).collect(),
     })
 }

@@ -7,22 +7,22 @@ use jiff::Timestamp;
 use super::{and_list, name};
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
-use crate::cluster::observed::{MemberSeen, Symptom};
+use crate::cluster::observed::{MemberState, Symptom};
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, critical};
 use crate::op::comparison::place_of;
 
 /// Whether etcdops cannot connect either.
-pub(super) fn prevents_connection(seen: &MemberSeen) -> bool {
-    matches!(seen.symptom(), Some(Symptom::ChainInvalid | Symptom::CaExpired))
+pub(super) fn prevents_connection(state: &MemberState) -> bool {
+    matches!(state.symptom(), Some(Symptom::ChainInvalid | Symptom::CaExpired))
 }
 
 /// One problem for all members with the same cause.
-pub(super) fn all(members: &[MemberSeen], now: Timestamp) -> Vec<CheckResult> {
-    let mut by_cause: BTreeMap<String, (Hint, Vec<&MemberSeen>)> = BTreeMap::new();
-    for seen in members {
-        if let Some((cause, hint)) = cause(seen, now) {
-            by_cause.entry(cause).or_insert((hint, Vec::new())).1.push(seen);
+pub(super) fn all(members: &[MemberState], now: Timestamp) -> Vec<CheckResult> {
+    let mut by_cause: BTreeMap<String, (Hint, Vec<&MemberState>)> = BTreeMap::new();
+    for state in members {
+        if let Some((cause, hint)) = cause(state, now) {
+            by_cause.entry(cause).or_insert((hint, Vec::new())).1.push(state);
         }
     }
     let results = by_cause.into_iter().map(|(cause, (hint, members))| {
@@ -34,12 +34,12 @@ pub(super) fn all(members: &[MemberSeen], now: Timestamp) -> Vec<CheckResult> {
     results.collect()
 }
 
-fn cause(seen: &MemberSeen, now: Timestamp) -> Option<(String, Hint)> {
-    if prevents_connection(seen) {
-        let hint = if seen.symptom() == Some(Symptom::CaExpired) { renew_ca() } else { reissue() };
-        return Some((seen.cause.as_ref()?.message.clone(), hint));
+fn cause(state: &MemberState, now: Timestamp) -> Option<(String, Hint)> {
+    if prevents_connection(state) {
+        let hint = if state.symptom() == Some(Symptom::CaExpired) { renew_ca() } else { reissue() };
+        return Some((state.cause.as_ref()?.message.clone(), hint));
     }
-    let ca = seen.trusted_ca.as_ref()?;
+    let ca = state.trusted_ca.as_ref()?;
     let subject = ca.subject.escape_debug();
     if now < ca.not_before {
         let hint = Hint::text("Check the clocks of this machine and of the one that issued the CA.");

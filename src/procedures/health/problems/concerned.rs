@@ -1,7 +1,7 @@
 //! The hosts that a problem is about, for problems that are derived from the evidence as a whole.
 
 use super::space;
-use crate::cluster::observed::{MemberSeen, Role, Standing};
+use crate::cluster::observed::{MemberState, Role, Standing};
 use crate::cluster::version::Version;
 use crate::findings::problem::Code;
 use crate::observe::Evidence;
@@ -9,9 +9,9 @@ use crate::op::comparison::{Comparison, place_of};
 
 /// The hosts, or the endpoints of members without a host. Empty: the problem is about the cluster as a whole.
 pub(super) fn hosts(evidence: &Evidence, code: Code) -> Vec<String> {
-    let members = |is_affected: &dyn Fn(&MemberSeen) -> bool| -> Vec<String> {
+    let members = |is_affected: &dyn Fn(&MemberState) -> bool| -> Vec<String> {
         let rows = evidence.observed.members.iter();
-        rows.filter(|seen| seen.member.is_some() && is_affected(seen)).map(place_of).collect()
+        rows.filter(|state| state.member.is_some() && is_affected(state)).map(place_of).collect()
     };
     match code {
         Code::DataDiffers => {
@@ -23,11 +23,11 @@ pub(super) fn hosts(evidence: &Evidence, code: Code) -> Vec<String> {
             let forked = evidence.observed.forks().into_iter().flat_map(|side| side.places.clone());
             separate.map(|found| found.host.clone().unwrap_or_else(|| found.endpoint.clone())).chain(forked).collect()
         }
-        Code::DatabaseNearlyFull => members(&|seen| space::is_nearly_full(evidence, seen)),
-        Code::MemberNotInInventory => members(&|seen| seen.host.is_none()),
-        Code::StaleMemberStore => members(&|seen| seen.version.is_some_and(Version::keeps_zombies)),
+        Code::DatabaseNearlyFull => members(&|state| space::is_nearly_full(evidence, state)),
+        Code::MemberNotInInventory => members(&|state| state.host.is_none()),
+        Code::StaleMemberStore => members(&|state| state.version.is_some_and(Version::keeps_zombies)),
         Code::LearnerNotPromoted => {
-            members(&|seen| seen.role == Some(Role::Learner) && seen.standing == Standing::Healthy)
+            members(&|state| state.role == Some(Role::Learner) && state.standing == Standing::Healthy)
         }
         _ => Vec::new(),
     }

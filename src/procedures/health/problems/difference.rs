@@ -135,8 +135,8 @@ fn with_names(evidence: &Evidence, found: &Comparison) -> Comparison {
     let mut named = found.clone();
     let compared = named.groups.iter_mut().flat_map(|group| &mut group.places);
     for place in compared.chain(named.unknown.iter_mut().map(|(place, _)| place)) {
-        let mut rows = evidence.observed.members.iter().filter(|seen| seen.host.is_none());
-        let member = rows.find(|seen| seen.endpoint == *place).and_then(|seen| seen.member.as_ref());
+        let mut rows = evidence.observed.members.iter().filter(|state| state.host.is_none());
+        let member = rows.find(|state| state.endpoint == *place).and_then(|state| state.member.as_ref());
         if let Some(member) = member.filter(|member| member.started()) {
             place.clone_from(&member.name);
         }

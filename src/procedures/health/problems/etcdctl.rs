@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{MemberSeen, Standing};
+use crate::cluster::observed::{MemberState, Standing};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::observe::Evidence;
@@ -13,23 +13,23 @@ use crate::observe::Evidence;
 const REWRITTEN_A_SECOND: u64 = 4 << 20;
 
 /// The first started voter that responds; the leader only if there is no other.
-fn serving(evidence: &Evidence) -> Option<&MemberSeen> {
+fn serving(evidence: &Evidence) -> Option<&MemberState> {
     let observed = &evidence.observed;
-    let serves = |seen: &&MemberSeen| {
-        let votes = seen.member.as_ref().is_some_and(|member| !member.learner);
-        votes && seen.standing == Standing::Healthy && seen.revision.is_some()
+    let serves = |state: &&MemberState| {
+        let votes = state.member.as_ref().is_some_and(|member| !member.learner);
+        votes && state.standing == Standing::Healthy && state.revision.is_some()
     };
-    let leads = |seen: &&MemberSeen| seen.member.as_ref().map(|member| member.id) == observed.leader;
+    let leads = |state: &&MemberState| state.member.as_ref().map(|member| member.id) == observed.leader;
     observed.members.iter().filter(serves).min_by_key(leads)
 }
 
 /// Builds an etcdctl command that targets a serving member.
 pub(super) fn command(evidence: &Evidence, cluster: &ClusterConfig, words: &str) -> String {
     let configured = || cluster.endpoints.first().map(String::as_str);
-    let endpoint = serving(evidence).map(|seen| seen.endpoint.as_str()).or_else(configured);
+    let endpoint = serving(evidence).map(|state| state.endpoint.as_str()).or_else(configured);
     let endpoint = endpoint.unwrap_or_default();
     let rows = &evidence.observed.members;
-    let largest = rows.iter().filter_map(|seen| seen.db_size).max().unwrap_or(0);
+    let largest = rows.iter().filter_map(|state| state.db_size).max().unwrap_or(0);
     let minutes = 1 + largest / REWRITTEN_A_SECOND / 60;
     let tls = cluster.host_of_url(endpoint).and_then(|host| host.tls.as_ref());
     let tls = tls.unwrap_or(&cluster.tls);
@@ -44,7 +44,7 @@ pub(super) fn command(evidence: &Evidence, cluster: &ClusterConfig, words: &str)
     ];
     let flags = flags.into_iter().filter_map(|(name, value)| Some(format!("--{name}={} ", quote(&value?))));
     // Up to 3.3 etcdctl uses the old API by default.
-    let mut versions = rows.iter().filter_map(|seen| seen.version);
+    let mut versions = rows.iter().filter_map(|state| state.version);
     let api = if versions.any(|version| version < Version::new(3, 4, 0)) { "ETCDCTL_API=3 " } else { "" };
     format!("{api}etcdctl {}{words}", flags.collect::<String>())
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use super::names::{host_or_name, name, subject, unique_name};
 use crate::base::hint::Hint;
 use crate::base::quote::quote;
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::observe::Evidence;
@@ -41,13 +41,13 @@ struct NamesOfMember {
 }
 
 impl NamesOfMember {
-    fn of(evidence: &Evidence, seen: &MemberSeen) -> Self {
+    fn of(evidence: &Evidence, state: &MemberState) -> Self {
         Self {
-            shown: if is_stray(evidence, seen) { format!("Endpoint {}", seen.endpoint) } else { name(seen) },
-            place: place_of(seen),
-            host: host_or_name(seen),
-            member: unique_name(evidence, seen),
-            endpoint: seen.endpoint.clone(),
+            shown: if is_stray(evidence, state) { format!("Endpoint {}", state.endpoint) } else { name(state) },
+            place: place_of(state),
+            host: host_or_name(state),
+            member: unique_name(evidence, state),
+            endpoint: state.endpoint.clone(),
         }
     }
 }
@@ -61,11 +61,11 @@ pub(super) struct TroubledMembers {
 /// Groups members by their fault.
 pub(super) fn groups<'a>(
     evidence: &Evidence,
-    each: impl Iterator<Item = (&'a MemberSeen, Trouble)>,
+    each: impl Iterator<Item = (&'a MemberState, Trouble)>,
 ) -> Vec<TroubledMembers> {
     let mut found: Vec<TroubledMembers> = Vec::new();
-    for (seen, trouble) in each {
-        let names = NamesOfMember::of(evidence, seen);
+    for (state, trouble) in each {
+        let names = NamesOfMember::of(evidence, state);
         match found.iter_mut().find(|group| are_the_same(&group.trouble, &trouble)) {
             Some(group) => group.names.push(names),
             None => found.push(TroubledMembers { names: vec![names], trouble }),
@@ -144,8 +144,8 @@ pub(crate) fn without_details(text: &str) -> String {
 }
 
 /// Whether the endpoint belongs to no member.
-pub(super) fn is_stray(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    seen.member.is_none() && evidence.observed.member_list_known
+pub(super) fn is_stray(evidence: &Evidence, state: &MemberState) -> bool {
+    state.member.is_none() && evidence.observed.member_list_known
 }
 
 #[cfg(test)]

@@ -8,10 +8,10 @@ use super::{and_list, host_or_name, name};
 use crate::base::clock::{days_left, rfc3339};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::inventory::address::parse_url;
-use crate::cluster::observed::{MemberSeen, Symptom};
+use crate::cluster::observed::{MemberState, Symptom};
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, warning};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::comparison::place_of;
 use crate::procedures::certs::listing::replace_ca_command;
 use crate::step::explain::HOST;
@@ -20,23 +20,23 @@ use crate::step::explain::HOST;
 const CERTIFICATE_DAYS: i64 = 30;
 
 /// Certificates that end on one day are one warning.
-pub(super) fn certificates(members: &[MemberSeen], now: Timestamp) -> Vec<CheckResult> {
+pub(super) fn certificates(members: &[MemberState], now: Timestamp) -> Vec<CheckResult> {
     let Ok(soon) = now.checked_add((24 * CERTIFICATE_DAYS).hours()) else {
         return Vec::new();
     };
-    let mut by_day: BTreeMap<_, Vec<(&MemberSeen, Timestamp)>> = BTreeMap::new();
-    for seen in members {
-        let Some(end) = seen.certificate_not_after.filter(|end| *end <= soon) else { continue };
-        let ca = seen.trusted_ca.as_ref().filter(|ca| ca.not_after == end).map(|ca| &ca.subject);
+    let mut by_day: BTreeMap<_, Vec<(&MemberState, Timestamp)>> = BTreeMap::new();
+    for state in members {
+        let Some(end) = state.certificate_not_after.filter(|end| *end <= soon) else { continue };
+        let ca = state.trusted_ca.as_ref().filter(|ca| ca.not_after == end).map(|ca| &ca.subject);
         // `chains` reports an expired CA.
         if ca.is_none() || end >= now {
             let days = end.duration_since(now).as_hours().max(0) / 24;
-            by_day.entry((days, ca)).or_default().push((seen, end));
+            by_day.entry((days, ca)).or_default().push((state, end));
         }
     }
     let warnings = by_day.into_iter().map(|((_, ca), ending)| {
-        let names: Vec<String> = ending.iter().map(|(seen, _)| name(seen)).collect();
-        let hosts: Vec<String> = ending.iter().map(|(seen, _)| host_or_name(seen)).collect();
+        let names: Vec<String> = ending.iter().map(|(state, _)| name(state)).collect();
+        let hosts: Vec<String> = ending.iter().map(|(state, _)| host_or_name(state)).collect();
         let first = ending.iter().map(|(_, end)| *end).min().unwrap_or(now);
         let whose = if names.len() == 1 { "certificate" } else { "certificates" };
         let verb = match names.len() {
@@ -57,23 +57,23 @@ pub(super) fn certificates(members: &[MemberSeen], now: Timestamp) -> Vec<CheckR
                 etcdops("certs renew").args(hosts),
             ),
         };
-        CheckResult::failed(ending.iter().map(|(seen, _)| place_of(seen)).collect(), problem)
+        CheckResult::failed(ending.iter().map(|(state, _)| place_of(state)).collect(), problem)
     });
     warnings.collect()
 }
 
 /// Whether the member's certificate has expired: clients and the other members refuse it.
-pub(super) fn has_expired(seen: &MemberSeen) -> bool {
-    seen.symptom() == Some(Symptom::CertificateExpired)
+pub(super) fn has_expired(state: &MemberState) -> bool {
+    state.symptom() == Some(Symptom::CertificateExpired)
 }
 
 /// The advice for a member whose own certificate is wrong, unlike the files given to this command. `{host}` is filled in later.
-pub(super) fn refused_certificate(seen: &MemberSeen, service: Option<&ServiceSeen>) -> Option<Hint> {
-    Some(match seen.symptom()? {
+pub(super) fn refused_certificate(state: &MemberState, service: Option<&ServiceState>) -> Option<Hint> {
+    Some(match state.symptom()? {
         Symptom::CertificateExpired => etcdops("certs renew").arg(HOST).into(),
         Symptom::ClientCertificateExpired => etcdops("certs renew").arg("--client").into(),
         Symptom::ClockSkew => Hint::when("Check the clocks of this machine and {host}, then run", etcdops("health")),
-        Symptom::NameMismatch if service.is_some_and(|service| is_own_name(service, &seen.endpoint)) => {
+        Symptom::NameMismatch if service.is_some_and(|service| is_own_name(service, &state.endpoint)) => {
             Hint::when("Add the address to the certificate", etcdops("certs renew").arg(HOST))
         }
         Symptom::NameMismatch => Hint::text(
@@ -84,7 +84,7 @@ pub(super) fn refused_certificate(seen: &MemberSeen, service: Option<&ServiceSee
 }
 
 /// Whether the member's certificate must cover this endpoint: etcd advertises it, or has moved to it.
-fn is_own_name(service: &ServiceSeen, endpoint: &str) -> bool {
+fn is_own_name(service: &ServiceState, endpoint: &str) -> bool {
     let Some(name) = parse_url(endpoint).map(|url| url.host) else { return false };
     let advertised = service.config.value("advertise-client-urls").unwrap_or_default();
     advertised.split(',').filter_map(parse_url).any(|url| url.host == name)

@@ -4,7 +4,7 @@ use super::{Evidence, and_list, difference, from_backup, sides, subject};
 use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::etcd_files::Shelf;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::losses::{Lost, UnexplainedLoss};
@@ -31,9 +31,9 @@ pub(crate) fn alert(evidence: &Evidence) -> Option<Alert> {
 }
 
 /// Whether the member's host was away when data was lost: the problem of that loss names it.
-pub(super) fn is_reported(evidence: &Evidence, seen: &MemberSeen) -> bool {
+pub(super) fn is_reported(evidence: &Evidence, state: &MemberState) -> bool {
     let mut away = evidence.findings().flat_map(|finding| &finding.away);
-    seen.host.as_ref().is_some_and(|host| away.any(|away| away == host))
+    state.host.as_ref().is_some_and(|host| away.any(|away| away == host))
 }
 
 pub(super) fn all(evidence: &Evidence, cluster: &ClusterConfig) -> Vec<Problem> {
@@ -130,7 +130,7 @@ fn deleted_keys(evidence: &Evidence) -> String {
 
 /// Whether one member is left, as after a forced start, which removes all others. A removal is decided by a quorum, and loses no data.
 fn is_alone(evidence: &Evidence) -> bool {
-    evidence.observed.members.iter().filter(|seen| seen.member.is_some()).count() <= 1
+    evidence.observed.members.iter().filter(|state| state.member.is_some()).count() <= 1
 }
 
 fn members_lost(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, names: &[String]) -> Problem {

@@ -8,7 +8,7 @@ use super::whole::has_no_names;
 use super::{is_ssh_down, lag, losses, lost_host, moved, no_quorum, separate};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{CauseKind, MemberSeen, Role, Standing, Symptom};
+use crate::cluster::observed::{CauseKind, MemberState, Role, Standing, Symptom};
 use crate::findings::Check;
 use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, Severity, warning};
@@ -18,18 +18,18 @@ use crate::op::ALLOW_FORWARDING;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
 use crate::step::explain::{Case, Explanation, HOST, MEMBER, Reason, SINGLE_HOST, explain};
 
-pub(super) fn behind(evidence: &Evidence, seen: &MemberSeen) -> Option<Problem> {
-    let entries = lag(evidence, seen)?;
+pub(super) fn behind(evidence: &Evidence, state: &MemberState) -> Option<Problem> {
+    let entries = lag(evidence, state)?;
     Some(warning(
         Code::MemberBehind,
-        format!("{} is {entries} raft entries behind the leader.", name(seen)),
-        check_log_hint(seen).fill(HOST, &[host_or_name(seen)]),
+        format!("{} is {entries} raft entries behind the leader.", name(state)),
+        check_log_hint(state).fill(HOST, &[host_or_name(state)]),
     ))
 }
 
-pub(super) fn stray(evidence: &Evidence, seen: &MemberSeen) -> Option<Trouble> {
-    let is_reported = separate::is_reported(evidence, seen) || losses::is_reported(evidence, seen);
-    let cause = seen.cause.as_ref().filter(|_| is_stray(evidence, seen) && !is_reported)?;
+pub(super) fn stray(evidence: &Evidence, state: &MemberState) -> Option<Trouble> {
+    let is_reported = separate::is_reported(evidence, state) || losses::is_reported(evidence, state);
+    let cause = state.cause.as_ref().filter(|_| is_stray(evidence, state) && !is_reported)?;
     Some(Trouble {
         severity: Severity::Warning,
         code: Code::StrayEndpoint,
@@ -45,15 +45,15 @@ pub(super) fn stray(evidence: &Evidence, seen: &MemberSeen) -> Option<Trouble> {
 pub(super) fn member(
     evidence: &Evidence,
     cluster: &ClusterConfig,
-    seen: &MemberSeen,
+    member_state: &MemberState,
     (verdict, quorum): (ClusterVerdict, Quorum),
     around: Circumstances,
 ) -> Option<Trouble> {
-    let cause = seen.cause.as_ref().filter(|_| !is_stray(evidence, seen))?;
+    let cause = member_state.cause.as_ref().filter(|_| !is_stray(evidence, member_state))?;
     if verdict == ClusterVerdict::Unknown && (cause.kind == CauseKind::Auth || has_no_names(evidence)) {
         return None;
     }
-    let service = seen.host.as_ref().and_then(|host| evidence.services.get(host));
+    let service = member_state.host.as_ref().and_then(|host| evidence.services.get(host));
     // etcd reads its certificate and key for every connection, so a handshake fails as soon as it cannot.
     if let Some(Ok(service)) = service
         && cause.kind == CauseKind::Tls
@@ -63,28 +63,28 @@ pub(super) fn member(
             severity: if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning },
             code: Code::TlsFailed,
             reason: None,
-            state: state(Code::TlsFailed, seen),
+            state: state(Code::TlsFailed, member_state),
             text: format!("etcd cannot accept TLS connections: {file}"),
             detail: None,
             hint: Hint::text(format!("On {HOST}: {}", file.remedy)),
         });
     }
-    let inquiry = case(evidence, cluster, seen);
+    let inquiry = case(evidence, cluster, member_state);
     let why = inquiry.as_ref().and_then(|case| {
         // A certificate or a name that fails from here is a more direct cause than its effects on other members.
         let on_host = || explain(case.subject.service?, evidence.observed.is_new_on(case.subject.host));
-        if shows_no_cause(seen) {
+        if shows_no_cause(member_state) {
             case.cause().or_else(|| cut_link(evidence, case))
         } else {
             case.cause().filter(|why| why.reason == Reason::EndpointWrong).or_else(on_host)
         }
     });
     // A member that has never started has no data to lose.
-    let why = why.filter(|why| why.reason != Reason::DataLost || seen.role != Some(Role::Unstarted));
+    let why = why.filter(|why| why.reason != Reason::DataLost || member_state.role != Some(Role::Unstarted));
     let starts_in_vain = matches!(service, Some(Ok(service)) if service.start_timed_out());
     let is_effect = why.as_ref().is_none_or(|why| starts_in_vain && why.reason == Reason::CrashLoop);
     // The lost quorum is the cause, which has a problem of its own.
-    if verdict == ClusterVerdict::NoQuorum && is_effect && may_wait(evidence, seen) {
+    if verdict == ClusterVerdict::NoQuorum && is_effect && may_wait(evidence, member_state) {
         return None;
     }
     let (text, detail) = match (&why, service) {
@@ -95,8 +95,8 @@ pub(super) fn member(
         (None, Some(Err(error))) if around.inventory => {
             (cause.message.clone(), Some(format!("Checking the host also failed ({})", error.message)))
         }
-        (None, Some(Ok(service))) if shows_no_cause(seen) && seen.role != Some(Role::Unstarted) => {
-            let may_vote = is_mute_in_quorum(evidence, seen) && !is_starting(evidence, seen);
+        (None, Some(Ok(service))) if shows_no_cause(member_state) && member_state.role != Some(Role::Unstarted) => {
+            let may_vote = is_mute_in_quorum(evidence, member_state) && !is_starting(evidence, member_state);
             let vote = if may_vote { " It may still vote." } else { "" };
             let lacks_files = service.open_files.is_some_and(crate::cluster::metrics::OpenFiles::is_near_limit);
             let reason = if lacks_files { "It has run out of file descriptors" } else { "The cause is unknown" };
@@ -107,14 +107,14 @@ pub(super) fn member(
     };
     let severity = if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning };
     let reason = why.as_ref().map(|why| why.reason);
-    let code = code(seen, reason);
-    let hint = remedy(evidence, seen, why, (verdict, quorum));
+    let code = code(member_state, reason);
+    let hint = remedy(evidence, member_state, why, (verdict, quorum));
     let hint = if verdict == ClusterVerdict::NoQuorum { no_quorum::without_quorum(&hint) } else { hint };
-    Some(Trouble { severity, code, reason, state: state(code, seen), text, detail, hint })
+    Some(Trouble { severity, code, reason, state: state(code, member_state), text, detail, hint })
 }
 
 /// The state of a member with this problem, in a word or two.
-fn state(code: Code, seen: &MemberSeen) -> &'static str {
+fn state(code: Code, state: &MemberState) -> &'static str {
     match code {
         Code::MemberStopped
         | Code::MemberFenced
@@ -126,13 +126,13 @@ fn state(code: Code, seen: &MemberSeen) -> &'static str {
         | Code::MemberRemoved => "down",
         Code::AuthenticationFailed => "denying access",
         Code::MemberUnstarted => "not running",
-        _ if seen.standing == Standing::Unreachable => "unreachable",
+        _ if state.standing == Standing::Unreachable => "unreachable",
         _ => "unhealthy",
     }
 }
 
 /// The code of an unhealthy member. `reason`: what its host shows, which is more specific than a failed request.
-fn code(seen: &MemberSeen, reason: Option<Reason>) -> Code {
+fn code(state: &MemberState, reason: Option<Reason>) -> Code {
     match reason {
         Some(Reason::Stopped) => return Code::MemberStopped,
         Some(Reason::Fenced) => return Code::MemberFenced,
@@ -153,26 +153,26 @@ fn code(seen: &MemberSeen, reason: Option<Reason>) -> Code {
         )
         | None => {}
     }
-    match (seen.symptom(), seen.cause.as_ref().map(|cause| cause.kind)) {
+    match (state.symptom(), state.cause.as_ref().map(|cause| cause.kind)) {
         (Some(Symptom::CertificateExpired | Symptom::ClientCertificateExpired), _) => Code::CertificateExpired,
         (Some(Symptom::ClockSkew), _) => Code::CertificateNotYetValid,
         (Some(Symptom::NotEtcd), _) => Code::NotEtcd,
-        _ if seen.role == Some(Role::Unstarted) => Code::MemberUnstarted,
+        _ if state.role == Some(Role::Unstarted) => Code::MemberUnstarted,
         (_, Some(CauseKind::Dns)) => Code::NameNotResolved,
         (_, Some(CauseKind::Tls)) => Code::TlsFailed,
         (_, Some(CauseKind::Auth)) => Code::AuthenticationFailed,
-        _ if seen.standing == Standing::Unreachable => Code::MemberUnreachable,
+        _ if state.standing == Standing::Unreachable => Code::MemberUnreachable,
         _ => Code::MemberUnhealthy,
     }
 }
 
 /// Whether the member runs without a leader, or may run without responding.
-fn may_wait(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    moved::runs_without_leader(evidence, seen) || no_quorum::may_run(evidence, seen)
+fn may_wait(evidence: &Evidence, state: &MemberState) -> bool {
+    moved::runs_without_leader(evidence, state) || no_quorum::may_run(evidence, state)
 }
 
-fn check_log_hint(seen: &MemberSeen) -> Hint {
-    match &seen.host {
+fn check_log_hint(state: &MemberState) -> Hint {
+    match &state.host {
         Some(_) => etcdops("logs").arg(HOST).into(),
         None => Hint::text("Check the etcd log on the member's host, which is not in the inventory."),
     }
@@ -181,27 +181,27 @@ fn check_log_hint(seen: &MemberSeen) -> Hint {
 /// What to do, with `{host}`, `{member}` and `{endpoint}`.
 fn remedy(
     evidence: &Evidence,
-    seen: &MemberSeen,
+    state: &MemberState,
     why: Option<Explanation>,
     (verdict, quorum): (ClusterVerdict, Quorum),
 ) -> Hint {
-    if let Some(hint) = refused_certificate(seen, evidence.service_of(seen)) {
+    if let Some(hint) = refused_certificate(state, evidence.service_of(state)) {
         return hint;
     }
     if let Some(why) = why {
         return match verdict {
             ClusterVerdict::NoQuorum if why.reason.is_lost() => etcdops("recover").into(),
-            _ => lost_host::without_refused_replacement(evidence, seen, why.hint),
+            _ => lost_host::without_refused_replacement(evidence, state, why.hint),
         };
     }
-    match seen.symptom() {
+    match state.symptom() {
         Some(Symptom::ForwardingDisabled) => return Hint::text(format!("To reach etcd, {ALLOW_FORWARDING}.")),
         Some(Symptom::SshRestricted) => return Hint::when("Test the connection", etcdops("config check")),
         _ => {}
     }
-    let cause = seen.cause.as_ref().map(|cause| cause.kind);
-    if seen.role == Some(Role::Unstarted) {
-        return match &seen.host {
+    let cause = state.cause.as_ref().map(|cause| cause.kind);
+    if state.role == Some(Role::Unstarted) {
+        return match &state.host {
             // It finds the member in the list, and also lifts the fence of a host that was once removed.
             Some(_) => etcdops("add-member").arg(SINGLE_HOST).into(),
             None => Hint::when(
@@ -210,25 +210,25 @@ fn remedy(
             ),
         };
     }
-    if is_mute_in_quorum(evidence, seen) && !is_starting(evidence, seen) {
-        return restart_if_it_hangs(seen);
+    if is_mute_in_quorum(evidence, state) && !is_starting(evidence, state) {
+        return restart_if_it_hangs(state);
     }
-    if answers_without_leader(evidence, seen) || is_starting(evidence, seen) {
-        return check_log_hint(seen);
+    if answers_without_leader(evidence, state) || is_starting(evidence, state) {
+        return check_log_hint(state);
     }
-    if let Some(hint) = hint_if_running(evidence, seen) {
+    if let Some(hint) = hint_if_running(evidence, state) {
         return hint;
     }
     let (start, replace) = (etcdops("start").arg(HOST), etcdops("replace-member").arg(MEMBER));
     let if_host_is_lost = |command| Hint::when("If the host is gone for good", command);
-    if is_ssh_down(evidence, seen) && matches!(cause, Some(CauseKind::Connect | CauseKind::Timeout)) {
+    if is_ssh_down(evidence, state) && matches!(cause, Some(CauseKind::Connect | CauseKind::Timeout)) {
         // A port that refuses connections belongs to a host that is on.
-        if seen.symptom() == Some(Symptom::ConnectionRefused) {
+        if state.symptom() == Some(Symptom::ConnectionRefused) {
             return Hint::text("Restore SSH access to {host}, or start etcd from the console.")
                 .line(Hint::when("If the host is only slow", etcdops("health").args(["--timeout", "60s"])));
         }
         let last = match verdict {
-            ClusterVerdict::Healthy | ClusterVerdict::Degraded => if_host_is_lost(lost_host::command(evidence, seen)),
+            ClusterVerdict::Healthy | ClusterVerdict::Degraded => if_host_is_lost(lost_host::command(evidence, state)),
             ClusterVerdict::NoQuorum | ClusterVerdict::Unknown => {
                 Hint::when("If {host} cannot be brought back", etcdops("recover"))
             }
@@ -243,12 +243,12 @@ fn remedy(
             Hint::when("Check --cacert, --cert and --key. To see where they are set", etcdops("config show"))
         }
         Some(CauseKind::Auth) => login_hint(),
-        Some(CauseKind::Etcd) if seen.symptom() == Some(Symptom::NotEtcd) => {
+        Some(CauseKind::Etcd) if state.symptom() == Some(Symptom::NotEtcd) => {
             Hint::text("Check the endpoint {endpoint}. The default client port is 2379.").line(where_configured())
         }
-        Some(CauseKind::Etcd) if seen.raft_term.is_some() => check_log_hint(seen),
+        Some(CauseKind::Etcd) if state.raft_term.is_some() => check_log_hint(state),
         _ if verdict == ClusterVerdict::NoQuorum => etcdops("recover").into(),
-        Some(CauseKind::Connect | CauseKind::Timeout | CauseKind::Shell) => match &seen.host {
+        Some(CauseKind::Connect | CauseKind::Timeout | CauseKind::Shell) => match &state.host {
             Some(_) if quorum.voters == 1 && verdict == ClusterVerdict::Unknown => {
                 Hint::from(start).line(if_host_is_lost(etcdops("recover")))
             }
@@ -256,30 +256,30 @@ fn remedy(
             None => Hint::text("Start etcd on the member's host.")
                 .line(if_host_is_lost(replace.arg("--host").placeholder("HOST"))),
         },
-        _ => check_log_hint(seen),
+        _ => check_log_hint(state),
     }
 }
 
-fn restart_if_it_hangs(seen: &MemberSeen) -> Hint {
-    Hint::when("Check the log", check_log_hint(seen))
+fn restart_if_it_hangs(state: &MemberState) -> Hint {
+    Hint::when("Check the log", check_log_hint(state))
         .line(Hint::when("If etcd still does not respond", etcdops("restart").arg(HOST)))
 }
 
 /// Whether the member responds only on its peer port, although the cluster has quorum.
-fn is_mute_in_quorum(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    evidence.observed.quorum_proved && evidence.mute.contains(&seen.endpoint)
+fn is_mute_in_quorum(evidence: &Evidence, state: &MemberState) -> bool {
+    evidence.observed.quorum_proved && evidence.mute.contains(&state.endpoint)
 }
 
 /// Whether the unit waits for etcd to report that it is ready.
-fn is_starting(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    shows_no_cause(seen) && evidence.service_of(seen).is_some_and(|service| service.active == "activating")
+fn is_starting(evidence: &Evidence, state: &MemberState) -> bool {
+    shows_no_cause(state) && evidence.service_of(state).is_some_and(|service| service.active == "activating")
 }
 
 /// Whether the failed query tells only that the member does not work, and not why.
-fn shows_no_cause(seen: &MemberSeen) -> bool {
-    let kind = seen.cause.as_ref().map(|cause| cause.kind);
+fn shows_no_cause(state: &MemberState) -> bool {
+    let kind = state.cause.as_ref().map(|cause| cause.kind);
     matches!(kind, Some(CauseKind::Connect | CauseKind::Timeout | CauseKind::Etcd))
-        && seen.symptom() != Some(Symptom::NotEtcd)
+        && state.symptom() != Some(Symptom::NotEtcd)
 }
 
 fn where_configured() -> Hint {
@@ -288,23 +288,23 @@ fn where_configured() -> Hint {
 
 /// The hint for a member that does not respond, but whose unit is active or whose peer port responds: it need not be
 /// started.
-fn hint_if_running(evidence: &Evidence, seen: &MemberSeen) -> Option<Hint> {
-    let cause = seen.cause.as_ref()?;
+fn hint_if_running(evidence: &Evidence, state: &MemberState) -> Option<Hint> {
+    let cause = state.cause.as_ref()?;
     if !matches!(cause.kind, CauseKind::Connect | CauseKind::Timeout) {
         return None;
     }
-    let runs = match evidence.service_of(seen) {
+    let runs = match evidence.service_of(state) {
         Some(service) => service.active == "active",
-        None => seen.version.is_some(),
+        None => state.version.is_some(),
     };
     if !runs {
         return None;
     }
-    if seen.endpoint.ends_with(":2380") {
+    if state.endpoint.ends_with(":2380") {
         return Some(Hint::text("{endpoint} is the peer port. Clients use port 2379.").line(where_configured()));
     }
-    if moved::accepts_and_is_silent(seen) {
-        return Some(restart_if_it_hangs(seen));
+    if moved::accepts_and_is_silent(state) {
+        return Some(restart_if_it_hangs(state));
     }
     let firewall = "etcd is running, but {endpoint} is unreachable from here. Check firewalls and listen-client-urls.";
     let through_ssh = Hint::when(

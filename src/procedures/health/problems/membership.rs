@@ -4,17 +4,17 @@ use super::names::{command_name, name, subject};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::observed::{MemberSeen, Role, Standing};
+use crate::cluster::observed::{MemberState, Role, Standing};
 use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::observe::Evidence;
 use crate::observe::views::label;
 use crate::procedures::health::verdict::Quorum;
 
 /// Members on hosts that are not in the inventory. A member that has never started runs nowhere, and has its own problem.
-pub(super) fn unknown_to_inventory(cluster: &ClusterConfig, members: &[MemberSeen]) -> Option<Problem> {
-    let rows = members.iter().filter(|seen| seen.host.is_none());
+pub(super) fn unknown_to_inventory(cluster: &ClusterConfig, members: &[MemberState]) -> Option<Problem> {
+    let rows = members.iter().filter(|state| state.host.is_none());
     let unknown: Vec<&Member> =
-        rows.filter_map(|seen| seen.member.as_ref()).filter(|member| member.started()).collect();
+        rows.filter_map(|state| state.member.as_ref()).filter(|member| member.started()).collect();
     if unknown.is_empty() || cluster.hosts.is_empty() {
         return None;
     }
@@ -48,11 +48,11 @@ pub(super) fn even(quorum: Quorum) -> Option<Problem> {
 }
 
 /// Healthy learners: they have the data, but do not count for the quorum.
-pub(super) fn learners(members: &[MemberSeen]) -> Option<Problem> {
-    let ready = |seen: &&MemberSeen| seen.role == Some(Role::Learner) && seen.standing == Standing::Healthy;
-    let ready: Vec<&MemberSeen> = members.iter().filter(ready).collect();
-    let names: Vec<String> = ready.iter().map(|seen| name(seen)).collect();
-    let promote: Hint = ready.iter().map(|seen| etcdops("promote-member").arg(command_name(seen))).collect();
+pub(super) fn learners(members: &[MemberState]) -> Option<Problem> {
+    let ready = |state: &&MemberState| state.role == Some(Role::Learner) && state.standing == Standing::Healthy;
+    let ready: Vec<&MemberState> = members.iter().filter(ready).collect();
+    let names: Vec<String> = ready.iter().map(|state| name(state)).collect();
+    let promote: Hint = ready.iter().map(|state| etcdops("promote-member").arg(command_name(state))).collect();
     if names.is_empty() {
         return None;
     }

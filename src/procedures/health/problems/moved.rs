@@ -4,23 +4,23 @@ use super::{and_list, host_or_name};
 use crate::base::hint::etcdops;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::observed::{MemberSeen, Symptom};
+use crate::cluster::observed::{MemberState, Symptom};
 use crate::findings::problem::{Code, Problem, critical};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::observe::Evidence;
 use crate::procedures::health::verdict::{Quorum, answers_without_leader, voters};
 
 /// `None`: enough members are at the expected addresses, or too few run to decide.
 pub(super) fn problem(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quorum) -> Option<Problem> {
-    let waiting: Vec<&MemberSeen> = voters(evidence).filter(|seen| runs_without_leader(evidence, seen)).collect();
+    let waiting: Vec<&MemberState> = voters(evidence).filter(|state| runs_without_leader(evidence, state)).collect();
     let gone: Vec<(&str, String)> =
-        waiting.iter().filter_map(|seen| old_and_new_url(evidence, cluster, seen)).collect();
+        waiting.iter().filter_map(|state| old_and_new_url(evidence, cluster, state)).collect();
     if waiting.len() < quorum.needed || gone.is_empty() || waiting.len() - gone.len() >= quorum.needed {
         return None;
     }
     let old: Vec<&str> = gone.iter().map(|(old, _)| *old).collect();
     let new: Vec<&str> = gone.iter().map(|(_, new)| new.as_str()).collect();
-    let hosts: Vec<String> = waiting.iter().map(|seen| host_or_name(seen)).collect();
+    let hosts: Vec<String> = waiting.iter().map(|state| host_or_name(state)).collect();
     Some(critical(
         Code::PeerAddressesChanged,
         format!(
@@ -35,29 +35,29 @@ pub(super) fn problem(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quor
 
 /// Whether the member runs without a leader: by its own response, or because its unit is active and its client port
 /// accepts connections without responding.
-pub(super) fn runs_without_leader(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    let runs = evidence.service_of(seen).is_some_and(ServiceSeen::is_active);
+pub(super) fn runs_without_leader(evidence: &Evidence, state: &MemberState) -> bool {
+    let runs = evidence.service_of(state).is_some_and(ServiceState::is_active);
     // A member whose port cannot be reached from here may have a leader.
-    answers_without_leader(evidence, seen) || runs && accepts_and_is_silent(seen)
+    answers_without_leader(evidence, state) || runs && accepts_and_is_silent(state)
 }
 
 /// Whether the member's client port accepts connections without responding. The kernel also accepts them for a process
 /// that hangs.
-pub(super) fn accepts_and_is_silent(seen: &MemberSeen) -> bool {
-    seen.symptom() == Some(Symptom::Silent)
+pub(super) fn accepts_and_is_silent(state: &MemberState) -> bool {
+    state.symptom() == Some(Symptom::Silent)
 }
 
 /// The peer URL that the others dial and the member's current one, if they differ.
 fn old_and_new_url<'a>(
     evidence: &'a Evidence,
     cluster: &ClusterConfig,
-    seen: &'a MemberSeen,
+    state: &'a MemberState,
 ) -> Option<(&'a str, String)> {
-    let host = seen.host.as_ref()?;
+    let host = state.host.as_ref()?;
     let is_there = |member: &&Member| cluster.host_of_member(member).is_some_and(|home| home.name == *host);
-    let member = seen.member.as_ref().or_else(|| evidence.remembered.iter().find(is_there));
+    let member = state.member.as_ref().or_else(|| evidence.remembered.iter().find(is_there));
     let listed = &member?.peer_urls;
-    let set = evidence.service_of(seen).and_then(|service| service.setting("initial-advertise-peer-urls"));
+    let set = evidence.service_of(state).and_then(|service| service.setting("initial-advertise-peer-urls"));
     let now = set.map(str::to_owned).or_else(|| cluster.host(host)?.peer_url.clone())?;
     let same = |url: &String| now.split(',').any(|own| own.trim().trim_end_matches('/') == url.trim_end_matches('/'));
     (!listed.iter().any(same)).then(|| (listed.first().map_or("", String::as_str), now))

@@ -6,9 +6,9 @@ use super::{and_list, host_or_name, is_ssh_down, moved, name, subject};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
-use crate::cluster::observed::{MemberSeen, Role, Standing, Symptom};
+use crate::cluster::observed::{MemberState, Role, Standing, Symptom};
 use crate::findings::problem::{Code, Problem, critical};
-use crate::host::service::{LinkFault, PeerLinkSeen, PeerReply, ServiceSeen};
+use crate::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
 use crate::observe::Evidence;
 use crate::procedures::health::verdict::{Quorum, answers_without_leader, voters};
 use crate::step::explain::Reason;
@@ -32,25 +32,25 @@ pub(super) fn no_quorum(
     {
         return explained;
     }
-    let silent: Vec<&MemberSeen> = voters(evidence).filter(|seen| may_run(evidence, seen)).collect();
-    let away: Vec<&MemberSeen> = silent.iter().copied().filter(|seen| !moved::accepts_and_is_silent(seen)).collect();
+    let silent: Vec<&MemberState> = voters(evidence).filter(|state| may_run(evidence, state)).collect();
+    let away: Vec<&MemberState> = silent.iter().copied().filter(|state| !moved::accepts_and_is_silent(state)).collect();
     if away.len() >= quorum.needed && quorum.needed > 0 {
         return cut_off(evidence, quorum, &away);
     }
     let only = if ill.len() == 1 { ill.pop() } else { None };
-    let names: Vec<String> = silent.iter().map(|seen| name(seen)).collect();
+    let names: Vec<String> = silent.iter().map(|state| name(state)).collect();
     let unanswered = (!names.is_empty()).then(|| format!("{} not respond.", subject(&names, "does", "do")));
-    let hung: Vec<String> = voters(evidence).filter(|seen| may_hang(evidence, seen)).map(name).collect();
+    let hung: Vec<String> = voters(evidence).filter(|state| may_hang(evidence, state)).map(name).collect();
     let hung =
         (!hung.is_empty()).then(|| format!("etcd runs on {}, but does not respond. It may hang.", and_list(&hung)));
     let facts = [Some(QUORUM_LOST.to_owned()), only.as_ref().map(TroubledMembers::text), unanswered, hung];
     let text = facts.into_iter().flatten().collect::<Vec<_>>().join(" ");
-    let expired: Vec<String> = voters(evidence).filter(|seen| has_expired(seen)).map(host_or_name).collect();
+    let expired: Vec<String> = voters(evidence).filter(|state| has_expired(state)).map(host_or_name).collect();
     if !expired.is_empty() {
         return critical(Code::QuorumLost, text, etcdops("certs renew").args(expired));
     }
     let waiting: Vec<String> = waiting(evidence).map(host_or_name).collect();
-    let off: Vec<String> = away.iter().filter(|seen| is_ssh_down(evidence, seen)).map(|seen| name(seen)).collect();
+    let off: Vec<String> = away.iter().filter(|state| is_ssh_down(evidence, state)).map(|state| name(state)).collect();
     let hint = match only.filter(|group| matches!(group.reason(), Some(Reason::CannotStart | Reason::PeersUnreachable)))
     {
         // No recovery can start etcd before this cause is fixed.
@@ -81,12 +81,12 @@ pub(super) fn without_quorum(hint: &Hint) -> Hint {
     hint.lines().take(count).collect()
 }
 
-fn waiting(evidence: &Evidence) -> impl Iterator<Item = &MemberSeen> {
-    voters(evidence).filter(|seen| answers_without_leader(evidence, seen))
+fn waiting(evidence: &Evidence) -> impl Iterator<Item = &MemberState> {
+    voters(evidence).filter(|state| answers_without_leader(evidence, state))
 }
 
-fn may_hang(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    moved::runs_without_leader(evidence, seen) && !answers_without_leader(evidence, seen)
+fn may_hang(evidence: &Evidence, state: &MemberState) -> bool {
+    moved::runs_without_leader(evidence, state) && !answers_without_leader(evidence, state)
 }
 
 /// The advice for `count` hosts that do not respond, of which `missing` are enough for a quorum.
@@ -105,12 +105,12 @@ fn is_about_connections(group: &TroubledMembers) -> bool {
 
 /// The problem if etcd runs on all voters, and the network blocks the peer ports of so many that no leader is elected.
 fn blocked_ports(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledMembers>) -> Option<Problem> {
-    let runs = |seen: &MemberSeen| evidence.service_of(seen).is_some_and(|service| service.main_pid.is_some());
+    let runs = |state: &MemberState| evidence.service_of(state).is_some_and(|service| service.main_pid.is_some());
     if !voters(evidence).all(runs) || ill.iter().any(|group| group.reason() != Some(Reason::LinkFails)) {
         return None;
     }
     let blocked: Vec<String> =
-        voters(evidence).filter(|seen| is_peer_port_blocked(evidence, cluster, seen)).map(host_or_name).collect();
+        voters(evidence).filter(|state| is_peer_port_blocked(evidence, cluster, state)).map(host_or_name).collect();
     if blocked.len() * 2 < voters(evidence).count().max(1) {
         return None;
     }
@@ -125,13 +125,13 @@ fn blocked_ports(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<Tro
 }
 
 /// Whether etcd listens on its peer port, and the probes of all other members fail to connect to it.
-fn is_peer_port_blocked(evidence: &Evidence, cluster: &ClusterConfig, seen: &MemberSeen) -> bool {
-    let leads_here = |link: &&PeerLinkSeen| match &seen.member {
+fn is_peer_port_blocked(evidence: &Evidence, cluster: &ClusterConfig, state: &MemberState) -> bool {
+    let leads_here = |link: &&PeerLinkState| match &state.member {
         Some(member) => member.peer_urls.contains(&link.url),
-        None => cluster.host_of_url(&link.url).map(|host| &host.name) == seen.host.as_ref(),
+        None => cluster.host_of_url(&link.url).map(|host| &host.name) == state.host.as_ref(),
     };
-    let is_blocked = |link: &PeerLinkSeen| {
-        let listener = evidence.service_of(seen).zip(parse_url(&link.url));
+    let is_blocked = |link: &PeerLinkState| {
+        let listener = evidence.service_of(state).zip(parse_url(&link.url));
         matches!(link.reply, PeerReply::Failed(LinkFault::Refused | LinkFault::NoRoute | LinkFault::TimedOut))
             && listener.is_some_and(|(service, url)| service.ports_open.contains(&url.port))
     };
@@ -143,7 +143,7 @@ fn is_peer_port_blocked(evidence: &Evidence, cluster: &ClusterConfig, seen: &Mem
 /// The problem if enough voters run, and it is known why connections to them fail. That cause is moved out of
 /// `unhealthy`.
 fn failed_connections(evidence: &Evidence, quorum: Quorum, ill: &mut Vec<TroubledMembers>) -> Option<Problem> {
-    let runs = |seen: &&MemberSeen| evidence.service_of(seen).is_some_and(ServiceSeen::is_active);
+    let runs = |state: &&MemberState| evidence.service_of(state).is_some_and(ServiceState::is_active);
     if voters(evidence).filter(runs).count() < quorum.needed || voters(evidence).any(has_expired) {
         return None;
     }
@@ -170,10 +170,10 @@ fn if_gone(members: usize) -> Hint {
 
 /// Only a minority responds. The others (`away`) cannot be reached from here: they may be off or still booting, or
 /// serve.
-fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberSeen]) -> Problem {
-    let names: Vec<String> = away.iter().map(|seen| name(seen)).collect();
+fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberState]) -> Problem {
+    let names: Vec<String> = away.iter().map(|state| name(state)).collect();
     let missing = quorum.needed.saturating_sub(waiting(evidence).count());
-    let runs = |seen: &&MemberSeen| evidence.service_of(seen).is_some_and(ServiceSeen::is_active);
+    let runs = |state: &&MemberState| evidence.service_of(state).is_some_and(ServiceState::is_active);
     if away.iter().all(runs) {
         return critical(
             Code::MajorityUnreachable,
@@ -185,7 +185,7 @@ fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberSeen]) -> Problem
                 .line(Hint::text("Run `") + etcdops("health") + "` on another machine."),
         );
     }
-    let text = if away.iter().all(|seen| is_ssh_down(evidence, seen)) {
+    let text = if away.iter().all(|state| is_ssh_down(evidence, state)) {
         format!("{} neither to etcd requests nor to SSH.", subject(&names, "responds", "respond"))
     } else {
         format!("{} not respond to etcd requests.", subject(&names, "does", "do"))
@@ -197,13 +197,13 @@ fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberSeen]) -> Problem
 }
 
 /// Whether the member may run: it does not respond, and nothing proves that it is stopped.
-pub(super) fn may_run(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    let stopped = evidence.service_of(seen).is_some_and(|service| !service.is_active());
-    let refused = seen.symptom() == Some(Symptom::ConnectionRefused);
-    seen.standing == Standing::Unreachable
-        && !has_expired(seen)
-        && seen.role != Some(Role::Unstarted)
+pub(super) fn may_run(evidence: &Evidence, state: &MemberState) -> bool {
+    let stopped = evidence.service_of(state).is_some_and(|service| !service.is_active());
+    let refused = state.symptom() == Some(Symptom::ConnectionRefused);
+    state.standing == Standing::Unreachable
+        && !has_expired(state)
+        && state.role != Some(Role::Unstarted)
         && !stopped
         && !refused
-        && !moved::runs_without_leader(evidence, seen)
+        && !moved::runs_without_leader(evidence, state)
 }

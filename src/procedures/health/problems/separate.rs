@@ -4,7 +4,7 @@ use super::{Evidence, and_list};
 use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::cluster::side::ServingSide;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::separate::SeparateCluster;
@@ -13,9 +13,9 @@ use crate::procedures::health::verdict::Alert;
 use crate::step::peer_links::configured_url;
 
 /// Whether a problem of this module is about this row.
-pub(super) fn is_reported(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    evidence.separate.iter().any(|separate| separate.endpoint == seen.endpoint)
-        || evidence.observed.forks().iter().any(|side| side.places.contains(&place_of(seen)))
+pub(super) fn is_reported(evidence: &Evidence, state: &MemberState) -> bool {
+    evidence.separate.iter().any(|separate| separate.endpoint == state.endpoint)
+        || evidence.observed.forks().iter().any(|side| side.places.contains(&place_of(state)))
 }
 
 /// For the headline, if clients see different data at different endpoints.
@@ -118,12 +118,12 @@ fn alone(separate: &SeparateCluster) -> Problem {
 
 /// Each has the IDs of the others, so that they look like one member. The one with most data is kept.
 fn split(evidence: &Evidence, cluster: &ClusterConfig, twins: &[&SeparateCluster]) -> Problem {
-    let kept = evidence.observed.members.iter().find(|seen| seen.member.is_some());
-    let kept_host = kept.and_then(|seen| seen.host.as_deref());
-    let first = kept.map(|seen| {
-        let keys = evidence.counts.get(&seen.endpoint).map(|counted| counted.keys);
-        let place = kept_host.unwrap_or(&seen.endpoint);
-        format!("{place} ({})", holds(keys, seen.revision.unwrap_or_default()))
+    let kept = evidence.observed.members.iter().find(|state| state.member.is_some());
+    let kept_host = kept.and_then(|state| state.host.as_deref());
+    let first = kept.map(|state| {
+        let keys = evidence.counts.get(&state.endpoint).map(|counted| counted.keys);
+        let place = kept_host.unwrap_or(&state.endpoint);
+        format!("{place} ({})", holds(keys, state.revision.unwrap_or_default()))
     });
     let others = twins.iter().map(|twin| format!("{} ({})", place(twin), holds(twin.keys, twin.revision)));
     let all: Vec<String> = first.into_iter().chain(others).collect();

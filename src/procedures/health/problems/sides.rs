@@ -29,7 +29,7 @@ pub(super) fn is_leader_rolled_back(evidence: &Evidence) -> bool {
     let observed = &evidence.observed;
     let leader = observed.leader.and_then(|id| observed.by_id(id)?.revision);
     let Some((leader, recorded)) = leader.zip(observed.recorded_revision) else { return false };
-    let ahead = observed.members.iter().filter(|seen| votes(seen) && seen.revision >= Some(recorded));
+    let ahead = observed.members.iter().filter(|state| votes(state) && state.revision >= Some(recorded));
     leader < recorded && ahead.count() >= observed.model().needed()
 }
 
@@ -55,8 +55,8 @@ pub(super) fn hint(evidence: &Evidence, store: &Shelf) -> Option<Hint> {
     }
     lines.extend(on.iter().map(save));
     if !off.is_empty() {
-        let serving = evidence.observed.members.iter().filter(|seen| seen.standing != Standing::Unreachable);
-        let serving: Vec<&String> = serving.filter_map(|seen| seen.host.as_ref()).collect();
+        let serving = evidence.observed.members.iter().filter(|state| state.standing != Standing::Unreachable);
+        let serving: Vec<&String> = serving.filter_map(|state| state.host.as_ref()).collect();
         lines.push(etcdops("stop").args(serving).args(["--accept", "quorum"]).into());
         lines.push(Hint::text(format!("Then power on {}.", and_list(&hosts))));
         lines.extend(off.iter().map(save));
@@ -84,7 +84,7 @@ fn is_off(evidence: &Evidence, side: &Side) -> bool {
         evidence
             .observed
             .on_host(host)
-            .is_none_or(|seen| seen.standing == Standing::Unreachable && evidence.service_of(seen).is_none())
-            && !evidence.observed.members.iter().any(|seen| seen.endpoint == *host)
+            .is_none_or(|state| state.standing == Standing::Unreachable && evidence.service_of(state).is_none())
+            && !evidence.observed.members.iter().any(|state| state.endpoint == *host)
     })
 }

@@ -3,7 +3,7 @@
 use super::{and_list, name};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::size::bytes;
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::host::settings::quota::{self, DEFAULT};
 use crate::observe::Evidence;
@@ -26,7 +26,7 @@ pub(super) fn disarm() -> Command {
 
 /// One member's database compared with its quota.
 struct QuotaUse<'a> {
-    seen: &'a MemberSeen,
+    member: &'a MemberState,
     size: u64,
     /// The size in bytes after a defragmentation; the present size if a version does not report it.
     in_use: u64,
@@ -36,13 +36,13 @@ struct QuotaUse<'a> {
 }
 
 impl<'a> QuotaUse<'a> {
-    fn of(evidence: &Evidence, seen: &'a MemberSeen) -> Option<Self> {
-        let size = seen.db_size?;
-        let known = quota(evidence, seen);
+    fn of(evidence: &Evidence, member: &'a MemberState) -> Option<Self> {
+        let size = member.db_size?;
+        let known = quota(evidence, member);
         Some(Self {
-            seen,
+            member,
             size,
-            in_use: seen.db_size_in_use.unwrap_or(size),
+            in_use: member.db_size_in_use.unwrap_or(size),
             quota: known.unwrap_or(DEFAULT).max(1),
             assumed: known.is_none(),
         })
@@ -59,19 +59,19 @@ impl<'a> QuotaUse<'a> {
 }
 
 /// The member's quota, if known. That of another member is taken if need be, because members are usually configured alike.
-fn quota(evidence: &Evidence, seen: &MemberSeen) -> Option<u64> {
-    if seen.db_quota.is_some() {
-        return seen.db_quota;
+fn quota(evidence: &Evidence, state: &MemberState) -> Option<u64> {
+    if state.db_quota.is_some() {
+        return state.db_quota;
     }
-    if let Some(service) = evidence.service_of(seen) {
+    if let Some(service) = evidence.service_of(state) {
         return Some(quota::in_force(service.setting(quota::SETTING)));
     }
     evidence.observed.members.iter().find_map(|other| other.db_quota)
 }
 
 fn rooms(evidence: &Evidence) -> impl Iterator<Item = QuotaUse<'_>> {
-    let members = evidence.observed.members.iter().filter(|seen| seen.member.is_some());
-    members.filter_map(|seen| QuotaUse::of(evidence, seen))
+    let members = evidence.observed.members.iter().filter(|state| state.member.is_some());
+    members.filter_map(|state| QuotaUse::of(evidence, state))
 }
 
 /// Whether the next write is refused, even if no alarm is raised yet.
@@ -79,13 +79,13 @@ pub(crate) fn is_full(evidence: &Evidence) -> bool {
     // Only for members that do not report their alarms.
     let has_refused = |room: &QuotaUse<'_>| {
         let is_close = room.size.saturating_add(LARGEST_REQUEST.min(room.quota / 2)) >= room.quota;
-        room.seen.alarms.is_none() && is_close && evidence.refused_writes.contains(&room.seen.endpoint)
+        room.member.alarms.is_none() && is_close && evidence.refused_writes.contains(&room.member.endpoint)
     };
     rooms(evidence).any(|room| !room.assumed && (room.size >= room.quota || has_refused(&room)))
 }
 
-pub(super) fn is_nearly_full(evidence: &Evidence, seen: &MemberSeen) -> bool {
-    QuotaUse::of(evidence, seen).is_some_and(|room| room.percent(room.size) > NEARLY)
+pub(super) fn is_nearly_full(evidence: &Evidence, state: &MemberState) -> bool {
+    QuotaUse::of(evidence, state).is_some_and(|room| room.percent(room.size) > NEARLY)
 }
 
 /// The alarm NOSPACE, or a database that raises it at the next write.
@@ -132,7 +132,7 @@ fn more_quota(room: &QuotaUse<'_>) -> Hint {
 pub(super) fn nearly_full(evidence: &Evidence) -> Option<Problem> {
     let near: Vec<QuotaUse<'_>> = rooms(evidence).filter(|room| room.percent(room.size) > NEARLY).collect();
     let fullest = near.iter().max_by_key(|room| (room.percent(room.in_use), room.size))?;
-    let names: Vec<String> = near.iter().map(|room| name(room.seen)).collect();
+    let names: Vec<String> = near.iter().map(|room| name(room.member)).collect();
     let (percent, in_use) = (fullest.percent(fullest.size), fullest.percent(fullest.in_use));
     let mut hint = make_room();
     if in_use > NEARLY {

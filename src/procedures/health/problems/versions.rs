@@ -2,14 +2,14 @@
 
 use super::{and_list, name};
 use crate::base::hint::{Hint, etcdops};
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::cluster::version::Version;
 use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::observe::Evidence;
 
 pub(super) fn versions(evidence: &Evidence) -> Option<Problem> {
     let members = &evidence.observed.members;
-    let mut versions: Vec<Version> = members.iter().filter_map(|seen| seen.version).collect();
+    let mut versions: Vec<Version> = members.iter().filter_map(|state| state.version).collect();
     versions.sort_unstable();
     versions.dedup();
     let upgrade = etcdops("upgrade").args(["--to", &versions.last()?.to_string()]);
@@ -36,11 +36,11 @@ pub(super) fn versions(evidence: &Evidence) -> Option<Problem> {
 
 /// Versions that leave removed members in the v3 store, which 3.6 reads.
 pub(super) fn stale_store(evidence: &Evidence) -> Option<Problem> {
-    let members = evidence.observed.members.iter().filter(|seen| seen.member.is_some());
-    let affected: Vec<(&MemberSeen, Version)> =
-        members.filter_map(|seen| Some((seen, seen.version.filter(|version| version.keeps_zombies())?))).collect();
+    let members = evidence.observed.members.iter().filter(|state| state.member.is_some());
+    let affected: Vec<(&MemberState, Version)> =
+        members.filter_map(|state| Some((state, state.version.filter(|version| version.keeps_zombies())?))).collect();
     let (_, lowest) = affected.iter().min_by_key(|(_, version)| *version)?;
-    let names: Vec<String> = affected.iter().map(|(seen, _)| name(seen)).collect();
+    let names: Vec<String> = affected.iter().map(|(state, _)| name(state)).collect();
     let forgets = affected.iter().any(|(_, version)| version.forgets_promotions());
     let also = if forgets { ", and promoted members can become learners again" } else { "" };
     Some(notice(

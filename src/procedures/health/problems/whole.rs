@@ -7,7 +7,7 @@ use super::names::host_or_name;
 use super::no_quorum::no_quorum;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{CauseKind, MemberSeen};
+use crate::cluster::observed::{CauseKind, MemberState};
 use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::Evidence;
@@ -60,7 +60,7 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledM
     }
     if has_no_names(evidence) {
         let members = evidence.observed.members.iter();
-        let urls: Vec<&str> = members.map(|seen| seen.endpoint.as_str()).collect();
+        let urls: Vec<&str> = members.map(|state| state.endpoint.as_str()).collect();
         return critical(
             Code::NameNotResolved,
             format!("Cannot resolve the host name of any endpoint: {}.", urls.join(", ")),
@@ -95,7 +95,7 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledM
 
 /// Whether this is why no member responds.
 fn failed_by(evidence: &Evidence, kind: CauseKind) -> bool {
-    let has_kind = |seen: &MemberSeen| seen.cause.as_ref().is_some_and(|cause| cause.kind == kind);
+    let has_kind = |state: &MemberState| state.cause.as_ref().is_some_and(|cause| cause.kind == kind);
     evidence.observed.members.iter().all(has_kind)
 }
 

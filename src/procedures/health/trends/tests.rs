@@ -6,7 +6,7 @@ use crate::observe::sample::{assert_contains, member};
 /// Three members, of which the first is changed. Each check is a minute after the last.
 struct Checks {
     evidence: Evidence,
-    service: ServiceSeen,
+    service: ServiceState,
     last: Option<Checkpoint>,
     now: Timestamp,
     is_healthy: bool,
@@ -16,19 +16,19 @@ struct Checks {
 impl Checks {
     /// After one check without a finding.
     fn begun() -> Self {
-        let row = |number: u64| MemberSeen {
+        let row = |number: u64| MemberState {
             member: Some(member(number)),
             host: Some(format!("etcd-{number}")),
             standing: Standing::Healthy,
             raft_term: Some(2),
             latency_ms: Some(3.0),
             version: "3.4.23".parse().ok(),
-            ..MemberSeen::without_answer(&format!("http://etcd-{number}:2379"))
+            ..MemberState::without_answer(&format!("http://etcd-{number}:2379"))
         };
         let observed = Observed { cluster_id: Some(Id(7)), members: (1..=3).map(row).collect(), ..Observed::default() };
         let mut checks = Self {
             evidence: Evidence { observed, ..Evidence::default() },
-            service: ServiceSeen::default(),
+            service: ServiceState::default(),
             last: None,
             now: Timestamp::UNIX_EPOCH,
             is_healthy: true,
@@ -44,7 +44,7 @@ impl Checks {
         self.evidence.metrics.insert("http://etcd-1:2379".to_owned(), Metrics::parse(&text));
     }
 
-    fn first(&mut self) -> &mut MemberSeen {
+    fn first(&mut self) -> &mut MemberState {
         &mut self.evidence.observed.members[0]
     }
 

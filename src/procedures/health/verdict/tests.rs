@@ -2,7 +2,7 @@ use super::*;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, Observed, OwnList, Symptom};
 use crate::findings::problem::{Code, Severity};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::{Setting, SettingFrom};
 use crate::observe::sample::assert_contains;
 use crate::op::{CallError, Fault};
@@ -19,8 +19,8 @@ fn cluster() -> ClusterConfig {
     crate::cluster::inventory::ClusterEntry::empty("c").config
 }
 
-fn row(number: u64) -> MemberSeen {
-    MemberSeen {
+fn row(number: u64) -> MemberState {
+    MemberState {
         member: Some(Member {
             id: Id(number),
             name: format!("e{number}"),
@@ -53,8 +53,8 @@ fn row(number: u64) -> MemberSeen {
 }
 
 /// Not reached, for this reason.
-fn gone(number: u64, kind: CauseKind, message: &str) -> MemberSeen {
-    MemberSeen {
+fn gone(number: u64, kind: CauseKind, message: &str) -> MemberState {
+    MemberState {
         standing: Standing::Unreachable,
         role: None,
         version: None,
@@ -70,21 +70,21 @@ fn gone(number: u64, kind: CauseKind, message: &str) -> MemberSeen {
     }
 }
 
-fn showing(symptom: Symptom, mut seen: MemberSeen) -> MemberSeen {
-    seen.cause.as_mut().unwrap().symptom = Some(symptom);
-    seen
+fn showing(symptom: Symptom, mut state: MemberState) -> MemberState {
+    state.cause.as_mut().unwrap().symptom = Some(symptom);
+    state
 }
 
-fn refused(number: u64) -> MemberSeen {
+fn refused(number: u64) -> MemberState {
     showing(Symptom::ConnectionRefused, gone(number, CauseKind::Connect, "nothing listens there"))
 }
 
-fn silent(number: u64) -> MemberSeen {
+fn silent(number: u64) -> MemberState {
     gone(number, CauseKind::Timeout, "no answer to the connection attempt within 3 s")
 }
 
-fn leaderless(number: u64) -> MemberSeen {
-    MemberSeen {
+fn leaderless(number: u64) -> MemberState {
+    MemberState {
         standing: Standing::Unhealthy,
         leader: None,
         cause: Some(Cause::new(CauseKind::Etcd, "it knows no leader")),
@@ -92,11 +92,11 @@ fn leaderless(number: u64) -> MemberSeen {
     }
 }
 
-fn evidence(quorum_proved: bool, members: Vec<MemberSeen>) -> Evidence {
+fn evidence(quorum_proved: bool, members: Vec<MemberState>) -> Evidence {
     Evidence {
         observed: Observed {
             cluster_id: Some(Id(77)),
-            leader: members.iter().find_map(|seen| seen.leader),
+            leader: members.iter().find_map(|state| state.leader),
             quorum_proved,
             read_revision: quorum_proved.then_some(5),
             member_list_known: true,
@@ -128,12 +128,12 @@ fn judge_in(cluster: &ClusterConfig, evidence: &Evidence) -> Health {
     health
 }
 
-fn service(active: &str, log: &[&str]) -> ServiceSeen {
-    ServiceSeen {
+fn service(active: &str, log: &[&str]) -> ServiceState {
+    ServiceState {
         exists: true,
         active: active.to_owned(),
         last_log: log.iter().map(ToString::to_string).collect(),
-        ..ServiceSeen::default()
+        ..ServiceState::default()
     }
 }
 
@@ -146,7 +146,7 @@ fn hints(health: &Health) -> String {
 #[test]
 fn the_table_of_verdicts() {
     use ClusterVerdict::{Degraded, Healthy, NoQuorum, Unknown};
-    let cases: Vec<(&str, bool, Vec<MemberSeen>, ClusterVerdict)> = vec![
+    let cases: Vec<(&str, bool, Vec<MemberState>, ClusterVerdict)> = vec![
         ("all well", true, vec![row(1), row(2), row(3)], Healthy),
         ("one down", true, vec![row(1), row(2), refused(3)], Degraded),
         ("the bastion is cut off from two", true, vec![row(1), silent(2), silent(3)], Degraded),
@@ -188,7 +188,7 @@ fn a_mute_member_means_no_quorum_and_not_unknown() {
 fn silent_members_whose_units_never_became_ready_have_no_quorum() {
     let mut evidence = evidence(false, vec![silent(1), silent(2), silent(3)]);
     for host in ["h1", "h2", "h3"] {
-        let starting = ServiceSeen { main_pid: Some(7), ..service("activating", &[]) };
+        let starting = ServiceState { main_pid: Some(7), ..service("activating", &[]) };
         evidence.services.insert(host.to_owned(), Ok(starting));
     }
     let health = judge(&evidence);
@@ -237,7 +237,7 @@ fn units_proved_stopped_on_a_majority_prove_that_quorum_is_lost() {
     evidence.services.insert("h2".to_owned(), Ok(service("failed", &[])));
     assert_eq!(judge(&evidence).verdict, ClusterVerdict::NoQuorum);
     // The last one still follows the leader that it had: the units know better.
-    evidence.observed.members[2] = MemberSeen { leader: Some(Id(1)), ..row(3) };
+    evidence.observed.members[2] = MemberState { leader: Some(Id(1)), ..row(3) };
     assert_eq!(judge(&evidence).verdict, ClusterVerdict::NoQuorum);
     evidence.services.remove("h2");
     let health = judge(&evidence);
@@ -257,7 +257,7 @@ fn the_sick_are_explained_from_their_unit() {
 #[test]
 fn the_only_member_is_recovered_and_never_replaced() {
     let log = ["panic: assertion failed: Page expected to be: 8, but self identifies as 0"];
-    let crash_loop = ServiceSeen { sub: "auto-restart".to_owned(), ..service("activating", &log) };
+    let crash_loop = ServiceState { sub: "auto-restart".to_owned(), ..service("activating", &log) };
     for unit in [service("failed", &log), crash_loop] {
         let mut evidence = evidence(false, vec![refused(1)]);
         evidence.services.insert("h1".to_owned(), Ok(unit));

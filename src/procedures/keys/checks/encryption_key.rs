@@ -23,7 +23,12 @@ impl Condition for EncryptionKey {
         "the API server can decrypt the objects".to_owned()
     }
 
-    fn judge(&self, _context: &StepContext<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        _observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         if self.unused.is_empty() {
             return Ok("every encryption key is in use".to_owned());
         }

@@ -21,7 +21,12 @@ impl Condition for ServiceAddress {
         "the cluster IPs and node ports of the services are free".to_owned()
     }
 
-    fn judge(&self, _context: &StepContext<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        _observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         if self.taken.is_empty() {
             return Ok("no address is taken".to_owned());
         }

@@ -25,7 +25,12 @@ impl Condition for Terminating {
         "no namespace or CRD of the objects is terminating".to_owned()
     }
 
-    fn judge(&self, _context: &StepContext<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        _observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let live = self.live.iter().map(|name| format!("{name} is still terminating"));
         let stored = self.in_backup.iter().map(|name| format!("{name} was already terminating in the backup"));
         let found: Vec<String> = live.chain(stored).collect();

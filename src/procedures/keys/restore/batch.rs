@@ -30,7 +30,7 @@ impl ListedWrite {
         let write = KeyWrite {
             unless_leased: difference.is_in_cluster() && !difference.despite_lease,
             key: difference.key,
-            seen: difference.seen,
+            expected_revision: difference.mod_revision,
             value: value.map(Secret::new),
         };
         Ok(Self { write, object: difference.object, place })

@@ -15,7 +15,7 @@ use super::{AskedMember, KeyRestorer, MOST_AT_ONCE, objects, refused, revert, un
 use crate::etcd_files::StoredBackup;
 use crate::etcd_files::keys::{DatabasePart, Keys, Mark};
 use crate::op::etcd::COMPACTED;
-use crate::op::keys::{CompareKeys, KeySeen, KeysCompared};
+use crate::op::keys::{CompareKeys, KeyState, KeysCompared};
 use crate::op::{CallError, LibraryAnswer};
 use crate::procedures::keys::argument::{Resolved, resolve};
 use crate::procedures::keys::history::{HistoryQuery, row_at};
@@ -110,22 +110,22 @@ async fn compare_all(
         leased: LeasedKeys::new(stored, compare),
     };
     let mut next = || keys.next_present().map_err(|damage| refused(WHAT, damage));
-    let (mut wanted, mut seen) = (next()?, live.next().await?);
+    let (mut wanted, mut state) = (next()?, live.next().await?);
     comparison.tally.found.revision = live.revision;
     loop {
-        let order = match (&wanted, &seen) {
+        let order = match (&wanted, &state) {
             (None, None) => break,
             (Some(_), None) => Ordering::Less,
             (None, Some(_)) => Ordering::Greater,
-            (Some((key, _)), Some(seen)) => key.cmp(&seen.key),
+            (Some((key, _)), Some(state)) => key.cmp(&state.key),
         };
-        let pair = (if order.is_le() { wanted.take() } else { None }, if order.is_ge() { seen.take() } else { None });
+        let pair = (if order.is_le() { wanted.take() } else { None }, if order.is_ge() { state.take() } else { None });
         comparison.take(pair).await?;
         if order.is_le() {
             wanted = next()?;
         }
         if order.is_ge() {
-            seen = live.next().await?;
+            state = live.next().await?;
         }
     }
     comparison.finish().await
@@ -152,12 +152,12 @@ struct KeyComparison<'a> {
 
 impl KeyComparison<'_> {
     /// Takes a key of the backup, of the cluster, or of both.
-    async fn take(&mut self, pair: (Option<(Vec<u8>, Mark)>, Option<KeySeen>)) -> Result<(), CallError> {
-        let (wanted, seen) = pair;
-        let modified = seen.as_ref().map_or(0, |seen| seen.modified);
-        let (key, mark) = match (wanted, seen) {
+    async fn take(&mut self, pair: (Option<(Vec<u8>, Mark)>, Option<KeyState>)) -> Result<(), CallError> {
+        let (wanted, state) = pair;
+        let modified = state.as_ref().map_or(0, |state| state.modified);
+        let (key, mark) = match (wanted, state) {
             (Some(wanted), _) => wanted,
-            (None, Some(seen)) if self.compare.delete_extra => (seen.key, Mark::default()),
+            (None, Some(state)) if self.compare.delete_extra => (state.key, Mark::default()),
             _ => return Ok(()),
         };
         let exists = mark != Mark::default();
@@ -171,7 +171,7 @@ impl KeyComparison<'_> {
         }
         let value = exists.then_some((mark.revision.main, mark.revision.sub));
         let despite_lease = self.compare.leased && exists;
-        let difference = Difference { key, seen: modified, value, despite_lease, object: Handling::default() };
+        let difference = Difference { key, mod_revision: modified, value, despite_lease, object: Handling::default() };
         if difference.is_in_cluster() {
             self.open.0 += 1;
             self.open.1 += mark.bytes;

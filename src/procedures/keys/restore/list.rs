@@ -32,7 +32,8 @@ pub struct Difference {
     #[serde(serialize_with = "encoded", deserialize_with = "decoded")]
     pub key: Vec<u8>,
     /// The revision of its last change in the cluster; 0: the cluster has no such key.
-    pub seen: u64,
+    #[serde(rename = "seen")]
+    pub mod_revision: u64,
     /// The main and the sub revision of its value in the backup; `None`: the key is deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<(u64, u64)>,
@@ -46,7 +47,7 @@ pub struct Difference {
 impl Difference {
     /// `+` added, `~` another value, `-` deleted.
     pub fn sign(&self) -> char {
-        match (self.seen, self.value) {
+        match (self.mod_revision, self.value) {
             (_, None) => '-',
             (0, Some(_)) => '+',
             _ => '~',
@@ -59,7 +60,7 @@ impl Difference {
     }
 
     pub(super) fn is_in_cluster(&self) -> bool {
-        self.seen > 0
+        self.mod_revision > 0
     }
 
     pub fn revision(&self) -> Option<Revision> {

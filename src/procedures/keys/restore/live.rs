@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::AskedMember;
 use crate::etcd_files::keys::Selection;
-use crate::op::keys::KeySeen;
+use crate::op::keys::KeyState;
 use crate::op::{CallError, EtcdAnswer, EtcdOp};
 
 /// The number of keys in one response.
@@ -17,7 +17,7 @@ pub(super) struct LiveKeys<'a> {
     pub(super) revision: u64,
     from: Vec<u8>,
     below: Vec<u8>,
-    page: VecDeque<KeySeen>,
+    page: VecDeque<KeyState>,
     more: bool,
 }
 
@@ -27,10 +27,10 @@ impl<'a> LiveKeys<'a> {
         Self { member, selection, revision: 0, from, below, page: VecDeque::new(), more: true }
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<KeySeen>, CallError> {
+    pub(super) async fn next(&mut self) -> Result<Option<KeyState>, CallError> {
         loop {
-            if let Some(seen) = self.page.pop_front() {
-                return Ok(Some(seen));
+            if let Some(state) = self.page.pop_front() {
+                return Ok(Some(state));
             }
             if !self.more {
                 return Ok(None);
@@ -51,7 +51,7 @@ impl<'a> LiveKeys<'a> {
                 self.from = [last.key.as_slice(), b"\0"].concat();
             }
             self.more = more && !keys.is_empty();
-            self.page.extend(keys.into_iter().filter(|seen| self.selection.has(&seen.key)));
+            self.page.extend(keys.into_iter().filter(|state| self.selection.has(&state.key)));
         }
     }
 }

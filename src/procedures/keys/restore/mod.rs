@@ -27,7 +27,7 @@ use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
 use crate::base::{clock, directory};
 use crate::etcd_files::StoredBackup;
-use crate::op::keys::{KeyContent, KeySeen, KeysRestored};
+use crate::op::keys::{KeyContent, KeyState, KeysRestored};
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, LibraryAnswer, LibraryOp, Watch};
 use crate::procedures::backup::store::{KEY_LIST_PREFIX, KEY_RECORD_AGE, Library, refused};
 use crate::transport::etcd::Etcd;
@@ -119,9 +119,9 @@ impl AskedMember<'_> {
         revision: u64,
         mut each: impl FnMut(Vec<u8>, u64, KeyContent) + Send,
     ) -> Result<(), CallError> {
-        self.read_in_parts(keys, revision, true, |seen| {
-            let content = seen.content.ok_or_else(|| self.unexpected_answer(READ))?;
-            each(seen.key, seen.modified, content);
+        self.read_in_parts(keys, revision, true, |state| {
+            let content = state.content.ok_or_else(|| self.unexpected_answer(READ))?;
+            each(state.key, state.modified, content);
             Ok(())
         })
         .await
@@ -130,8 +130,8 @@ impl AskedMember<'_> {
     /// Returns those of `keys` that exist at the latest revision.
     async fn existing(self, keys: Vec<Vec<u8>>) -> Result<HashSet<Vec<u8>>, CallError> {
         let mut found = HashSet::new();
-        self.read_in_parts(keys, 0, false, |seen| {
-            found.insert(seen.key);
+        self.read_in_parts(keys, 0, false, |state| {
+            found.insert(state.key);
             Ok(())
         })
         .await?;
@@ -144,7 +144,7 @@ impl AskedMember<'_> {
         keys: Vec<Vec<u8>>,
         revision: u64,
         values: bool,
-        mut each: impl FnMut(KeySeen) -> Result<(), CallError> + Send,
+        mut each: impl FnMut(KeyState) -> Result<(), CallError> + Send,
     ) -> Result<(), CallError> {
         let mut parts: Vec<Vec<Vec<u8>>> = keys.chunks(MOST_AT_ONCE).map(<[_]>::to_vec).collect();
         while let Some(mut keys) = parts.pop() {

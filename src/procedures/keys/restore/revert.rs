@@ -154,12 +154,12 @@ impl Reversal<'_> {
             }
         }
         // Controllers may update the object again before it is written.
-        let (seen, object) = live.map_or_else(Default::default, |live| {
+        let (mod_revision, object) = live.map_or_else(Default::default, |live| {
             let follow = live.object.uid.is_some();
             (live.modified, Handling { follow, edition: follow.then_some(live.edition), ..live.object })
         });
         let value = change.restored.map(|at| (at.main, at.sub));
         let bytes = before.map_or(0, |value| value.len() as u64);
-        self.tally.add(&Difference { key: change.key, seen, value, despite_lease, object }, bytes)
+        self.tally.add(&Difference { key: change.key, mod_revision, value, despite_lease, object }, bytes)
     }
 }

@@ -85,7 +85,7 @@ struct Record {
 
 impl Record {
     fn add(&mut self, difference: &Difference, written: Option<&[u8]>, live: Option<&LiveKey>) -> std::io::Result<()> {
-        let is_unchanged = live.map_or(0, |(modified, _)| *modified) == difference.seen;
+        let is_unchanged = live.map_or(0, |(modified, _)| *modified) == difference.mod_revision;
         let is_followed = difference.object.follow
             && live.is_some_and(|(_, content)| uid_of(content.value.expose()) == difference.object.uid);
         // The run will skip this key.
@@ -222,7 +222,7 @@ impl Undo {
         object.follow = object.uid.is_some();
         let difference = Difference {
             key,
-            seen: live.map_or(0, |(modified, _)| *modified),
+            mod_revision: live.map_or(0, |(modified, _)| *modified),
             value: previous.map(|_| (last.main, last.sub)),
             despite_lease: false,
             object,

@@ -161,7 +161,7 @@ enum Outcome {
 
 fn outcome(listed: &ListedWrite, current: &CurrentKey, may_follow: bool) -> Outcome {
     let (write, object) = (&listed.write, &listed.object);
-    if current.modified == write.seen && !(current.leased && write.unless_leased) {
+    if current.modified == write.expected_revision && !(current.leased && write.unless_leased) {
         return Outcome::Retry;
     }
     // A leased key is not restored, whatever its value: it is deleted when the lease expires.
@@ -171,7 +171,7 @@ fn outcome(listed: &ListedWrite, current: &CurrentKey, may_follow: bool) -> Outc
     if current.has_wanted_value {
         return Outcome::Done;
     }
-    let is_unedited = object.edition.is_none_or(|seen| current.edition.follows_from(seen));
+    let is_unedited = object.edition.is_none_or(|observed| current.edition.follows_from(observed));
     let is_followed = object.follow && current.uid.is_some() && current.uid == object.uid && is_unedited;
     if may_follow && (is_followed || object.on_change == OnChange::Overwrite) {
         return Outcome::Retry;
@@ -198,7 +198,7 @@ fn remaining(
         let current = now.remove(&listed.write.key).unwrap_or(absent);
         match outcome(&listed, &current, may_follow) {
             Outcome::Retry => {
-                listed.write.seen = current.modified;
+                listed.write.expected_revision = current.modified;
                 remaining.push(listed);
             }
             Outcome::Done => count(&listed, &mut progress.restored),
@@ -245,7 +245,11 @@ mod tests {
     fn addition(key: &str, object: Handling) -> ListedWrite {
         let value = json!({"apiVersion": "v1", "kind": "K", "metadata": {"name": "a", "uid": "restored"}});
         let value = Some(Secret::new(value.to_string().into_bytes()));
-        ListedWrite { write: KeyWrite { key: key.into(), seen: 0, value, unless_leased: false }, object, place: 7 }
+        ListedWrite {
+            write: KeyWrite { key: key.into(), expected_revision: 0, value, unless_leased: false },
+            object,
+            place: 7,
+        }
     }
 
     fn live(uid: &str) -> CurrentKey {
@@ -278,9 +282,9 @@ mod tests {
             json!({"apiVersion": "v1", "kind": "K", "metadata": metadata, "spec": spec, "status": status}).to_string()
         };
         let edition = |spec, status| Edition::of(b"/registry/k/a", object(spec, status).as_bytes());
-        let seen =
+        let observed =
             Handling { uid: Some("1".into()), follow: true, edition: Some(edition("bad", 0)), ..Handling::default() };
-        let mut undo = addition("/registry/k/a", seen);
+        let mut undo = addition("/registry/k/a", observed);
         undo.write.value = Some(Secret::new(object("good", 0).into_bytes()));
         let after = |spec| outcome(&undo, &CurrentKey { edition: edition(spec, 1), ..live("1") }, true);
         assert_eq!(["bad", "good", "other"].map(after), [Outcome::Retry, Outcome::Done, Outcome::Changed]);
@@ -299,7 +303,8 @@ mod tests {
         let now = ["default", "pod", "secret", "owner"].map(|key| (key.as_bytes().to_vec(), live("other")));
         let mut progress = WrittenKeys::default();
         let (remaining, stops) = remaining(writes, now.into(), true, &mut progress);
-        let sent: Vec<_> = remaining.iter().map(|listed| (key_text(&listed.write.key), listed.write.seen)).collect();
+        let sent: Vec<_> =
+            remaining.iter().map(|listed| (key_text(&listed.write.key), listed.write.expected_revision)).collect();
         assert_eq!(sent, [("free".to_owned(), 0), ("default".to_owned(), 9)]);
         assert!(stops);
         assert_eq!(progress.restored.names, ["secret", "owner"]);

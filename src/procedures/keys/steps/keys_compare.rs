@@ -103,7 +103,7 @@ impl Action for KeysCompare {
         format!("compare keys with those of backup {}", self.backup)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         if self.backup.is_empty() {
             return unknown("cannot restore keys: set the parameter `backup` or `file`");
         }
@@ -114,12 +114,12 @@ impl Action for KeysCompare {
             return unknown("cannot restore keys: no voter responds, and writes need quorum");
         };
         // The member that is compared may have diverged.
-        if majority::has_alarm(seen.cluster()?) {
+        if majority::has_alarm(observations.cluster()?) {
             return unknown(
                 "cannot restore keys: etcd refuses writes while a CORRUPT alarm is active. Next: etcdops alarms",
             );
         }
-        let found: &KeysCompared = seen.read(&Query::Library(LibraryOp::CompareKeys(CompareKeys {
+        let found: &KeysCompared = observations.read(&Query::Library(LibraryOp::CompareKeys(CompareKeys {
             backup: self.backup.clone(),
             undo: self.undo,
             revision: self.revision,

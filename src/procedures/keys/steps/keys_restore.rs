@@ -68,15 +68,15 @@ impl Action for KeysRestore {
         (lost > 0).then(|| format!("the current values of {}", keys(lost)))
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        if !seen.cluster()?.quorum_proved {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        if !observations.cluster()?.quorum_proved {
             return unknown("the cluster has no quorum, and takes no writes");
         }
         not_yet("not all keys are written")
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let To::Etcd { endpoint, .. } = membership::through_leader(context, seen, EtcdOp::Status)?.to else {
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let To::Etcd { endpoint, .. } = membership::through_leader(context, observations, EtcdOp::Status)?.to else {
             return None;
         };
         Some(context.call(To::Library(LibraryOp::RestoreKeys(RestoreKeys {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::base::size::bytes;
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::host::settings::quota::{self, DEFAULT};
 use crate::op::Observations;
 use crate::step::StepContext;
@@ -38,16 +38,16 @@ fn fewer_keys(size: u64) -> String {
 pub(super) struct Quotas<'a>(BTreeMap<&'a str, u64>);
 
 impl<'a> Quotas<'a> {
-    pub(super) fn ask(context: &StepContext<'a>, seen: &Observations) -> Self {
+    pub(super) fn ask(context: &StepContext<'a>, observations: &Observations) -> Self {
         let set = context.cluster.hosts.iter().filter_map(|host| {
-            let service = seen.service(&host.name).ok().filter(|service| service.exists)?;
+            let service = observations.service(&host.name).ok().filter(|service| service.exists)?;
             Some((host.name.as_str(), quota::in_force(service.setting(quota::SETTING))))
         });
         Self(set.collect())
     }
 
     /// The quota of a member. Up to 3.5 it does not report it, but its host has the setting.
-    pub(super) fn of(&self, member: &MemberSeen) -> Option<u64> {
+    pub(super) fn of(&self, member: &MemberState) -> Option<u64> {
         member.db_quota.or_else(|| self.0.get(member.host.as_deref()?).copied())
     }
 }
@@ -57,11 +57,16 @@ impl Condition for BelowQuota {
         "every database is below its quota".to_owned()
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         if !self.needed {
             return Ok("not applicable".to_owned());
         }
-        let (observed, quotas) = (seen.cluster(), Quotas::ask(context, seen));
+        let (observed, quotas) = (observations.cluster(), Quotas::ask(context, observations));
         let observed = observed?;
         let mut alarms = observed.members.iter().flat_map(|member| member.alarms.iter().flatten());
         let is_full = alarms.any(|alarm| alarm == "NOSPACE");
@@ -107,7 +112,7 @@ impl Condition for BelowQuota {
 mod tests {
     use super::*;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::{seen, three, with_context};
+    use crate::step::membership::tests::{cluster_observations, three, with_context};
 
     #[test]
     fn no_quota_is_assumed_while_the_alarm_is_raised() {
@@ -119,7 +124,9 @@ mod tests {
             }
             let mut verdict = None;
             with_context(|context| {
-                verdict = Some(BelowQuota { needed: true, defragmented: false }.judged(context, &seen(members)));
+                verdict = Some(
+                    BelowQuota { needed: true, defragmented: false }.judged(context, &cluster_observations(members)),
+                );
             });
             verdict.unwrap()
         };
@@ -134,7 +141,7 @@ mod tests {
             for member in &mut members {
                 (member.db_size, member.db_size_in_use, member.db_quota) = (Some(size), Some(size - 4096), quota);
             }
-            let answers = seen(members);
+            let answers = cluster_observations(members);
             let mut said = None;
             with_context(|context| said = Some(BelowQuota { needed: true, defragmented }.judged(context, &answers)));
             said.unwrap()

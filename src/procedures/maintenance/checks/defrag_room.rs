@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::size::bytes;
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
@@ -24,8 +24,8 @@ const MARGIN: u64 = 16 << 20;
 
 /// The free space that defragmentation needs: the size in use plus a margin. If etcd does not report that size, the
 /// total size is assumed.
-fn needed(seen: &MemberSeen) -> Option<u64> {
-    let used = seen.db_size_in_use.or(seen.db_size)?;
+fn needed(state: &MemberState) -> Option<u64> {
+    let used = state.db_size_in_use.or(state.db_size)?;
     Some(used.saturating_add(used / 10).saturating_add(MARGIN))
 }
 
@@ -38,11 +38,16 @@ impl Condition for DefragRoom {
         format!("{} {have} space for a second copy of the database", self.on.join(", "))
     }
 
-    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         if self.on.is_empty() {
             return Ok("no host to check".to_owned());
         }
-        let (observed, services) = (seen.cluster(), seen.ask_each(&self.on, &op::InspectService));
+        let (observed, services) = (observations.cluster(), observations.ask_each(&self.on, &op::InspectService));
         let observed = observed?;
         let (mut short, mut known) = (Vec::new(), Vec::new());
         for (host, service) in services {
@@ -75,15 +80,15 @@ impl Condition for DefragRoom {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::service::{DiskSeen, ServiceSeen};
+    use crate::host::service::{DiskState, ServiceState};
     use crate::op::host::HostAnswer;
     use crate::op::{CallError, Fault, Observation};
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::{seen, three, with_context};
+    use crate::step::membership::tests::{cluster_observations, three, with_context};
 
     fn unit(free: Option<u64>) -> Observation {
-        let data_disk = free.map(|free| DiskSeen { free, total: 1 << 40, device: None });
-        Observation::Host(HostAnswer::Service(Box::new(ServiceSeen { data_disk, ..ServiceSeen::default() })))
+        let data_disk = free.map(|free| DiskState { free, total: 1 << 40, device: None });
+        Observation::Host(HostAnswer::Service(Box::new(ServiceState { data_disk, ..ServiceState::default() })))
     }
 
     /// The verdict about etcd-1 and etcd-2, whose databases have 60 MiB.
@@ -92,7 +97,7 @@ mod tests {
         for member in &mut members {
             (member.db_size, member.db_size_in_use) = (Some(60 << 20), in_use);
         }
-        let answers: Vec<Observation> = seen(members).into_iter().chain(units).collect();
+        let answers: Vec<Observation> = cluster_observations(members).into_iter().chain(units).collect();
         let room = DefragRoom { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()] };
         let mut verdict = None;
         with_context(|context| {

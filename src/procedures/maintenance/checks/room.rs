@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::below_quota::Quotas;
 use crate::base::size::bytes;
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::host::settings::quota::{DEFAULT, doubled};
 use crate::op::Observations;
 use crate::step::StepContext;
@@ -24,9 +24,9 @@ pub const KIND: ConditionKind = ConditionKind::of::<Room>("room").acceptable();
 
 impl Room {
     /// The size of the database afterwards. New data goes into free pages first, and takes a little more than its own bytes.
-    fn after(&self, seen: &MemberSeen) -> Option<u64> {
-        let size = seen.db_size?;
-        let in_use = seen.db_size_in_use.unwrap_or(size);
+    fn after(&self, state: &MemberState) -> Option<u64> {
+        let size = state.db_size?;
+        let in_use = state.db_size_in_use.unwrap_or(size);
         Some(size.max(in_use + self.more + self.more / 10))
     }
 }
@@ -36,11 +36,16 @@ impl Condition for Room {
         format!("the databases have space for {} more", bytes(self.more))
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         if self.more == 0 {
             return Ok("nothing is written".to_owned());
         }
-        let (observed, quotas) = (seen.cluster(), Quotas::ask(context, seen));
+        let (observed, quotas) = (observations.cluster(), Quotas::ask(context, observations));
         let observed = observed?;
         let known = observed.members.iter().find_map(|member| quotas.of(member));
         let mut least: Option<u64> = None;
@@ -76,14 +81,14 @@ impl Condition for Room {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::service::ServiceSeen;
+    use crate::host::service::ServiceState;
     use crate::host::settings::quota::SETTING;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::{member, seen, with_context};
+    use crate::step::membership::tests::{cluster_observations, member, with_context};
 
     #[test]
     fn writing_more_than_the_quota_takes_is_refused() {
@@ -91,7 +96,9 @@ mod tests {
             let mut member = member(1, "etcd-1", false);
             (member.db_size, member.db_size_in_use, member.db_quota) = (Some(1 << 30), Some(in_use), quota);
             let mut verdict = None;
-            with_context(|context| verdict = Some(Room { more }.judged(context, &seen(vec![member.clone()]))));
+            with_context(|context| {
+                verdict = Some(Room { more }.judged(context, &cluster_observations(vec![member.clone()])))
+            });
             verdict.unwrap()
         };
         let half = 1 << 29;
@@ -110,8 +117,8 @@ mod tests {
             member.db_size = Some(3 << 30);
             let setting = Setting { value: (8_u64 << 30).to_string(), from: SettingFrom::Flag };
             let settings = [(SETTING.to_owned(), setting)].into();
-            let unit = ServiceSeen { exists, settings, ..ServiceSeen::default() };
-            let mut answers = seen(vec![member]);
+            let unit = ServiceState { exists, settings, ..ServiceState::default() };
+            let mut answers = cluster_observations(vec![member]);
             answers.push(Observation::Host(HostAnswer::Service(Box::new(unit))));
             let mut verdict = None;
             with_context(|context| verdict = Some(Room { more: 1 << 30 }.judged(context, &answers)));

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::tls::known_by_key;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
@@ -22,7 +22,7 @@ pub struct WayBack {
 pub const KIND: ConditionKind = ConditionKind::of::<WayBack>("way_back").asks_steps_host(HostParameter::List("of"));
 
 /// What the host lacks to send a request to its own etcd, and what to install.
-fn missing(host: Option<&Host>, service: &ServiceSeen) -> Option<(&'static str, &'static str)> {
+fn missing(host: Option<&Host>, service: &ServiceState) -> Option<(&'static str, &'static str)> {
     let has = |program: &str| service.programs.iter().any(|found| found == program);
     let version = service.version?;
     if has("curl") {
@@ -51,8 +51,13 @@ impl Condition for WayBack {
         format!("{of} can turn debug logging off without this machine")
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        for (host, service) in seen.ask_each(hosts(&self.of, context), &op::InspectService) {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        for (host, service) in observations.ask_each(hosts(&self.of, context), &op::InspectService) {
             let service = service?;
             // A stopped etcd is left alone.
             if !service.is_active() {
@@ -101,18 +106,18 @@ mod tests {
     #[test]
     fn the_process_must_be_readable_if_it_proves_the_log_level() {
         let judged = |version: Version| {
-            let service = ServiceSeen {
+            let service = ServiceState {
                 active: "active".to_owned(),
                 version: Some(version),
                 programs: vec!["curl".to_owned()],
                 main_pid: Some(41),
                 process_unread: Some("cannot be read".to_owned()),
-                ..ServiceSeen::default()
+                ..ServiceState::default()
             };
-            let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+            let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
             let condition = WayBack { of: vec!["etcd-1".to_owned()] };
             let mut verdict = None;
-            with_context(|context| verdict = Some(condition.judged(context, &seen)));
+            with_context(|context| verdict = Some(condition.judged(context, &observations)));
             verdict.unwrap()
         };
         let Err(Unmet::Unknown(why)) = judged(Version::new(3, 5, 30)) else {
@@ -125,16 +130,16 @@ mod tests {
     #[test]
     fn a_script_that_starts_etcd_is_not_overridden() {
         let judged = |active: &str| {
-            let service = ServiceSeen {
+            let service = ServiceState {
                 exists: true,
                 active: active.to_owned(),
                 exec_start: vec!["/opt/etcd/run.sh".to_owned()],
-                ..ServiceSeen::default()
+                ..ServiceState::default()
             };
-            let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+            let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
             let condition = WayBack { of: vec!["etcd-1".to_owned()] };
             let mut verdict = None;
-            with_context(|context| verdict = Some(condition.judged(context, &seen)));
+            with_context(|context| verdict = Some(condition.judged(context, &observations)));
             verdict.unwrap()
         };
         assert!(matches!(judged("active"), Err(Unmet::No { saw, .. }) if saw.contains("/opt/etcd/run.sh")));
@@ -145,10 +150,12 @@ mod tests {
     fn a_stopped_etcd_needs_no_program() {
         let judged = |active: &str| {
             let version = Some(Version::new(3, 5, 30));
-            let service = ServiceSeen { active: active.to_owned(), version, ..ServiceSeen::default() };
-            let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+            let service = ServiceState { active: active.to_owned(), version, ..ServiceState::default() };
+            let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
             let mut verdict = None;
-            with_context(|context| verdict = Some(WayBack { of: vec!["etcd-1".to_owned()] }.judged(context, &seen)));
+            with_context(|context| {
+                verdict = Some(WayBack { of: vec!["etcd-1".to_owned()] }.judged(context, &observations))
+            });
             verdict.unwrap()
         };
         assert!(matches!(judged("active"), Err(Unmet::No { saw, .. }) if saw.contains("neither curl nor etcdctl")));
@@ -159,12 +166,12 @@ mod tests {
     fn resetting_the_log_level_needs_a_suitable_program() {
         let lacks = |version: Version, scheme: &str, programs: &[&str], etcdctl: bool| {
             let url = Setting { value: format!("{scheme}://a:2379"), from: SettingFrom::Process };
-            let service = ServiceSeen {
+            let service = ServiceState {
                 version: Some(version),
                 programs: programs.iter().map(|name| (*name).to_owned()).collect(),
                 tools: etcdctl.then(|| ("etcdctl".to_owned(), version)).into_iter().collect(),
                 settings: [("advertise-client-urls".to_owned(), url)].into(),
-                ..ServiceSeen::default()
+                ..ServiceState::default()
             };
             missing(None, &service).is_some()
         };
@@ -185,12 +192,12 @@ mod tests {
     fn only_curl_recognises_a_certificate_without_an_authority() {
         let service = |auto: &str, programs: &[&str]| {
             let setting = Setting { value: auto.to_owned(), from: SettingFrom::Process };
-            ServiceSeen {
+            ServiceState {
                 version: Some(Version::new(3, 5, 30)),
                 programs: programs.iter().map(|name| (*name).to_owned()).collect(),
                 tools: [("etcdctl".to_owned(), Version::new(3, 5, 30))].into(),
                 settings: [("peer-auto-tls".to_owned(), setting)].into(),
-                ..ServiceSeen::default()
+                ..ServiceState::default()
             }
         };
         assert!(missing(None, &service("false", &[])).is_none());

@@ -1,7 +1,7 @@
 //! Decides whether one member, backup or data directory certainly has all Raft entries of another.
 
 use crate::cluster::member::Id;
-use crate::cluster::observed::{MemberSeen, Observed};
+use crate::cluster::observed::{MemberState, Observed};
 use crate::etcd_files::Manifest;
 use crate::etcd_files::wal::Position;
 use crate::op::host::OldCopy;
@@ -37,14 +37,14 @@ impl History {
         })
     }
 
-    pub(super) fn of_member(seen: &MemberSeen, observed: &Observed) -> Option<Self> {
-        let index = seen.raft_applied_index.or(seen.raft_index)?;
-        let members = observed.members.iter().filter_map(|seen| seen.member.as_ref());
+    pub(super) fn of_member(state: &MemberState, observed: &Observed) -> Option<Self> {
+        let index = state.raft_applied_index.or(state.raft_index)?;
+        let members = observed.members.iter().filter_map(|state| state.member.as_ref());
         Some(Self {
-            cluster: seen.cluster_id.or(observed.cluster_id)?,
+            cluster: state.cluster_id.or(observed.cluster_id)?,
             member: None,
-            last: Position { term: seen.raft_term?, index },
-            store: (index, seen.revision?),
+            last: Position { term: state.raft_term?, index },
+            store: (index, state.revision?),
             members: members.map(|member| member.id).collect(),
             ended_by: None,
         })

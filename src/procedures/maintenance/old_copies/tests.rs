@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::*;
 use crate::cluster::member::Id;
-use crate::cluster::observed::MemberSeen;
+use crate::cluster::observed::MemberState;
 use crate::etcd_files::manifest::tests::sample;
 use crate::etcd_files::wal::Position;
 use crate::etcd_files::{BackupContent, BackupSource, Extracted, Form, StoredBackup};
@@ -15,7 +15,7 @@ const NEW: Id = Id(0xb);
 
 /// Of a member that was stopped before its database had the last entry.
 fn copy(path: &str, cluster: Id, index: u64) -> OldCopy {
-    let held = CopySeen {
+    let held = DataDirState {
         there: true,
         member: Some(Id(1)),
         cluster: Some(cluster),
@@ -24,18 +24,18 @@ fn copy(path: &str, cluster: Id, index: u64) -> OldCopy {
         consistent_index: index - 1,
         revision: index - 1,
         voters: vec![Id(1), Id(2), Id(3)],
-        ..CopySeen::default()
+        ..DataDirState::default()
     };
     OldCopy { path: path.to_owned(), size: 1 << 30, changed: 100, holds: Some(held), ..OldCopy::default() }
 }
 
-fn with(mut copy: OldCopy, change: impl FnOnce(&mut CopySeen)) -> OldCopy {
+fn with(mut copy: OldCopy, change: impl FnOnce(&mut DataDirState)) -> OldCopy {
     change(copy.holds.as_mut().unwrap());
     copy
 }
 
 fn on(host: &str, copies: Vec<OldCopy>) -> CopiesOnHost {
-    (host.to_owned(), Ok(OldCopiesSeen { copies }))
+    (host.to_owned(), Ok(OldDataDirList { copies }))
 }
 
 /// Three healthy members at this index.
@@ -44,13 +44,13 @@ fn serving(cluster: Id, index: u64) -> Observed {
 }
 
 fn members(ids: [u64; 3], cluster: Id, index: u64) -> Observed {
-    let healthy = |id| MemberSeen {
+    let healthy = |id| MemberState {
         member: Some(member(id)),
         standing: Standing::Healthy,
         raft_term: Some(2),
         raft_applied_index: Some(index),
         revision: Some(index),
-        ..MemberSeen::default()
+        ..MemberState::default()
     };
     Observed { cluster_id: Some(cluster), quorum_proved: true, members: ids.map(healthy).into(), ..Observed::default() }
 }
@@ -149,8 +149,8 @@ fn entries_that_were_never_committed_do_not_cover_later_ones() {
 fn a_cluster_that_began_again_does_not_cover_the_old_data() {
     let found = [on("etcd-1", vec![copy("/a.old", OLD, 50)])];
     let mut restored = serving(OLD, 60);
-    for seen in &mut restored.members {
-        seen.revision = Some(400);
+    for state in &mut restored.members {
+        state.revision = Some(400);
     }
     assert_eq!(going(&found, &restored, &Shelf::default()), [""; 0], "its log is too short for its revision");
     let elected_often = [on("etcd-1", vec![with(copy("/a.old", OLD, 50), |held| held.last_term = 7)])];

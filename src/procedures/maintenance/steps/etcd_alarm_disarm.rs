@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cluster::member::Id;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::op::{Call, EtcdAnswer, EtcdOp, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Probe, Risk, StepContext, membership, not_yet, observation};
 
@@ -45,10 +45,10 @@ impl AlarmDisarm {
         EtcdOp::AlarmDisarm { member, alarm }
     }
 
-    fn members<'a>(&self, observed: &'a Observed) -> Result<Vec<&'a MemberSeen>, String> {
+    fn members<'a>(&self, observed: &'a Observed) -> Result<Vec<&'a MemberState>, String> {
         match &self.member {
             None => {
-                let members: Vec<_> = observed.members.iter().filter(|seen| seen.member.is_some()).collect();
+                let members: Vec<_> = observed.members.iter().filter(|state| state.member.is_some()).collect();
                 // Without any response, it is unknown whether there is an alarm.
                 if members.is_empty() {
                     return Err("no member responds".to_owned());
@@ -57,7 +57,7 @@ impl AlarmDisarm {
             }
             Some(word) => observation::member(observed, word)
                 .map_err(|twice| twice.to_string())?
-                .map(|seen| vec![seen])
+                .map(|state| vec![state])
                 .ok_or_else(|| format!("there is no member `{word}`")),
         }
     }
@@ -85,28 +85,28 @@ impl Action for AlarmDisarm {
             .then(|| "etcd accepts requests again, even if members hold different data".to_owned())
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let members = self.members(seen.cluster()?)?;
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let members = self.members(observations.cluster()?)?;
         let has = |alarms: &Vec<String>| alarms.iter().any(|alarm| alarm == self.alarm.name());
-        if let Some(first) = members.iter().find(|seen| seen.alarms.as_ref().is_some_and(has)) {
+        if let Some(first) = members.iter().find(|state| state.alarms.as_ref().is_some_and(has)) {
             return not_yet(format!("{} has raised {}", first.endpoint, self.alarm.name()));
         }
         // etcd reports its alarms since 3.4.
-        match members.iter().find(|seen| seen.alarms.is_none()) {
+        match members.iter().find(|state| state.alarms.is_none()) {
             Some(silent) => not_yet(format!("{} does not report its alarms", silent.endpoint)),
             None => Ok(json!({})),
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let observed = seen.cluster().ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let observed = observations.cluster().ok()?;
         // Without a given member, the alarms of all members are disarmed, because a restored backup contains alarms of removed members.
         let member = match &self.member {
             None => None,
             // If the ID of the given member is unknown, nothing is disarmed, rather than the alarms of all.
             Some(_) => Some(self.members(observed).ok()?.first()?.member.as_ref()?.id),
         };
-        let through = observed.members.iter().find(|seen| seen.standing == Standing::Healthy);
+        let through = observed.members.iter().find(|state| state.standing == Standing::Healthy);
         let endpoint = through.or_else(|| observed.members.first())?.endpoint.clone();
         let op = self.op(member);
         Some(context.call(To::Etcd { endpoint, op }))

@@ -36,14 +36,14 @@ impl Action for EtcdCompact {
         observed.restricts_maintenance()
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        not_yet(format!("the cluster is at revision {}", revision(seen)?))
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        not_yet(format!("the cluster is at revision {}", revision(observations)?))
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let revision = revision(seen).ok()?.saturating_sub(self.keep).max(1);
-        let observed = seen.cluster().ok()?;
-        let mut call = membership::through_leader(context, seen, EtcdOp::Compact { revision })?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let revision = revision(observations).ok()?.saturating_sub(self.keep).max(1);
+        let observed = observations.cluster().ok()?;
+        let mut call = membership::through_leader(context, observations, EtcdOp::Compact { revision })?;
         if let (Some(member), To::Etcd { endpoint, .. }) = (&self.member, &mut call.to) {
             endpoint.clone_from(&observation::member(observed, member).ok()??.endpoint);
         }
@@ -71,28 +71,28 @@ impl Action for EtcdCompact {
     }
 }
 
-fn revision(seen: &Observations) -> Result<u64, String> {
-    seen.cluster()?.highest_revision().ok_or_else(|| "no member reports its revision".to_owned())
+fn revision(observations: &Observations) -> Result<u64, String> {
+    observations.cluster()?.highest_revision().ok_or_else(|| "no member reports its revision".to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::observed::MemberSeen;
+    use crate::cluster::observed::MemberState;
     use crate::op::Observation;
     use crate::step::membership::tests::{WithAnswers, member, observed, with_context};
 
-    fn at_revision_300(number: u64) -> MemberSeen {
-        MemberSeen { revision: Some(300), ..member(number, &format!("etcd-{number}"), false) }
+    fn at_revision_300(number: u64) -> MemberState {
+        MemberState { revision: Some(300), ..member(number, &format!("etcd-{number}"), false) }
     }
 
     #[test]
     fn each_member_is_given_a_later_revision() {
-        let seen = [Observation::Cluster(Box::new(observed(vec![at_revision_300(1), at_revision_300(2)])))];
+        let observations = [Observation::Cluster(Box::new(observed(vec![at_revision_300(1), at_revision_300(2)])))];
         with_context(|context| {
             let asked = |member: &str, keep| {
                 let action = EtcdCompact { member: Some(member.to_owned()), keep };
-                match action.called(context, &seen).unwrap().to {
+                match action.called(context, &observations).unwrap().to {
                     To::Etcd { endpoint, op: EtcdOp::Compact { revision } } => (endpoint, revision),
                     other => panic!("{other:?}"),
                 }

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::base::size::bytes;
-use crate::cluster::observed::{MemberSeen, Observed};
+use crate::cluster::observed::{MemberState, Observed};
 use crate::findings::Change;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, membership, not_yet, observation};
 
@@ -44,9 +44,9 @@ impl Action for EtcdDefragment {
         true
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         // `left_behind` reads the service if the call has failed.
-        let (member, _asked) = (self.seen(seen), self.service(context, seen));
+        let (member, _asked) = (self.find_member(observations), self.service(context, observations));
         let member = member?;
         match member.free_percent() {
             Some(free) if free < self.min_gain => Ok(json!({ SAYS: format!("skipped: {free}% of it is free") })),
@@ -55,8 +55,8 @@ impl Action for EtcdDefragment {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let member = self.seen(seen).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let member = self.find_member(observations).ok()?;
         Some(Call {
             to: To::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::Defragment },
             timeout: rewrite_timeout(context, member.db_size.unwrap_or_default()),
@@ -88,18 +88,18 @@ impl Action for EtcdDefragment {
     }
 
     /// etcd does not remove its new database if that does not fit on the disk.
-    fn left_behind(&self, context: &StepContext<'_>, error: &CallError, seen: &Observations) -> Option<String> {
+    fn left_behind(&self, context: &StepContext<'_>, error: &CallError, observations: &Observations) -> Option<String> {
         if error.maybe_done {
             return None;
         }
-        let found = self.service(context, seen).map(|service| service.defrag_left.clone()).unwrap_or_default();
+        let found = self.service(context, observations).map(|service| service.defrag_left.clone()).unwrap_or_default();
         if !found.is_empty() {
             return Some(remove_left(self.host.as_deref().unwrap_or(&self.member), &found));
         }
         let path = error.message.split_whitespace().find(|word| word.contains("/db.tmp."))?.trim_end_matches(':');
         Some(format!(
             "this defragmentation may have left {path}, which nothing needs; on {}, while no defragmentation runs there: {}",
-            self.place(seen),
+            self.place(observations),
             join(["rm", path])
         ))
     }
@@ -111,18 +111,22 @@ impl Action for EtcdDefragment {
 
 impl EtcdDefragment {
     /// The service on the member's host, once a call was made.
-    fn service<'a>(&self, context: &StepContext<'_>, seen: &'a Observations) -> Option<&'a ServiceSeen> {
-        seen.service(self.host.as_deref().filter(|_| context.attempts > 0)?).ok()
+    fn service<'a>(&self, context: &StepContext<'_>, observations: &'a Observations) -> Option<&'a ServiceState> {
+        observations.service(self.host.as_deref().filter(|_| context.attempts > 0)?).ok()
     }
 
     /// The member's host, or else its address.
-    fn place(&self, seen: &Observations) -> String {
-        let host = || self.seen(seen).ok().map(|found| found.host.clone().unwrap_or_else(|| found.endpoint.clone()));
+    fn place(&self, observations: &Observations) -> String {
+        let host = || {
+            self.find_member(observations)
+                .ok()
+                .map(|found| found.host.clone().unwrap_or_else(|| found.endpoint.clone()))
+        };
         self.host.clone().or_else(host).unwrap_or_else(|| self.member.clone())
     }
 
-    fn seen<'a>(&self, seen: &'a Observations) -> Result<&'a MemberSeen, String> {
-        let found = observation::member(seen.cluster()?, &self.member).map_err(|twice| twice.to_string())?;
+    fn find_member<'a>(&self, observations: &'a Observations) -> Result<&'a MemberState, String> {
+        let found = observation::member(observations.cluster()?, &self.member).map_err(|twice| twice.to_string())?;
         let found = found.ok_or_else(|| format!("there is no member `{}`", self.member))?;
         match &found.cause {
             Some(cause) if found.db_size.is_none() => Err(cause.message.clone()),
@@ -157,7 +161,7 @@ pub(super) fn rewrite_timeout(context: &StepContext<'_>, database: u64) -> Span 
 mod tests {
     use super::*;
     use crate::cluster::member::{Id, Member};
-    use crate::host::service::ServiceSeen;
+    use crate::host::service::ServiceState;
     use crate::op::host::HostAnswer;
     use crate::op::{Fault, Observation, Query};
     use crate::step::Undone;
@@ -169,8 +173,8 @@ mod tests {
     }
 
     /// The member is on no host of the inventory.
-    fn seen(size: u64, in_use: Option<u64>) -> Observation {
-        let member = MemberSeen {
+    fn cluster_observation(size: u64, in_use: Option<u64>) -> Observation {
+        let member = MemberState {
             member: Some(Member {
                 id: Id(0xa1),
                 name: "etcd-1".to_owned(),
@@ -180,7 +184,7 @@ mod tests {
             }),
             db_size: Some(size),
             db_size_in_use: in_use,
-            ..MemberSeen::without_answer("http://etcd-1:2379")
+            ..MemberState::without_answer("http://etcd-1:2379")
         };
         Observation::Cluster(Box::new(Observed { members: vec![member], ..Observed::default() }))
     }
@@ -188,7 +192,7 @@ mod tests {
     #[test]
     fn a_member_with_little_to_gain_is_skipped() {
         with_context(|context| {
-            let probe = |size, in_use| action(10).probed(context, None, &[seen(size, in_use)]);
+            let probe = |size, in_use| action(10).probed(context, None, &[cluster_observation(size, in_use)]);
             assert!(probe(1000, Some(950)).is_ok());
             assert!(matches!(probe(1000, Some(900)), Err(Undone::NotYet(_))));
             assert!(matches!(probe(1000, None), Err(Undone::NotYet(_))), "etcd 3.3 does not report it");
@@ -198,7 +202,7 @@ mod tests {
     #[test]
     fn a_large_database_gets_more_time() {
         with_context(|context| {
-            let call = action(0).called(context, &[seen(8 << 30, Some(1))]).unwrap();
+            let call = action(0).called(context, &[cluster_observation(8 << 30, Some(1))]).unwrap();
             assert!(call.timeout.0 > Duration::from_hours(2));
         });
     }
@@ -211,11 +215,11 @@ mod tests {
             ..CallError::new(Fault::Refused, "defragment", "", format!("write {path}: no space left on device"))
         };
         let left = [(path.to_owned(), 62 << 20)].into();
-        let unit = Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+        let unit = Observation::Host(HostAnswer::Service(Box::new(ServiceState {
             defrag_left: left,
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         })));
-        let answers = [seen(1000, Some(1)), unit];
+        let answers = [cluster_observation(1000, Some(1)), unit];
         let known = EtcdDefragment { host: Some("etcd-2".to_owned()), ..action(0) };
         with_context(|context| {
             assert_eq!(known.asks(context), [Query::Cluster], "nothing is left before the call");

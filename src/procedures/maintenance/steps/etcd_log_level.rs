@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::url_policy::UrlPolicy;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::service::log_level::{impossible, old_name, to_set};
-use crate::op::host::LogSeen;
+use crate::op::host::LogState;
 use crate::op::http::HttpRequest;
 use crate::op::{self, Call, Observations, To};
 use crate::step::actions::service_override::arm_lease;
@@ -38,14 +38,14 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl EtcdLogLevel {
-    fn wanted(&self, service: &ServiceSeen) -> String {
+    fn wanted(&self, service: &ServiceState) -> String {
         if self.level.eq_ignore_ascii_case("configured") {
             return to_set(service);
         }
         old_name(&self.level)
     }
 
-    fn is_lease_right(&self, context: &StepContext<'_>, service: &ServiceSeen) -> bool {
+    fn is_lease_right(&self, context: &StepContext<'_>, service: &ServiceState) -> bool {
         match self.lasts {
             Some(_) => service.lease_is_armed(LEASE) && context.attempts > 0,
             None => !service.leases.contains_key(LEASE),
@@ -54,14 +54,14 @@ impl EtcdLogLevel {
 }
 
 /// The newest log line about a change of the level.
-fn newest_change(log: &LogSeen) -> Option<&str> {
+fn newest_change(log: &LogState) -> Option<&str> {
     let mut newest_first = log.lines.iter().rev().map(String::as_str);
     newest_first.find(|line| level_in(line).is_some())
 }
 
 /// The client URL that leads from this machine to the member. An advertised loopback address would lead to another etcd on this machine, or
 /// to none.
-fn client_url_of(context: &StepContext<'_>, service: &ServiceSeen) -> Option<String> {
+fn client_url_of(context: &StepContext<'_>, service: &ServiceState) -> Option<String> {
     if let Some(url) = context.host.and_then(|host| host.client_url.as_deref()) {
         return Some(url.trim_end_matches('/').to_owned());
     }
@@ -71,12 +71,12 @@ fn client_url_of(context: &StepContext<'_>, service: &ServiceSeen) -> Option<Str
     UrlPolicy::of(context.cluster).to_contact(&urls).first().map(|url| (*url).to_owned())
 }
 
-fn process(service: &ServiceSeen) -> Value {
+fn process(service: &ServiceState) -> Value {
     json!([service.main_pid, service.started_at])
 }
 
 /// The level that was set since the start of our call, if etcd has not been restarted meanwhile.
-fn level_set_since(service: &ServiceSeen, before: Option<&Value>, log: &LogSeen) -> Option<String> {
+fn level_set_since(service: &ServiceState, before: Option<&Value>, log: &LogState) -> Option<String> {
     let before = before.filter(|before| before["process"] == process(service))?;
     let line = newest_change(log).filter(|line| before["told"] != *line)?;
     Some(level_in(line)?.to_ascii_uppercase())
@@ -88,8 +88,8 @@ impl Action for EtcdLogLevel {
         format!("set the log level to {}{}", self.level, lasts.unwrap_or_default())
     }
 
-    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let (service, log) = (seen.service(context.host_name()), log(context, seen));
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
+        let (service, log) = (observations.service(context.host_name()), log(context, observations));
         let service = service?;
         if let Some(why) = impossible(service) {
             return conflict(why);
@@ -118,13 +118,13 @@ impl Action for EtcdLogLevel {
         Ok(json!({ "level": current, "lease_ends": service.leases.get(LEASE) }))
     }
 
-    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
-        let process = seen.service(context.host_name()).map_or(Value::Null, process);
-        json!({ "process": process, "told": log(context, seen).ok().and_then(newest_change) })
+    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+        let process = observations.service(context.host_name()).map_or(Value::Null, process);
+        json!({ "process": process, "told": log(context, observations).ok().and_then(newest_change) })
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(context.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let service = observations.service(context.host_name()).ok()?;
         if !self.is_lease_right(context, service) {
             let op = match self.lasts {
                 Some(after) => arm_lease(context, LEASE, after),

@@ -27,16 +27,16 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<HostReboot>("host.reboot")
 const PATIENCE: Span = Span::seconds(900);
 
 /// The ID of the present boot.
-fn boot<'s>(context: &StepContext<'_>, seen: &'s Observations) -> Result<&'s str, String> {
-    let content = seen.stat(context.host_name(), BOOT_ID)?.content.as_deref();
+fn boot<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Result<&'s str, String> {
+    let content = observations.stat(context.host_name(), BOOT_ID)?.content.as_deref();
     let id = content.map(str::trim).filter(|id| !id.is_empty());
     id.ok_or_else(|| format!("the host has no {BOOT_ID}"))
 }
 
 /// The state of this step's last reboot request on the host. `None`: the step has made no request.
-fn request<'s>(context: &StepContext<'_>, seen: &'s Observations) -> Option<Answered<'s, DetachedState>> {
+fn request<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Option<Answered<'s, DetachedState>> {
     let tag = Tag::of(context.run, context.step, Some(context.host_name()), context.last_attempt);
-    (context.attempts > 0).then(|| seen.ask(context.host_name(), op::Detached { tag }))
+    (context.attempts > 0).then(|| observations.ask(context.host_name(), op::Detached { tag }))
 }
 
 /// Whether the request has reached the host and was not refused. The shutdown often kills the request before it records an exit status.
@@ -63,8 +63,8 @@ impl Action for HostReboot {
         Ok(())
     }
 
-    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let (host, now, request) = (context.host_name(), boot(context, seen), request(context, seen));
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
+        let (host, now, request) = (context.host_name(), boot(context, observations), request(context, observations));
         let Some(first) = before.and_then(|before| before.get("boot")?.as_str()) else {
             now?;
             return not_yet("not rebooted yet");
@@ -81,16 +81,17 @@ impl Action for HostReboot {
     }
 
     /// A host stays reachable while it shuts down, for example for the seconds that etcd waits for its watchers, but starts nothing new.
-    fn is_under_way(&self, context: &StepContext<'_>, seen: &Observations) -> bool {
-        request(context, seen).is_some_and(|request| request.map_or_else(CallError::is_connection_fault, is_accepted))
+    fn is_under_way(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
+        request(context, observations)
+            .is_some_and(|request| request.map_or_else(CallError::is_connection_fault, is_accepted))
     }
 
-    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
-        boot(context, seen).map_or(Value::Null, |boot| json!({ "boot": boot }))
+    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+        boot(context, observations).map_or(Value::Null, |boot| json!({ "boot": boot }))
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let boot = boot(context, seen).ok()?.to_owned();
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let boot = boot(context, observations).ok()?.to_owned();
         Some(observation::on_host(context, op::Reboot { boot }))
     }
 
@@ -121,13 +122,13 @@ impl Action for HostReboot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::op::host::{HostAnswer, RunOutput, StatSeen};
+    use crate::op::host::{HostAnswer, PathState, RunOutput};
     use crate::op::{Fault, Observation};
     use crate::step::Undone;
     use crate::step::membership::tests::{WithAnswers, with_context};
 
-    fn seen(boot: &str) -> Observation {
-        Observation::Host(HostAnswer::Stat(StatSeen { content: Some(format!("{boot}\n")), ..StatSeen::default() }))
+    fn boot_observation(boot: &str) -> Observation {
+        Observation::Host(HostAnswer::Stat(PathState { content: Some(format!("{boot}\n")), ..PathState::default() }))
     }
 
     #[test]
@@ -138,14 +139,14 @@ mod tests {
             let reboot = HostReboot { starts_etcd: true };
             let probe = |before: Option<&Value>, observation| reboot.probed(context, before, &[observation]);
             assert!(matches!(probe(None, gone()), Err(Undone::Unknown(_))));
-            assert!(matches!(probe(None, seen("a")), Err(Undone::NotYet(_))));
+            assert!(matches!(probe(None, boot_observation("a")), Err(Undone::NotYet(_))));
             assert!(
                 matches!(probe(Some(&before), gone()), Err(Undone::NotYet(why)) if why.contains("has not come back"))
             );
             assert!(
-                matches!(probe(Some(&before), seen("a")), Err(Undone::NotYet(why)) if why.contains("has not rebooted"))
+                matches!(probe(Some(&before), boot_observation("a")), Err(Undone::NotYet(why)) if why.contains("has not rebooted"))
             );
-            assert_eq!(probe(Some(&before), seen("b")), Ok(json!({ "boot": "b" })));
+            assert_eq!(probe(Some(&before), boot_observation("b")), Ok(json!({ "boot": "b" })));
             assert_eq!(reboot.called(context, &[gone()]), None);
         });
     }
@@ -170,7 +171,7 @@ mod tests {
                 (failed(Fault::Sudo), false),
             ] {
                 let answers: Observations =
-                    reboot.asks(&context).into_iter().zip([seen("a"), request.clone()]).collect();
+                    reboot.asks(&context).into_iter().zip([boot_observation("a"), request.clone()]).collect();
                 assert_eq!(reboot.is_under_way(&context, &answers), waits, "{request:?}");
             }
         });

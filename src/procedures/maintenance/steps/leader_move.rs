@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
-use crate::cluster::observed::{MemberSeen, Observed, Role, Standing};
+use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::op::{Call, EtcdOp, Observations, To};
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
@@ -40,7 +40,7 @@ impl Action for LeaderMove {
 
     fn needs_root_role(&self, observed: &Observed) -> bool {
         // Some versions show the leader only to root.
-        let Some(leader) = observed.leader else { return observed.members.iter().any(MemberSeen::denies_access) };
+        let Some(leader) = observed.leader else { return observed.members.iter().any(MemberState::denies_access) };
         let leads = |word: &str| new_leader(observed, word) == Ok(leader);
         let moves = match &self.to {
             Some(to) => !leads(to),
@@ -61,8 +61,8 @@ impl Action for LeaderMove {
         }
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let observed = seen.cluster()?;
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let observed = observations.cluster()?;
         let Some(leader) = observed.leader else {
             return match self.to {
                 Some(_) => not_yet("there is no leader: an election is in progress"),
@@ -78,7 +78,7 @@ impl Action for LeaderMove {
             };
         }
         let found = observation::member(observed, &self.away_from)?;
-        let id = found.and_then(|seen| seen.member.as_ref()).map(|member| member.id);
+        let id = found.and_then(|state| state.member.as_ref()).map(|member| member.id);
         if id != Some(leader) {
             return Ok(json!({ "leader": leader }));
         }
@@ -88,12 +88,12 @@ impl Action for LeaderMove {
         not_yet(format!("{} leads", self.away_from))
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let observed = seen.cluster().ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let observed = observations.cluster().ok()?;
         let leader = observed.by_id(observed.leader?)?;
         let to = match &self.to {
             Some(to) => new_leader(observed, to).ok()?,
-            None => successor(observed, Majority::of(seen).as_ref())?.member.as_ref()?.id,
+            None => successor(observed, Majority::of(observations).as_ref())?.member.as_ref()?.id,
         };
         Some(context.call(To::Etcd { endpoint: leader.endpoint.clone(), op: EtcdOp::MoveLeader { to } }))
     }
@@ -121,15 +121,15 @@ fn new_leader(observed: &Observed, word: &str) -> Result<Id, String> {
 }
 
 /// The healthy voter, other than the leader, that is furthest in the log. During a CORRUPT alarm, members of the majority come first.
-fn successor<'o>(observed: &'o Observed, majority: Option<&Majority>) -> Option<&'o MemberSeen> {
-    let is_excluded = |seen: &MemberSeen| {
-        seen.member.as_ref().zip(majority).is_some_and(|(member, majority)| majority.excludes(member.id))
+fn successor<'o>(observed: &'o Observed, majority: Option<&Majority>) -> Option<&'o MemberState> {
+    let is_excluded = |state: &MemberState| {
+        state.member.as_ref().zip(majority).is_some_and(|(member, majority)| majority.excludes(member.id))
     };
     observed
         .members
         .iter()
-        .filter(|seen| seen.standing == Standing::Healthy && seen.role == Some(Role::Follower))
-        .max_by_key(|seen| (!is_excluded(seen), seen.raft_applied_index.or(seen.raft_index)))
+        .filter(|state| state.standing == Standing::Healthy && state.role == Some(Role::Follower))
+        .max_by_key(|state| (!is_excluded(state), state.raft_applied_index.or(state.raft_index)))
 }
 
 #[cfg(test)]
@@ -139,13 +139,14 @@ mod tests {
     use crate::step::Undone;
     use crate::step::membership::tests::{WithAnswers, member, with_context};
 
-    fn seen(id: u64, role: Role) -> MemberSeen {
-        MemberSeen { role: Some(role), ..member(id, &format!("etcd-{id}"), role == Role::Learner) }
+    fn member_state(id: u64, role: Role) -> MemberState {
+        MemberState { role: Some(role), ..member(id, &format!("etcd-{id}"), role == Role::Learner) }
     }
 
     #[test]
     fn a_named_voter_leads_and_a_learner_is_refused() {
-        let members = vec![seen(1, Role::Leader), seen(2, Role::Follower), seen(3, Role::Learner)];
+        let members =
+            vec![member_state(1, Role::Leader), member_state(2, Role::Follower), member_state(3, Role::Learner)];
         let cluster = Observation::Cluster(Box::new(Observed { leader: Some(Id(1)), members, ..Observed::default() }));
         with_context(|context| {
             let to = |name: &str| LeaderMove { away_from: "1".to_owned(), to: Some(name.to_owned()) };

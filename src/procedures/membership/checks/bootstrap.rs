@@ -24,10 +24,15 @@ impl Condition for Bootstrap {
         format!("etcd on {} has its data", self.none_on.join(", "))
     }
 
-    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let (mut found, mut misplaced, mut lost) = (Vec::new(), Vec::new(), false);
         let mut runs_on_lost_files = false;
-        let (services, observed) = (seen.ask_each(&self.none_on, &op::InspectService), seen.cluster());
+        let (services, observed) = (observations.ask_each(&self.none_on, &op::InspectService), observations.cluster());
         for (host, service) in services {
             let service = service?;
             if service.exists && service.data_dir.is_none() {
@@ -78,8 +83,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::cluster::observed::MemberSeen;
-    use crate::host::service::ServiceSeen;
+    use crate::cluster::observed::MemberState;
+    use crate::host::service::ServiceState;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
@@ -87,41 +92,41 @@ mod tests {
     use crate::step::membership;
     use crate::step::membership::tests::{member, three, with_context};
 
-    fn service(empty: bool, exists: bool, state: &str) -> ServiceSeen {
+    fn service(empty: bool, exists: bool, state: &str) -> ServiceState {
         let setting = Setting { value: state.to_owned(), from: SettingFrom::Flag };
-        ServiceSeen {
+        ServiceState {
             exists: true,
             active: "inactive".to_owned(),
             data_dir: Some("/var/lib/etcd".to_owned()),
             data_dir_exists: exists,
             data_dir_empty: empty,
             settings: [("initial-cluster-state".to_owned(), setting)].into(),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         }
     }
 
     #[test]
     fn an_empty_directory_is_only_started_for_a_new_member_that_joins() {
-        let lost = |service: &ServiceSeen, is_new| missing_data_dir(service, is_new).is_some();
+        let lost = |service: &ServiceState, is_new| missing_data_dir(service, is_new).is_some();
         assert_eq!(missing_data_dir(&service(true, true, "new"), true), Some("/var/lib/etcd"));
         assert!(lost(&service(false, false, "new"), true));
         assert!(!lost(&service(true, true, "existing"), true));
         // As `etcdops add-member` has left it: with an empty log it would vote for anybody.
         assert!(lost(&service(true, true, "existing"), false));
         assert!(!lost(&service(false, true, "existing"), false));
-        let unset = ServiceSeen { settings: BTreeMap::default(), ..service(true, true, "") };
+        let unset = ServiceState { settings: BTreeMap::default(), ..service(true, true, "") };
         assert!(lost(&unset, true), "etcd's default is `new`");
     }
 
     #[test]
     fn lost_data_is_refused_except_for_new_members() {
-        let judged = |second: ServiceSeen, members: Vec<MemberSeen>| {
+        let judged = |second: ServiceState, members: Vec<MemberState>| {
             let condition = Bootstrap { none_on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()] };
             let see = |service| Observation::Host(HostAnswer::Service(Box::new(service)));
-            let mut seen = vec![see(service(false, true, "new")), see(second)];
-            seen.extend(membership::tests::seen(members));
+            let mut observations = vec![see(service(false, true, "new")), see(second)];
+            observations.extend(membership::tests::cluster_observations(members));
             let mut verdict = None;
-            with_context(|context| verdict = Some(condition.judged(context, &seen)));
+            with_context(|context| verdict = Some(condition.judged(context, &observations)));
             verdict.unwrap()
         };
         let joining = || service(true, true, "existing");
@@ -145,7 +150,7 @@ mod tests {
             panic!("it would bootstrap an empty cluster");
         };
         assert!(hint.unwrap().contains("etcdops add-member"), "it was removed");
-        let nowhere = ServiceSeen { data_dir: None, ..service(false, true, "new") };
+        let nowhere = ServiceState { data_dir: None, ..service(false, true, "new") };
         assert!(matches!(judged(nowhere, three()), Err(Unmet::Unknown(_))));
     }
 }

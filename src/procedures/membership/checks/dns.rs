@@ -86,14 +86,19 @@ impl Condition for Dns {
         }
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         if self.domain.is_none() {
             return Ok(self.text(context));
         }
         if let Some(saw) = self.unsupported() {
             return refuse(saw.to_owned(), "leave out --srv: the members are then listed in etcd's settings");
         }
-        for (host, found) in seen.ask_each(&self.seen_from, &op::ServiceRecords { name: self.records() }) {
+        for (host, found) in observations.ask_each(&self.seen_from, &op::ServiceRecords { name: self.records() }) {
             let found = found?;
             if let Some(why) = differing(&self.records(), found, &self.peer_urls) {
                 return refuse(

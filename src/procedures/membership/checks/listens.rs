@@ -46,8 +46,13 @@ impl Condition for Listens {
         format!("etcd on {} listens for {}", self.host(context), urls.join(" and "))
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let config = seen.ask(self.host(context), op::ReadConfig)?;
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let config = observations.ask(self.host(context), op::ReadConfig)?;
         let (called, host) = (self.called(context), self.host(context));
         let (saw, lines): (Vec<String>, Vec<String>) = called.iter().filter_map(|one| one.why_not(config)).unzip();
         if !saw.is_empty() {
@@ -71,7 +76,7 @@ impl Condition for Listens {
 mod tests {
     use super::Listens;
     use crate::cluster::host::Route;
-    use crate::host::settings::{ConfigSeen, Setting, SettingFrom};
+    use crate::host::settings::{ConfigState, Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
     use crate::step::StepContext;
@@ -86,20 +91,20 @@ mod tests {
     /// Of etcd-1, which is to be called at these URLs.
     fn judge((key, set): (&str, Option<&str>), (at, clients_at): (&str, Option<&str>), route: Route) -> Verdict {
         let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Flag };
-        let config = ConfigSeen {
+        let config = ConfigState {
             exists: true,
             settings: set.map(|value| (key.to_owned(), setting(value))).into_iter().collect(),
-            ..ConfigSeen::default()
+            ..ConfigState::default()
         };
         let mut verdict = None;
         with_context(|context| {
             let condition =
                 Listens { on: Some("etcd-1".to_owned()), at: at.to_owned(), clients_at: clients_at.map(str::to_owned) };
-            let seen = [Observation::Host(HostAnswer::Config(Box::new(config.clone())))];
+            let observations = [Observation::Host(HostAnswer::Config(Box::new(config.clone())))];
             let mut cluster = context.cluster.clone();
             cluster.route = route;
             let context = StepContext { cluster: &cluster, ..*context };
-            verdict = Some(condition.judged(&context, &seen));
+            verdict = Some(condition.judged(&context, &observations));
         });
         verdict.unwrap()
     }
@@ -135,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_member_must_be_reachable_for_clients_to_be_seen_healthy() {
+    fn new_member_must_be_reachable_for_clients() {
         let clients = |set, at, route| {
             let verdict = judge(("listen-client-urls", set), ("http://etcd-1:2380", Some(at)), route);
             verdict.is_ok()

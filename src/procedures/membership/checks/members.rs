@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::model::{Model, ModelMember};
-use crate::cluster::observed::{MemberSeen, Observed, OwnList};
+use crate::cluster::observed::{MemberState, Observed, OwnList};
 use crate::op::Observations;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
 use crate::step::{Deferred, StepContext, membership};
@@ -101,19 +101,19 @@ impl Members {
 
 /// The first difference between what the responding members report.
 fn disagreement(observed: &Observed) -> Option<String> {
-    let answer = |seen: &&MemberSeen| seen.member.is_some() && seen.raft_term.is_some();
+    let answer = |state: &&MemberState| state.member.is_some() && state.raft_term.is_some();
     let answering = || observed.members.iter().filter(answer);
-    let views: BTreeSet<_> = answering().map(|seen| (seen.leader, seen.cluster_id)).collect();
+    let views: BTreeSet<_> = answering().map(|state| (state.leader, state.cluster_id)).collect();
     if views.len() > 1 {
         return Some("members report different leaders or clusters".to_owned());
     }
     if views.iter().any(|(leader, _)| leader.is_none()) {
         return Some("the members know no leader".to_owned());
     }
-    answering().find_map(|seen| {
-        let member = seen.member.as_ref()?;
-        let whose = seen.host.as_ref().unwrap_or(&member.name);
-        match &seen.own_list {
+    answering().find_map(|state| {
+        let member = state.member.as_ref()?;
+        let whose = state.host.as_ref().unwrap_or(&member.name);
+        match &state.own_list {
             OwnList::Other(words) => Some(format!("the member list of {whose} differs: {words}")),
             // Older versions have no list from a learner.
             OwnList::Unknown if !member.learner => Some(format!("{whose} does not report its own member list")),
@@ -145,8 +145,13 @@ impl Condition for Members {
         parts.join(", ")
     }
 
-    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let observed = membership::list(seen)?;
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let observed = membership::list(observations)?;
         let saw = self.on(&observed.model().members)?;
         match disagreement(observed).filter(|_| self.agree) {
             Some(why) => refuse(why, "etcdops members"),
@@ -162,17 +167,17 @@ impl Condition for Members {
 #[cfg(test)]
 mod tests {
     use super::Members;
-    use crate::cluster::observed::{MemberSeen, OwnList};
+    use crate::cluster::observed::{MemberState, OwnList};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::{member, seen, three, with_context};
+    use crate::step::membership::tests::{cluster_observations, member, three, with_context};
 
     fn holds(text: &str, extra: Option<(u64, &str, bool)>) -> bool {
         let condition: Members = serde_json::from_str(text).unwrap();
         let mut members = three();
         members.extend(extra.map(|(number, name, learner)| member(number, name, learner)));
         let mut answer = false;
-        with_context(|context| answer = condition.judged(context, &seen(members)).is_ok());
+        with_context(|context| answer = condition.judged(context, &cluster_observations(members)).is_ok());
         answer
     }
 
@@ -196,7 +201,7 @@ mod tests {
             members[3].host = Some("etcd-4".to_owned());
             let mut told = (String::new(), None);
             with_context(|context| {
-                if let Err(Unmet::No { saw, hint }) = condition.judged(context, &seen(members)) {
+                if let Err(Unmet::No { saw, hint }) = condition.judged(context, &cluster_observations(members)) {
                     told = (saw, hint);
                 }
             });
@@ -211,13 +216,13 @@ mod tests {
     }
 
     /// The observation of `agree` if it does not hold.
-    fn disagreement(change: impl FnOnce(&mut [MemberSeen])) -> Option<String> {
+    fn disagreement(change: impl FnOnce(&mut [MemberState])) -> Option<String> {
         let agree: Members = serde_json::from_str(r#"{"agree": true}"#).unwrap();
         let mut members = three();
         change(&mut members);
         let mut saw = None;
         with_context(|context| {
-            if let Err(Unmet::No { saw: found, .. }) = agree.judged(context, &seen(members)) {
+            if let Err(Unmet::No { saw: found, .. }) = agree.judged(context, &cluster_observations(members)) {
                 saw = Some(found);
             }
         });
@@ -232,12 +237,12 @@ mod tests {
         assert!(text.contains("etcd-2") && text.contains("it does not list 4"), "{text}");
         let mute = disagreement(|members| members[2].own_list = OwnList::Unknown).unwrap();
         assert!(mute.contains("etcd-3 does not report"), "{mute}");
-        let learner = |members: &mut [MemberSeen]| {
+        let learner = |members: &mut [MemberState]| {
             members[2].own_list = OwnList::Unknown;
             members[2].member.as_mut().unwrap().learner = true;
         };
         assert_eq!(disagreement(learner), None);
-        let down = |members: &mut [MemberSeen]| {
+        let down = |members: &mut [MemberState]| {
             members[2].own_list = OwnList::Unknown;
             members[2].raft_term = None;
         };

@@ -30,9 +30,15 @@ impl Condition for MembersListen {
         format!("the members listen at their new addresses: {}", members.join(","))
     }
 
-    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let (mut deaf, mut on) = (Vec::new(), Vec::new());
-        let configs: Vec<_> = self.found.iter().map(|found| (found, seen.ask(&found.host, op::ReadConfig))).collect();
+        let configs: Vec<_> =
+            self.found.iter().map(|found| (found, observations.ask(&found.host, op::ReadConfig))).collect();
         for (found, config) in configs {
             let config = config?;
             let mut urls = found.as_member.split(',').filter_map(|part| part.split_once('='));

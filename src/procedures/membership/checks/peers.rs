@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use crate::base::hint::etcdops;
 use crate::cluster::host::Shell;
 use crate::cluster::inventory::address::parse_url;
-use crate::host::service::{LinkFault, ServiceSeen};
-use crate::op::host::{PeerProof, PeerSeen};
+use crate::host::service::{LinkFault, ServiceState};
+use crate::op::host::{PeerProof, PeerState};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
@@ -130,8 +130,8 @@ impl Peers {
     fn known_cause(
         &self,
         context: &StepContext<'_>,
-        seen: &Observations,
-        reached: &[(&PeerPath<'_>, &PeerSeen)],
+        observations: &Observations,
+        reached: &[(&PeerPath<'_>, &PeerState)],
     ) -> Option<Verdict> {
         // A certificate for another host fails in both directions, and its error says more than a closed connection.
         let has_error = reached.iter().any(|(_, result)| {
@@ -150,7 +150,7 @@ impl Peers {
             if let Some(host) = remote.filter(|_| result.fault.is_some() && is_loopback(url)) {
                 let in_inventory = host.peer_url.as_deref().filter(|url| !is_loopback(url));
                 let update = etcdops("update-member").args([to.as_str(), "--peer-url"]);
-                let update = match in_inventory.or_else(|| configured_url(seen.service(to).ok()?)) {
+                let update = match in_inventory.or_else(|| configured_url(observations.service(to).ok()?)) {
                     Some(url) => update.arg(url),
                     None => update.placeholder("URL"),
                 };
@@ -162,10 +162,10 @@ impl Peers {
     }
 
     /// Describes how the connections were verified.
-    fn proof(&self, listening: &PeerSeen, reached: &[(&PeerPath<'_>, &PeerSeen)]) -> String {
+    fn proof(&self, listening: &PeerState, reached: &[(&PeerPath<'_>, &PeerState)]) -> String {
         let all = format!("{} connections work", reached.len());
         let weak: Vec<&str> =
-            reached.iter().filter(|(_, seen)| seen.proof != PeerProof::Tls).map(|(path, _)| path.from).collect();
+            reached.iter().filter(|(_, state)| state.proof != PeerProof::Tls).map(|(path, _)| path.from).collect();
         let listens = match listening.proof {
             PeerProof::None => {
                 format!("; {} has no openssl, so only refused connections show that its port is reachable", self.and)
@@ -209,7 +209,12 @@ impl Condition for Peers {
         }
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let paths = match self.paths(context) {
             Ok(paths) => paths,
             Err(NoPaths::NoPeerUrl(host)) => {
@@ -223,12 +228,12 @@ impl Condition for Peers {
         }
         // Both sides are asked together: the listener is there only while the others connect.
         // An etcd in a restart loop would compete with it for the port, so then only the route is tested.
-        let loops = self.dialled && seen.service(&self.and).is_ok_and(ServiceSeen::is_in_restart_loop);
+        let loops = self.dialled && observations.service(&self.and).is_ok_and(ServiceState::is_in_restart_loop);
         let proof = if loops { PeerProof::Intermittent } else { PeerProof::None };
-        let no_listener = PeerSeen { proof, ..PeerSeen::default() };
+        let no_listener = PeerState { proof, ..PeerState::default() };
         let listener = self.listener(&paths).filter(|_| !loops);
-        let listening = listener.map_or(Ok(&no_listener), |listener| seen.ask(&self.and, listener));
-        let reached: Vec<_> = paths.iter().map(|path| seen.ask(path.from, path.attempt(loops))).collect();
+        let listening = listener.map_or(Ok(&no_listener), |listener| observations.ask(&self.and, listener));
+        let reached: Vec<_> = paths.iter().map(|path| observations.ask(path.from, path.attempt(loops))).collect();
         let errors = std::iter::once(&listening).chain(&reached).filter_map(|one| one.err());
         let mut blind: Vec<String> = errors.map(ToString::to_string).collect();
         let (Ok(listening), true) = (listening, blind.is_empty()) else {
@@ -242,9 +247,9 @@ impl Condition for Peers {
                 "put the peer certificate, its key and its CA at the paths that etcd's settings name",
             );
         }
-        let reached: Vec<(&PeerPath<'_>, &PeerSeen)> = paths.iter().zip(reached.into_iter().flatten()).collect();
+        let reached: Vec<(&PeerPath<'_>, &PeerState)> = paths.iter().zip(reached.into_iter().flatten()).collect();
         let closed: Vec<String> =
-            reached.iter().filter_map(|(path, seen)| path.trouble(seen, listening, self.silent)).collect();
+            reached.iter().filter_map(|(path, state)| path.trouble(state, listening, self.silent)).collect();
         if closed.is_empty() {
             let proof = self.proof(listening, &reached);
             return match self.unproved() {
@@ -255,15 +260,15 @@ impl Condition for Peers {
                 None => Ok(proof),
             };
         }
-        if let Some(refusal) = self.known_cause(context, seen, &reached) {
+        if let Some(refusal) = self.known_cause(context, observations, &reached) {
             return refusal;
         }
-        let faults = || reached.iter().filter_map(|(_, seen)| seen.fault.as_ref());
+        let faults = || reached.iter().filter_map(|(_, state)| state.fault.as_ref());
         let hint = if faults().any(|fault| matches!(fault, LinkFault::OtherMember(_))) {
             "the peer URL points to another member. Use the address at which the others reach this member"
         } else if faults().any(LinkFault::is_of_certificate) {
             "the peer certificates need the names of the peer URLs, and one CA that all members trust"
-        } else if reached.iter().any(|(_, seen)| seen.trouble.is_some()) {
+        } else if reached.iter().any(|(_, state)| state.trouble.is_some()) {
             "etcdops config check"
         } else {
             "open the peer port in the firewalls of both hosts"
@@ -279,14 +284,14 @@ impl PeerPath<'_> {
         op::PeerReach { address: self.address.clone(), port: self.port, tls, patient }
     }
 
-    fn trouble(&self, seen: &PeerSeen, listening: &PeerSeen, silent: bool) -> Option<String> {
-        let why = seen.trouble.as_deref().or_else(|| seen.fault.as_ref().map(LinkFault::summary))?;
+    fn trouble(&self, state: &PeerState, listening: &PeerState, silent: bool) -> Option<String> {
+        let why = state.trouble.as_deref().or_else(|| state.fault.as_ref().map(LinkFault::summary))?;
         // If nothing listens there, a refused connection proves that packets arrive.
         let has_no_listener = matches!(listening.proof, PeerProof::None | PeerProof::Intermittent);
         let nothing_listens = if self.to_new { has_no_listener } else { silent };
         // The kernel accepts connections for a hung etcd, which the plan stops first.
         let may_hang = silent && (!self.to_new || listening.proof == PeerProof::There);
-        if nothing_listens && seen.is_refused() || may_hang && seen.fault == Some(LinkFault::Silent) {
+        if nothing_listens && state.is_refused() || may_hang && state.fault == Some(LinkFault::Silent) {
             return None;
         }
         Some(format!("{} does not reach {} on {}:{}: {why}", self.from, self.to, self.address, self.port))
@@ -297,17 +302,17 @@ impl PeerPath<'_> {
 mod tests {
     use super::{LinkFault, Peers};
     use crate::op::Observation;
-    use crate::op::host::{HostAnswer, PeerProof, PeerSeen};
+    use crate::op::host::{HostAnswer, PeerProof, PeerState};
     use crate::step::StepContext;
     use crate::step::condition::tests::WithAnswers;
     use crate::step::condition::{Unmet, Verdict};
     use crate::step::membership::tests::with_context;
 
-    fn seen(proof: PeerProof, fault: Option<LinkFault>) -> Observation {
-        Observation::Host(HostAnswer::Peer(PeerSeen { proof, fault, trouble: None }))
+    fn peer_observation(proof: PeerProof, fault: Option<LinkFault>) -> Observation {
+        Observation::Host(HostAnswer::Peer(PeerState { proof, fault, trouble: None }))
     }
 
-    fn judged(seen: &[Observation; 3]) -> Verdict {
+    fn judged(observations: &[Observation; 3]) -> Verdict {
         let condition = Peers {
             between: vec!["etcd-1".to_owned()],
             urls: Vec::new(),
@@ -326,7 +331,7 @@ mod tests {
             }
             let context = StepContext { cluster: &cluster, ..*context };
             assert_eq!(condition.asks(&context).len(), 3);
-            verdict = Some(condition.judged(&context, seen));
+            verdict = Some(condition.judged(&context, observations));
         });
         verdict.unwrap()
     }
@@ -334,8 +339,8 @@ mod tests {
     #[test]
     fn a_member_that_rejects_the_source_address_is_found() {
         let fault = LinkFault::SourceAddress("10.0.0.114".parse().ok());
-        let closed = PeerSeen { proof: PeerProof::Tls, fault: Some(fault), ..PeerSeen::default() };
-        let good = || seen(PeerProof::Tls, None);
+        let closed = PeerState { proof: PeerProof::Tls, fault: Some(fault), ..PeerState::default() };
+        let good = || peer_observation(PeerProof::Tls, None);
         let Err(Unmet::No { saw, .. }) = judged(&[good(), Observation::Host(HostAnswer::Peer(closed)), good()]) else {
             panic!("the new member could not fetch the member list");
         };
@@ -346,9 +351,9 @@ mod tests {
     fn a_restart_loop_does_not_fail_the_check_or_hide_a_firewall() {
         let from_member = |fault| {
             judged(&[
-                seen(PeerProof::Intermittent, None),
-                seen(PeerProof::Tls, None),
-                seen(PeerProof::Tls, Some(fault)),
+                peer_observation(PeerProof::Intermittent, None),
+                peer_observation(PeerProof::Tls, None),
+                peer_observation(PeerProof::Tls, Some(fault)),
             ])
         };
         assert!(from_member(LinkFault::Refused).is_ok());
@@ -359,35 +364,37 @@ mod tests {
     #[test]
     fn both_directions_must_work() {
         use PeerProof::{None as Nothing, Tcp, Tls};
-        let good = || seen(Tls, None);
-        let refused = || seen(Tls, Some(LinkFault::Refused));
+        let good = || peer_observation(Tls, None);
+        let refused = || peer_observation(Tls, Some(LinkFault::Refused));
         let Ok(saw) = judged(&[good(), good(), good()]) else {
             panic!("all is well");
         };
         assert_eq!(saw, "2 connections work, with the hosts' own peer certificates");
         assert!(matches!(judged(&[good(), refused(), good()]), Err(Unmet::No { .. })));
         assert!(matches!(judged(&[good(), good(), refused()]), Err(Unmet::No { .. })), "it listened");
-        let Ok(saw) = judged(&[seen(Nothing, None), good(), refused()]) else {
+        let Ok(saw) = judged(&[peer_observation(Nothing, None), good(), refused()]) else {
             panic!("nothing could listen there");
         };
         assert!(saw.contains("no openssl"), "{saw}");
-        let Ok(saw) = judged(&[seen(Tcp, None), seen(Tcp, None), seen(Tcp, None)]) else {
+        let Ok(saw) = judged(&[peer_observation(Tcp, None), peer_observation(Tcp, None), peer_observation(Tcp, None)])
+        else {
             panic!("auto-TLS");
         };
         assert!(saw.contains("TCP only from etcd-1, etcd-4"), "{saw}");
-        let Err(Unmet::No { saw, .. }) = judged(&[good(), good(), seen(Tls, Some(LinkFault::TimedOut))]) else {
+        let Err(Unmet::No { saw, .. }) = judged(&[good(), good(), peer_observation(Tls, Some(LinkFault::TimedOut))])
+        else {
             panic!("a closed way back is no way");
         };
         assert_eq!(saw, "etcd-1 does not reach etcd-4 on etcd-4:2380: connection timed out");
-        let there = seen(PeerProof::There, None);
+        let there = peer_observation(PeerProof::There, None);
         let Err(Unmet::No { hint, .. }) =
-            judged(&[there, good(), seen(Nothing, Some(LinkFault::OtherMember(String::new())))])
+            judged(&[there, good(), peer_observation(Nothing, Some(LinkFault::OtherMember(String::new())))])
         else {
             panic!("another member answers at the URL");
         };
         assert!(hint.unwrap().contains("points to another member"));
         let trouble = Some("its peer certificate /x does not exist".to_owned());
-        let missing = Observation::Host(HostAnswer::Peer(PeerSeen { trouble, ..PeerSeen::default() }));
+        let missing = Observation::Host(HostAnswer::Peer(PeerState { trouble, ..PeerState::default() }));
         let Err(Unmet::No { saw, .. }) = judged(&[missing, good(), refused()]) else {
             panic!("no certificate");
         };

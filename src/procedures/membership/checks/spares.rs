@@ -34,7 +34,12 @@ impl Condition for Spares {
         }
     }
 
-    fn judge(&self, _context: &StepContext<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        _observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         if let Some(learner) = self.silent.first().filter(|_| self.needed > 0) {
             return refuse(
                 format!(

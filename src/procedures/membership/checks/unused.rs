@@ -59,7 +59,12 @@ impl Condition for Unused {
         format!("{} hold no client data", hosts.join(", "))
     }
 
-    fn judge(&self, _context: &StepContext<'_>, _seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        _observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let used: Vec<String> = self.found.iter().filter_map(HostData::used).collect();
         if used.is_empty() {
             return Ok("none".to_owned());

@@ -71,8 +71,14 @@ impl Condition for VersionIs {
         format!("{} has an etcd {}", self.host(context), parts.join(", "))
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let (service, observed) = (seen.service(self.host(context)), self.may_join.then(|| seen.cluster()));
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let (service, observed) =
+            (observations.service(self.host(context)), self.may_join.then(|| observations.cluster()));
         let service = service?;
         let Some(version) = service.version else {
             let host = self.host(context);
@@ -108,10 +114,10 @@ impl Condition for VersionIs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::service::ServiceSeen;
+    use crate::host::service::ServiceState;
     use crate::op::{HostAnswer, Observation};
     use crate::step::condition::tests::WithAnswers;
-    use crate::step::membership::tests::{seen, three, with_context};
+    use crate::step::membership::tests::{cluster_observations, three, with_context};
 
     /// The message about a joining member with this etcd among voters with these.
     fn judged(joiner: Option<&str>, voters: [&str; 3]) -> Verdict {
@@ -119,12 +125,12 @@ mod tests {
         for (member, version) in members.iter_mut().zip(voters) {
             member.version = Some(version.parse().unwrap());
         }
-        let service = ServiceSeen {
+        let service = ServiceState {
             exists: true,
             version: joiner.map(|version| version.parse().unwrap()),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
-        let mut answers = seen(members);
+        let mut answers = cluster_observations(members);
         answers.insert(0, Observation::Host(HostAnswer::Service(Box::new(service))));
         let condition = VersionIs { of: Some("etcd-4".to_owned()), may_join: true, at_least: None, below: None };
         let mut said = None;
@@ -152,7 +158,7 @@ mod tests {
         assert!(matches!(judged(Some("3.7.3"), mixed), Err(Unmet::No { .. })));
         let said = judged(None, same);
         // A script may start the right one.
-        let script = ServiceSeen { exec_start: vec!["/opt/etcd/run.sh".to_owned()], ..ServiceSeen::default() };
+        let script = ServiceState { exec_start: vec!["/opt/etcd/run.sh".to_owned()], ..ServiceState::default() };
         assert_eq!(script.wrapper(), Some("/opt/etcd/run.sh"));
         assert!(
             matches!(&said, Err(Unmet::No { saw, hint: Some(hint) }) if saw.contains("no etcd was found on etcd-4") && hint.contains("install etcd")),

@@ -135,12 +135,17 @@ impl Action for MemberAdd {
         Ok(())
     }
 
-    fn check_majority(&self, _context: &StepContext<'_>, model: &Model, seen: &Observations) -> Result<(), DataRisk> {
-        Majority::in_model(seen, model).map_or(Ok(()), |majority| majority.check_new_voter())
+    fn check_majority(
+        &self,
+        _context: &StepContext<'_>,
+        model: &Model,
+        observations: &Observations,
+    ) -> Result<(), DataRisk> {
+        Majority::in_model(observations, model).map_or(Ok(()), |majority| majority.check_new_voter())
     }
 
-    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let observed = membership::list(seen)?;
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
+        let observed = membership::list(observations)?;
         let urls = self.urls();
         let members = || observation::members(observed);
         let Some(found) = members().find(|member| membership::same_urls(&member.peer_urls, &urls)) else {
@@ -153,7 +158,7 @@ impl Action for MemberAdd {
                     other.peer_urls.join(", ")
                 )),
                 None => {
-                    if let Some(majority) = Majority::of(seen) {
+                    if let Some(majority) = Majority::of(observations) {
                         majority.check_new_voter()?;
                         majority.check_leader(observed.leader)?;
                     }
@@ -176,16 +181,16 @@ impl Action for MemberAdd {
         ))
     }
 
-    fn before(&self, _context: &StepContext<'_>, seen: &Observations) -> Value {
-        let Ok(observed) = seen.cluster() else {
+    fn before(&self, _context: &StepContext<'_>, observations: &Observations) -> Value {
+        let Ok(observed) = observations.cluster() else {
             return Value::Null;
         };
         let ids: Vec<Id> = observation::members(observed).map(|member| member.id).collect();
         json!({ "members": ids })
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        membership::through_leader(context, seen, self.op())
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        membership::through_leader(context, observations, self.op())
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
@@ -212,7 +217,7 @@ mod tests {
     use serde_json::json;
 
     use super::MemberAdd;
-    use crate::step::membership::tests::{WithAnswers, member, seen, three, with_context};
+    use crate::step::membership::tests::{WithAnswers, cluster_observations, member, three, with_context};
     use crate::step::{Action, Undone};
 
     fn add(learner: bool) -> MemberAdd {
@@ -240,10 +245,10 @@ mod tests {
     #[test]
     fn not_yet_until_the_url_is_listed_then_done_with_the_whole_initial_cluster() {
         with_context(|context| {
-            assert!(matches!(add(true).probed(context, None, &seen(three())), Err(Undone::NotYet(_))));
+            assert!(matches!(add(true).probed(context, None, &cluster_observations(three())), Err(Undone::NotYet(_))));
             let mut with = three();
             with.push(member(4, "", true));
-            let Ok(output) = add(true).probed(context, None, &seen(with)) else {
+            let Ok(output) = add(true).probed(context, None, &cluster_observations(with)) else {
                 panic!("a learner with these URLs is the one that was wanted");
             };
             assert_eq!(output["id"], "4");
@@ -259,10 +264,13 @@ mod tests {
             let mut with = three();
             with.push(member(4, "etcd-4", false));
             for wanted in [true, false] {
-                assert!(matches!(add(wanted).probed(context, None, &seen(with.clone())), Err(Undone::Conflict(_))));
+                assert!(matches!(
+                    add(wanted).probed(context, None, &cluster_observations(with.clone())),
+                    Err(Undone::Conflict(_))
+                ));
             }
             let before = json!({ "members": ["1", "2", "3"] });
-            assert!(add(false).probed(context, Some(&before), &seen(with)).is_ok());
+            assert!(add(false).probed(context, Some(&before), &cluster_observations(with)).is_ok());
         });
     }
 
@@ -273,7 +281,7 @@ mod tests {
             with.push(member(4, "", false));
             // 3.3 has no learners; on other versions it was added by hand.
             for wanted in [false, true] {
-                let Ok(output) = add(wanted).probed(context, None, &seen(with.clone())) else {
+                let Ok(output) = add(wanted).probed(context, None, &cluster_observations(with.clone())) else {
                     panic!("it is there");
                 };
                 assert_eq!(output["id"], "4");

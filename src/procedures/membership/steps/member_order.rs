@@ -161,8 +161,8 @@ impl Action for MemberOrder {
         format!("choose the order for replacing {}", self.member)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        Ok(self.output(context, membership::list(seen)?, Majority::of(seen).as_ref())?)
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        Ok(self.output(context, membership::list(observations)?, Majority::of(observations).as_ref())?)
     }
 }
 

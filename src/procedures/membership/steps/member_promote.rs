@@ -67,27 +67,32 @@ impl Action for MemberPromote {
         ))
     }
 
-    fn check_majority(&self, _context: &StepContext<'_>, model: &Model, seen: &Observations) -> Result<(), DataRisk> {
-        Majority::in_model(seen, model).map_or(Ok(()), |majority| majority.check_new_voter())
+    fn check_majority(
+        &self,
+        _context: &StepContext<'_>,
+        model: &Model,
+        observations: &Observations,
+    ) -> Result<(), DataRisk> {
+        Majority::in_model(observations, model).map_or(Ok(()), |majority| majority.check_new_voter())
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let observed = membership::list(seen)?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let observed = membership::list(observations)?;
         let found = observation::member_to_change(observed, self.id.known_text())?;
         match found {
             None => conflict(format!("{} is not in the member list", self.id.known_text())),
             Some(member) if member.learner => {
-                self.check_majority(context, &observed.model(), seen)?;
+                self.check_majority(context, &observed.model(), observations)?;
                 not_yet(format!("{} is a learner", self.id.known_text()))
             }
             Some(member) => Ok(json!({ "id": member.id })),
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let observed = seen.cluster().ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let observed = observations.cluster().ok()?;
         let id = observation::member_to_change(observed, self.id.known_text()).ok()??.id;
-        membership::through_leader(context, seen, EtcdOp::MemberPromote { id })
+        membership::through_leader(context, observations, EtcdOp::MemberPromote { id })
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
@@ -114,7 +119,7 @@ impl Action for MemberPromote {
 #[cfg(test)]
 mod tests {
     use super::MemberPromote;
-    use crate::step::membership::tests::{WithAnswers, member, observed, seen, three, with_context};
+    use crate::step::membership::tests::{WithAnswers, cluster_observations, member, observed, three, with_context};
     use crate::step::{Action, Deferred, Undone};
 
     #[test]
@@ -126,9 +131,9 @@ mod tests {
                 members.push(member(4, "etcd-4", learner));
                 members
             };
-            assert!(matches!(promote.probed(context, None, &seen(with(true))), Err(Undone::NotYet(_))));
-            assert!(promote.probed(context, None, &seen(with(false))).is_ok());
-            assert!(matches!(promote.probed(context, None, &seen(three())), Err(Undone::Conflict(_))));
+            assert!(matches!(promote.probed(context, None, &cluster_observations(with(true))), Err(Undone::NotYet(_))));
+            assert!(promote.probed(context, None, &cluster_observations(with(false))).is_ok());
+            assert!(matches!(promote.probed(context, None, &cluster_observations(three())), Err(Undone::Conflict(_))));
             let mut model = observed(with(true)).model();
             promote.effect(context, &mut model).unwrap();
             assert_eq!(model.voter_count(), 4);

@@ -79,18 +79,23 @@ impl Action for MemberRemove {
         ))
     }
 
-    fn check_majority(&self, _context: &StepContext<'_>, model: &Model, seen: &Observations) -> Result<(), DataRisk> {
+    fn check_majority(
+        &self,
+        _context: &StepContext<'_>,
+        model: &Model,
+        observations: &Observations,
+    ) -> Result<(), DataRisk> {
         let id = model.find(&self.member).ok().flatten().and_then(|member| member.id);
-        id.zip(Majority::in_model(seen, model)).map_or(Ok(()), |(id, majority)| majority.check_removal(id))
+        id.zip(Majority::in_model(observations, model)).map_or(Ok(()), |(id, majority)| majority.check_removal(id))
     }
 
-    fn probe(&self, _context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let observed = membership::list(seen)?;
+    fn probe(&self, _context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
+        let observed = membership::list(observations)?;
         let id = self.id(before, observed)?;
         let members = observation::members(observed).count();
         match id {
             Some(id) if observed.by_id(id).is_some() => {
-                if let Some(majority) = Majority::of(seen) {
+                if let Some(majority) = Majority::of(observations) {
                     majority.check_removal(id)?;
                 }
                 not_yet(format!("{} is still a member", self.member))
@@ -99,14 +104,14 @@ impl Action for MemberRemove {
         }
     }
 
-    fn before(&self, _context: &StepContext<'_>, seen: &Observations) -> Value {
-        let id = seen.cluster().ok().and_then(|observed| self.id(None, observed).ok()?);
+    fn before(&self, _context: &StepContext<'_>, observations: &Observations) -> Value {
+        let id = observations.cluster().ok().and_then(|observed| self.id(None, observed).ok()?);
         json!({ "id": id })
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let id = self.id(None, seen.cluster().ok()?).ok()??;
-        membership::through_leader(context, seen, EtcdOp::MemberRemove { id })
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let id = self.id(None, observations.cluster().ok()?).ok()??;
+        membership::through_leader(context, observations, EtcdOp::MemberRemove { id })
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
@@ -132,7 +137,7 @@ mod tests {
     use serde_json::json;
 
     use super::MemberRemove;
-    use crate::step::membership::tests::{WithAnswers, member, observed, seen, three, with_context};
+    use crate::step::membership::tests::{WithAnswers, cluster_observations, member, observed, three, with_context};
     use crate::step::{Action, Undone};
 
     fn remove(word: &str) -> MemberRemove {
@@ -142,15 +147,18 @@ mod tests {
     #[test]
     fn gone_is_done_and_a_successor_on_the_same_host_is_not_the_one() {
         with_context(|context| {
-            assert!(matches!(remove("etcd-3").probed(context, None, &seen(three())), Err(Undone::NotYet(_))));
+            assert!(matches!(
+                remove("etcd-3").probed(context, None, &cluster_observations(three())),
+                Err(Undone::NotYet(_))
+            ));
             let two = three()[..2].to_vec();
-            assert!(remove("3").probed(context, None, &seen(two.clone())).is_ok());
+            assert!(remove("3").probed(context, None, &cluster_observations(two.clone())).is_ok());
             let mut successor = member(9, "etcd-3", false);
             successor.host = Some("etcd-3".to_owned());
             let mut replaced = two;
             replaced.push(successor);
             let before = json!({ "id": "3" });
-            assert!(remove("etcd-3").probed(context, Some(&before), &seen(replaced)).is_ok());
+            assert!(remove("etcd-3").probed(context, Some(&before), &cluster_observations(replaced)).is_ok());
         });
     }
 

@@ -72,8 +72,8 @@ impl Action for MemberUpdate {
         Ok(())
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let observed = membership::list(seen)?;
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let observed = membership::list(observations)?;
         let found = observation::member_to_change(observed, &self.member)?;
         let Some(member) = found else {
             return conflict(format!("{} is not in the member list", self.member));
@@ -90,11 +90,11 @@ impl Action for MemberUpdate {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let observed = seen.cluster().ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let observed = observations.cluster().ok()?;
         let id = observation::member_to_change(observed, &self.member).ok()??.id;
         let op = EtcdOp::MemberUpdate { id, peer_urls: self.urls() };
-        membership::through_leader(context, seen, op)
+        membership::through_leader(context, observations, op)
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
@@ -115,7 +115,7 @@ impl Action for MemberUpdate {
 #[cfg(test)]
 mod tests {
     use super::MemberUpdate;
-    use crate::step::membership::tests::{WithAnswers, member, observed, seen, three, with_context};
+    use crate::step::membership::tests::{WithAnswers, cluster_observations, member, observed, three, with_context};
     use crate::step::{Action, Undone};
 
     fn update(word: &str) -> MemberUpdate {
@@ -127,11 +127,17 @@ mod tests {
         with_context(|context| {
             let mut members = three();
             members.push(member(4, "etcd-4", true));
-            assert!(matches!(update("4").probed(context, None, &seen(members.clone())), Err(Undone::Conflict(_))));
+            assert!(matches!(
+                update("4").probed(context, None, &cluster_observations(members.clone())),
+                Err(Undone::Conflict(_))
+            ));
             assert!(update("4").effect(context, &mut observed(members.clone()).model()).is_err());
-            assert!(matches!(update("3").probed(context, None, &seen(members.clone())), Err(Undone::NotYet(_))));
+            assert!(matches!(
+                update("3").probed(context, None, &cluster_observations(members.clone())),
+                Err(Undone::NotYet(_))
+            ));
             members[2].member.as_mut().unwrap().peer_urls = vec!["http://new:2380/".to_owned()];
-            assert!(update("3").probed(context, None, &seen(members)).is_ok());
+            assert!(update("3").probed(context, None, &cluster_observations(members)).is_ok());
         });
     }
 
@@ -141,7 +147,7 @@ mod tests {
         with_context(|context| {
             let why = fatal.effect(context, &mut observed(three()).model()).unwrap_err();
             assert!(why.contains("etcd cannot read the peer URL `https://new:2380/etcd`"), "{why}");
-            assert!(matches!(fatal.probed(context, None, &seen(three())), Err(Undone::Conflict(_))));
+            assert!(matches!(fatal.probed(context, None, &cluster_observations(three())), Err(Undone::Conflict(_))));
         });
     }
 }

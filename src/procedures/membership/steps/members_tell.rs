@@ -121,8 +121,8 @@ impl Action for MembersTell {
         "list what to update in clients, load balancers, firewalls and discovery records".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let observed = membership::list(seen)?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let observed = membership::list(observations)?;
         let members: Vec<&Member> = observation::members(observed).collect();
         let clients = sorted(members.iter().flat_map(|member| member.client_urls.clone()));
         let peers = sorted(members.iter().flat_map(|member| member.peer_urls.clone()));

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cluster::inventory::address::{Address, parse_url};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::called::{FOR_PEERS, hears, reaches};
 use crate::host::settings::next_start::{LISTENERS, excludes};
 use crate::op::Observations;
@@ -86,7 +86,7 @@ fn listen_urls(
 }
 
 /// Where etcd listens for others than peers, each place with its setting.
-fn other_listeners(service: &ServiceSeen) -> Vec<(&'static str, Address)> {
+fn other_listeners(service: &ServiceState) -> Vec<(&'static str, Address)> {
     let others = LISTENERS.into_iter().filter(|(setting, _)| *setting != FOR_PEERS);
     let places = others.flat_map(|(setting, default)| {
         let urls = service.setting(setting).unwrap_or(default).split(',');
@@ -104,8 +104,8 @@ impl Action for ServiceListen {
         format!("find out whether etcd listens for {}", self.peer_url)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = seen.service(context.host_name())?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let service = observations.service(context.host_name())?;
         if let Some(why) = &service.process_unread {
             return unknown(why.clone());
         }
@@ -123,7 +123,7 @@ mod tests {
     use std::net::IpAddr;
 
     use super::other_listeners;
-    use crate::host::service::ServiceSeen;
+    use crate::host::service::ServiceState;
     use crate::host::settings::{Setting, SettingFrom};
 
     fn listen_urls(now: &str, peer_url: &str) -> Result<Option<(String, String)>, String> {
@@ -136,7 +136,7 @@ mod tests {
             let setting = Setting { value: (*value).to_owned(), from: SettingFrom::Flag };
             ((*key).to_owned(), setting)
         };
-        let service = ServiceSeen { settings: settings.iter().map(set).collect(), ..ServiceSeen::default() };
+        let service = ServiceState { settings: settings.iter().map(set).collect(), ..ServiceState::default() };
         let now = format!("http://{now}:2380");
         super::listen_urls(&now, peer_url, None, &other_listeners(&service)).map(|found| found.unwrap().1)
     }

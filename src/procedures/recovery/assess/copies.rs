@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::model;
-use crate::op::copy::{CopySeen, MemberRole};
+use crate::op::copy::{DataDirState, MemberRole};
 use crate::op::{Answered, CallError};
 
 /// The data directory on each host, or the reason why it was not read.
 #[derive(Clone, Debug, Default)]
 pub struct Copies<'a> {
-    pub read: Vec<(&'a str, &'a CopySeen)>,
+    pub read: Vec<(&'a str, &'a DataDirState)>,
     pub blind: Vec<(&'a str, &'a CallError)>,
     /// The only cluster whose data directories may be chosen, if known.
     pub only: Option<Id>,
@@ -54,7 +54,7 @@ pub enum Unfit {
 
 impl Unfit {
     /// `None`: it is an intact data directory of a voter.
-    pub fn of(copy: &CopySeen) -> Option<Self> {
+    pub fn of(copy: &DataDirState) -> Option<Self> {
         Some(match copy.part {
             _ if copy.eligible() => return None,
             _ if copy.began_again => Self::Blank,
@@ -90,7 +90,7 @@ impl Absent {
 }
 
 impl<'a> Copies<'a> {
-    pub(super) fn of(answers: impl Iterator<Item = (&'a str, Answered<'a, CopySeen>)>) -> Self {
+    pub(super) fn of(answers: impl Iterator<Item = (&'a str, Answered<'a, DataDirState>)>) -> Self {
         let mut found = Self::default();
         for (host, answer) in answers {
             match answer {
@@ -102,13 +102,13 @@ impl<'a> Copies<'a> {
     }
 
     /// The hosts whose data directory matches `wanted`.
-    pub fn hosts(&self, wanted: impl Fn(&str, &CopySeen) -> bool) -> Vec<&'a str> {
+    pub fn hosts(&self, wanted: impl Fn(&str, &DataDirState) -> bool) -> Vec<&'a str> {
         self.read.iter().filter(|(host, copy)| wanted(host, copy)).map(|(host, _)| *host).collect()
     }
 
     /// The hosts of the voters in `chosen`: by their own data directories, or else by the inventory.
-    pub fn voter_hosts(&self, chosen: &CopySeen, cluster: &ClusterConfig) -> Vec<String> {
-        let votes = |copy: &CopySeen| {
+    pub fn voter_hosts(&self, chosen: &DataDirState, cluster: &ClusterConfig) -> Vec<String> {
+        let votes = |copy: &DataDirState| {
             copy.cluster == chosen.cluster && copy.member.is_some_and(|id| chosen.voters.contains(&id))
         };
         let is_read = |id: Id| self.read.iter().any(|(_, copy)| votes(copy) && copy.member == Some(id));
@@ -134,20 +134,20 @@ impl<'a> Copies<'a> {
     }
 
     /// The data directory on a host.
-    pub fn on(&self, host: &str) -> Option<&'a CopySeen> {
+    pub fn on(&self, host: &str) -> Option<&'a DataDirState> {
         let found = self.read.iter().find(|(name, _)| *name == host);
         found.map(|(_, copy)| *copy)
     }
 
     /// The matching data directory with the most recent log. Ties go to the first.
-    pub fn most_advanced(&self, wanted: impl Fn(&str, &CopySeen) -> bool) -> Option<(&'a str, &'a CopySeen)> {
+    pub fn most_advanced(&self, wanted: impl Fn(&str, &DataDirState) -> bool) -> Option<(&'a str, &'a DataDirState)> {
         let wanted = self.read.iter().filter(|(host, copy)| self.may_choose(copy) && wanted(host, copy));
         // `max_by_key` takes the last of equal ones.
         wanted.rev().max_by_key(|(_, copy)| copy.rank()).copied()
     }
 
     /// The newest intact data directory of a voter.
-    pub(super) fn newest(&self) -> Option<(&'a str, &'a CopySeen)> {
+    pub(super) fn newest(&self) -> Option<(&'a str, &'a DataDirState)> {
         self.most_advanced(|_, copy| copy.eligible())
     }
 
@@ -164,30 +164,34 @@ impl<'a> Copies<'a> {
         found
     }
 
-    fn may_choose(&self, copy: &CopySeen) -> bool {
+    fn may_choose(&self, copy: &DataDirState) -> bool {
         self.only.is_none() || copy.cluster == self.only
     }
 
     /// Other data directories of the same cluster.
-    pub fn beside(&self, host: &str, chosen: &CopySeen) -> Vec<(&'a str, &'a CopySeen)> {
+    pub fn beside(&self, host: &str, chosen: &DataDirState) -> Vec<(&'a str, &'a DataDirState)> {
         let same =
-            |(name, copy): &&(&'a str, &'a CopySeen)| *name != host && copy.cluster == chosen.cluster && copy.there;
+            |(name, copy): &&(&'a str, &'a DataDirState)| *name != host && copy.cluster == chosen.cluster && copy.there;
         self.read.iter().filter(same).copied().collect()
     }
 
     /// The hosts of intact voters, if these make a quorum by being started.
-    pub fn quorum(&self, chosen: &CopySeen) -> Option<Vec<&'a str>> {
+    pub fn quorum(&self, chosen: &DataDirState) -> Option<Vec<&'a str>> {
         self.quorum_without(chosen, |_| false)
     }
 
     /// The hosts of voters whose data directories are intact.
-    pub fn voters_of(&self, chosen: &CopySeen) -> Vec<&'a str> {
+    pub fn voters_of(&self, chosen: &DataDirState) -> Vec<&'a str> {
         let counted = self.read.iter().filter(|(_, copy)| counts(copy, chosen));
         counted.map(|(host, _)| *host).collect()
     }
 
     /// As `quorum`, without some hosts.
-    pub(super) fn quorum_without(&self, chosen: &CopySeen, left_out: impl Fn(&&str) -> bool) -> Option<Vec<&'a str>> {
+    pub(super) fn quorum_without(
+        &self,
+        chosen: &DataDirState,
+        left_out: impl Fn(&&str) -> bool,
+    ) -> Option<Vec<&'a str>> {
         let hosts = self.voters_of(chosen).into_iter().filter(|host| !left_out(host));
         enough(chosen, hosts.collect()).filter(|_| self.voters_lacking_commits(chosen).is_none())
     }
@@ -195,15 +199,15 @@ impl<'a> Copies<'a> {
     /// Hosts whose voters lack committed entries, if they are enough to elect each other: then a start would lose what
     /// only the others have. This happens if two of three have started again without data, or their disks were rolled
     /// back. Running members do not count, because they have continued since their data directory was read.
-    pub(super) fn voters_lacking_commits(&self, chosen: &CopySeen) -> Option<Vec<&'a str>> {
-        let lacks = |(_, copy): &&(&'a str, &'a CopySeen)| {
+    pub(super) fn voters_lacking_commits(&self, chosen: &DataDirState) -> Option<Vec<&'a str>> {
+        let lacks = |(_, copy): &&(&'a str, &'a DataDirState)| {
             !copy.running && counts(copy, chosen) && copy.last_index < chosen.committed()
         };
         enough(chosen, self.read.iter().filter(lacks).map(|(host, _)| *host).collect())
     }
 
     /// The peer URLs that prevent an intact quorum from forming, because no host has them any more.
-    pub(super) fn unreachable_peer_urls(&self, chosen: &CopySeen) -> Option<Vec<&'a str>> {
+    pub(super) fn unreachable_peer_urls(&self, chosen: &DataDirState) -> Option<Vec<&'a str>> {
         let hosts = self.quorum(chosen)?;
         let lost: Vec<&str> = hosts.iter().filter_map(|host| self.on(host)?.lost_address.as_deref()).collect();
         let meet = hosts.len() - lost.len();
@@ -211,8 +215,8 @@ impl<'a> Copies<'a> {
     }
 
     /// The data directory with the newest intact database, even if its log is damaged: it can be restored on all hosts.
-    pub(super) fn newest_intact_database(&self) -> Option<(&'a str, &'a CopySeen)> {
-        let is_sound = |copy: &CopySeen| copy.there && copy.sound_database && copy.revision > 0;
+    pub(super) fn newest_intact_database(&self) -> Option<(&'a str, &'a DataDirState)> {
+        let is_sound = |copy: &DataDirState| copy.there && copy.sound_database && copy.revision > 0;
         let sound = self.read.iter().rev().filter(|(_, copy)| is_sound(copy) && self.may_choose(copy));
         sound.max_by_key(|(_, copy)| copy.consistent_index).copied()
     }
@@ -221,12 +225,12 @@ impl<'a> Copies<'a> {
     /// unknown.
     pub(super) fn without_unit(
         &self,
-        chosen: &CopySeen,
+        chosen: &DataDirState,
         cluster: &ClusterConfig,
         left_out: impl Fn(&&str) -> bool,
     ) -> Option<Vec<&'a str>> {
         let mut obscure = self.hosts_without_data(chosen, cluster);
-        obscure.retain(|host| self.on(host).is_some_and(CopySeen::is_unknown));
+        obscure.retain(|host| self.on(host).is_some_and(DataDirState::is_unknown));
         let intact = self.read.iter().filter(|(_, copy)| votes(copy, chosen));
         let intact: Vec<&str> = intact.map(|(host, _)| *host).filter(|host| !left_out(host)).collect();
         if obscure.is_empty() {
@@ -267,10 +271,10 @@ impl<'a> Copies<'a> {
     }
 
     /// The voters of `chosen` that may have a data directory which was not read.
-    pub(super) fn absent(&self, chosen: &CopySeen, cluster: &ClusterConfig) -> Vec<Absent> {
+    pub(super) fn absent(&self, chosen: &DataDirState, cluster: &ClusterConfig) -> Vec<Absent> {
         let mut found = Vec::new();
         for id in &chosen.voters {
-            let read = |(_, copy): &(&str, &CopySeen)| copy.member == Some(*id) && copy.cluster == chosen.cluster;
+            let read = |(_, copy): &(&str, &DataDirState)| copy.member == Some(*id) && copy.cluster == chosen.cluster;
             if self.read.iter().any(read) {
                 continue;
             }
@@ -296,7 +300,7 @@ impl<'a> Copies<'a> {
     }
 
     /// The hosts of voters of `chosen` without any data: it is lost, or its disk is not mounted.
-    pub fn hosts_without_data(&self, chosen: &CopySeen, cluster: &ClusterConfig) -> Vec<&'a str> {
+    pub fn hosts_without_data(&self, chosen: &DataDirState, cluster: &ClusterConfig) -> Vec<&'a str> {
         let voters = chosen.members.iter().filter(|member| chosen.voters.contains(&member.id) && member.started());
         let hosts: Vec<&str> =
             voters.filter_map(|member| cluster.host_of_member(member)).map(|host| host.name.as_str()).collect();
@@ -305,18 +309,18 @@ impl<'a> Copies<'a> {
 }
 
 /// These hosts, if their voters are a quorum.
-fn enough<'a>(chosen: &CopySeen, hosts: Vec<&'a str>) -> Option<Vec<&'a str>> {
+fn enough<'a>(chosen: &DataDirState, hosts: Vec<&'a str>) -> Option<Vec<&'a str>> {
     let needed = model::needed(chosen.voters.len());
     (!chosen.voters.is_empty() && hosts.len() >= needed).then_some(hosts)
 }
 
 /// A voter of `chosen`, with intact data.
-fn votes(copy: &CopySeen, chosen: &CopySeen) -> bool {
+fn votes(copy: &DataDirState, chosen: &DataDirState) -> bool {
     let votes = copy.member.is_some_and(|id| chosen.voters.contains(&id));
     copy.eligible() && copy.cluster == chosen.cluster && votes
 }
 
 /// A voter of `chosen` that needs only a start.
-fn counts(copy: &CopySeen, chosen: &CopySeen) -> bool {
+fn counts(copy: &DataDirState, chosen: &DataDirState) -> bool {
     copy.unit && votes(copy, chosen)
 }

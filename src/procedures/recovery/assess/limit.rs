@@ -8,7 +8,7 @@ use crate::cluster::member::Id;
 use crate::cluster::model::needed;
 use crate::cluster::observed::Observed;
 use crate::etcd_files::wal::Position;
-use crate::op::CopySeen;
+use crate::op::DataDirState;
 
 /// For each host, the history that is given up and the point at which it ends.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ pub enum UpTo {
 }
 
 impl DataMark {
-    pub fn of(copy: &CopySeen) -> Self {
+    pub fn of(copy: &DataDirState) -> Self {
         Self {
             cluster: copy.cluster,
             up_to: UpTo::LastEntry,
@@ -95,9 +95,9 @@ impl DataMark {
 
 impl LossLimit {
     /// Marks these hosts, each with its data if that is readable. `if_serving` applies to members of a serving cluster.
-    pub fn of(copies: &[(&str, Option<&CopySeen>)], observed: &Observed, if_serving: UpTo) -> Self {
+    pub fn of(copies: &[(&str, Option<&DataDirState>)], observed: &Observed, if_serving: UpTo) -> Self {
         let is_hidden = serves_behind_login(copies.iter().filter_map(|(_, copy)| *copy));
-        let mark = |&(host, copy): &(&str, Option<&CopySeen>)| {
+        let mark = |&(host, copy): &(&str, Option<&DataDirState>)| {
             let up_to = if is_hidden || is_in_serving_cluster(host, observed) { if_serving } else { UpTo::LastEntry };
             (host.to_owned(), DataMark { up_to, ..copy.map(DataMark::of).unwrap_or_default() })
         };
@@ -126,7 +126,7 @@ pub fn is_in_serving_cluster(host: &str, observed: &Observed) -> bool {
 }
 
 /// Without a valid login the quorum cannot be seen, but members that run with authentication may serve other clients.
-pub fn serves_behind_login<'c>(copies: impl Iterator<Item = &'c CopySeen>) -> bool {
+pub fn serves_behind_login<'c>(copies: impl Iterator<Item = &'c DataDirState>) -> bool {
     let sizes: Vec<usize> = copies.filter(|copy| copy.running && copy.auth).map(|copy| copy.voters.len()).collect();
     sizes.iter().max().is_some_and(|voters| sizes.len() >= needed(*voters))
 }

@@ -38,7 +38,7 @@ pub use crate::op::copy::LEAST_BUMP;
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 use crate::op::{self, Answered, CallError, Observations, Query};
 
 /// The remaining data of a cluster, from which the outcome of each recovery method is derived.
@@ -46,8 +46,8 @@ use crate::op::{self, Answered, CallError, Observations, Query};
 pub struct Assessment<'a> {
     cluster: &'a ClusterConfig,
     /// In inventory order, after `discount_blank` has been applied.
-    hosts: Vec<(&'a str, Result<CopySeen, &'a CallError>)>,
-    superseded: Vec<(&'a str, CopySeen)>,
+    hosts: Vec<(&'a str, Result<DataDirState, &'a CallError>)>,
+    superseded: Vec<(&'a str, DataDirState)>,
     history: History,
     /// The last observed cluster, unless etcd bootstrapped it without any keys.
     last_with_keys: Option<Id>,
@@ -59,7 +59,7 @@ impl<'a> Assessment<'a> {
     /// `data_dirs` has the data directory, or the read error, of each host that is not declared dead.
     pub fn of(
         cluster: &'a ClusterConfig,
-        copies: impl IntoIterator<Item = (&'a str, Answered<'a, CopySeen>)>,
+        copies: impl IntoIterator<Item = (&'a str, Answered<'a, DataDirState>)>,
         history: History,
     ) -> Self {
         let mut hosts: Vec<_> = copies.into_iter().map(|(host, copy)| (host, copy.cloned())).collect();
@@ -80,8 +80,13 @@ impl<'a> Assessment<'a> {
     }
 
     /// Reads the data directories of these hosts from the observations.
-    pub fn ask(cluster: &'a ClusterConfig, seen: &'a Observations, hosts: &'a [String], history: History) -> Self {
-        Self::of(cluster, hosts.iter().map(|host| (host.as_str(), read_copy(seen, host))), history)
+    pub fn ask(
+        cluster: &'a ClusterConfig,
+        observations: &'a Observations,
+        hosts: &'a [String],
+        history: History,
+    ) -> Self {
+        Self::of(cluster, hosts.iter().map(|host| (host.as_str(), read_copy(observations, host))), history)
     }
 
     /// All data directories. Discounted and superseded ones appear to have no data.
@@ -131,7 +136,7 @@ impl<'a> Assessment<'a> {
     pub fn highest_revision(&self) -> u64 {
         let copies = self.copies();
         // A restore fences the hosts that it leaves out, and their data may have a higher revision than the restored cluster.
-        let is_left_out = |copy: &CopySeen| {
+        let is_left_out = |copy: &DataDirState| {
             copy.fenced && copy.cluster.zip(self.last_with_keys).is_some_and(|(own, last)| own != last)
         };
         let in_place = copies.read.iter().filter(|(_, copy)| !is_left_out(copy)).map(|(_, copy)| copy.revision);
@@ -162,7 +167,7 @@ impl<'a> Assessment<'a> {
     /// Treats data directories without keys as missing if any source shows that the cluster had keys. etcd bootstraps
     /// such an empty cluster when its disk is not mounted.
     fn discount_blank(&mut self) {
-        let has_keys = |copy: &CopySeen| copy.reaches() > 1 || copy.beside.iter().any(|old| old.revision > 1);
+        let has_keys = |copy: &DataDirState| copy.reaches() > 1 || copy.beside.iter().any(|old| old.revision > 1);
         if self.remembered_revision() <= 1 && !self.copies().read.iter().any(|(_, copy)| has_keys(copy)) {
             return;
         }
@@ -174,8 +179,8 @@ impl<'a> Assessment<'a> {
 }
 
 /// Returns the state of a host's data directory, preferring the result of `VerifyDataDir` if there is one.
-pub fn read_copy<'a>(seen: &'a Observations, host: &str) -> Answered<'a, CopySeen> {
-    seen.peek(&Query::on_host(host, op::ReadWholeCopy)).map_or_else(|| seen.ask(host, op::ReadCopy), Ok)
+pub fn read_copy<'a>(observations: &'a Observations, host: &str) -> Answered<'a, DataDirState> {
+    observations.peek(&Query::on_host(host, op::ReadWholeCopy)).map_or_else(|| observations.ask(host, op::ReadCopy), Ok)
 }
 
 fn owned(hosts: &[&str]) -> Vec<String> {

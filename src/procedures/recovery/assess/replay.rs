@@ -1,7 +1,7 @@
 //! Chooses the database onto which a WAL is replayed. The backup store compares their writes before it does so.
 
 use super::{Assessment, BackupStanding};
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 
 /// The database from which a restore of one host's data starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub enum ReplayBase {
 pub struct Restorable {
     pub base: ReplayBase,
     /// The host's data directory as if it contained that database.
-    pub data: CopySeen,
+    pub data: DataDirState,
 }
 
 impl Restorable {
@@ -44,7 +44,7 @@ impl Restorable {
 
 impl Assessment<'_> {
     /// `None`: the host has neither an intact database nor a WAL that reaches back to one.
-    pub fn restorable(&self, copy: &CopySeen) -> Option<Restorable> {
+    pub fn restorable(&self, copy: &DataDirState) -> Option<Restorable> {
         let own = copy.sound_database.then(|| Restorable { base: ReplayBase::Own, data: copy.clone() });
         if copy.is_restored_with_log() || copy.unread.is_some() {
             return own;
@@ -53,9 +53,9 @@ impl Assessment<'_> {
         replayed.filter(|replayed| replayed.revision() > own.as_ref().map_or(1, Restorable::revision)).or(own)
     }
 
-    fn replay_onto_other(&self, copy: &CopySeen) -> Option<Restorable> {
+    fn replay_onto_other(&self, copy: &DataDirState) -> Option<Restorable> {
         let span = copy.wal_span.as_ref()?;
-        let database = |consistent_index, revision| CopySeen { consistent_index, revision, ..copy.clone() };
+        let database = |consistent_index, revision| DataDirState { consistent_index, revision, ..copy.clone() };
         let backups = self
             .history
             .backups
@@ -70,7 +70,7 @@ impl Assessment<'_> {
         let bases = bases.filter(|(_, base)| base.alarms.is_empty() && copy.wal_continues(base.consistent_index));
         let (base, database) = bases.max_by_key(|(_, base)| base.consistent_index)?;
         let mut lists = [copy, &database].into_iter().chain(peers.iter().map(|(_, other)| *other));
-        let data = CopySeen {
+        let data = DataDirState {
             members: lists.find(|data| !data.members.is_empty()).map(|data| data.members.clone()).unwrap_or_default(),
             sound_database: true,
             consistent_index: database.consistent_index,
@@ -87,7 +87,7 @@ impl Assessment<'_> {
     }
 
     /// The intact databases that nothing shows to be of another history.
-    pub(super) fn databases_related_to(&self, copy: &CopySeen) -> Vec<(&str, &CopySeen)> {
+    pub(super) fn databases_related_to(&self, copy: &DataDirState) -> Vec<(&str, &DataDirState)> {
         let mut others = self.copies().read;
         others.retain(|(_, other)| {
             // Without its WAL, a data directory does not name its cluster.

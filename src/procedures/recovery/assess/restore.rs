@@ -4,7 +4,7 @@ use super::backups::{BackupRevision, BackupStanding};
 use super::loss::{BackupGap, Loss, OtherLoss};
 use super::{Assessment, Restorable, owned};
 use crate::etcd_files::manifest::Rewound;
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 
 /// Why restoring all members from a data directory is better than starting etcd on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct RevisionsLost {
 pub struct RestoredBackup {
     pub revision: BackupRevision,
     /// Its data, if that must be compared with the disks.
-    pub data: Option<CopySeen>,
+    pub data: Option<DataDirState>,
     /// The formatted age of the backup.
     pub age: String,
     /// Set if the backup was rewound to an earlier revision, whose age is unknown.
@@ -55,7 +55,7 @@ impl Assessment<'_> {
         };
         let mut other = vec![writes];
         if let Some(data) = &backup.data {
-            let is_counted = |copy: &CopySeen| copy.revision > data.revision && copy.revision <= lost.highest;
+            let is_counted = |copy: &DataDirState| copy.revision > data.revision && copy.revision <= lost.highest;
             other.extend(self.lost_histories(data, |_, copy| !is_counted(copy)));
         }
         other.extend((!backup.empty_hosts.is_empty()).then_some(OtherLoss::OnEmptyHosts(backup.empty_hosts)));
@@ -82,10 +82,11 @@ impl Assessment<'_> {
 
     /// The data directory whose restore on all hosts loses least: the survivor, unless a damaged data directory has
     /// more in its database or in its WAL.
-    pub fn copy_to_restore(&self) -> Option<(&str, &CopySeen)> {
+    pub fn copy_to_restore(&self) -> Option<(&str, &DataDirState)> {
         let database = self.candidates().newest_intact_database();
         let survivor = self.survivor().filter(|(_, copy)| copy.sound_database);
-        let has_less = |copy: &CopySeen| database.is_some_and(|(_, other)| copy.committed() < other.consistent_index);
+        let has_less =
+            |copy: &DataDirState| database.is_some_and(|(_, other)| copy.committed() < other.consistent_index);
         let best = survivor.filter(|(_, copy)| !has_less(copy)).or(database);
         let to_beat = best.and_then(|(_, best)| self.restorable_revision(best));
         let replayed = self.candidates().most_advanced(|_, copy| {
@@ -108,21 +109,22 @@ impl Assessment<'_> {
     ///
     /// A member acknowledges a write after it has applied it, and flushes its database when it stops. Later WAL entries were therefore never
     /// acknowledged, unless by a member that had crashed before or cannot be read.
-    pub fn database_after_shutdown(&self, shut_down: &[String]) -> Option<(&str, &CopySeen)> {
+    pub fn database_after_shutdown(&self, shut_down: &[String]) -> Option<(&str, &DataDirState)> {
         let copies = self.candidates();
-        let is_flushed = |host: &str, copy: &CopySeen| copy.sound_database && shut_down.iter().any(|name| name == host);
+        let is_flushed =
+            |host: &str, copy: &DataDirState| copy.sound_database && shut_down.iter().any(|name| name == host);
         let (_, survivor) = self.survivor()?;
         let own = || copies.read.iter().copied().filter(|(_, copy)| copy.there && copy.cluster == survivor.cluster);
         let flushed = own().rev().filter(|&(host, copy)| is_flushed(host, copy));
         let (host, newest) = flushed.max_by_key(|(_, copy)| (copy.consistent_index, copy.committed()))?;
-        let has_no_more = |(host, copy): (&str, &CopySeen)| {
+        let has_no_more = |(host, copy): (&str, &DataDirState)| {
             !copy.running && (is_flushed(host, copy) || copy.last_index <= newest.consistent_index)
         };
         (own().all(has_no_more) && self.lost_with_other_voters(newest).is_empty()).then_some((host, newest))
     }
 
     /// Why this data directory should be restored on all hosts. `None`: a start or a survivor keeps as much.
-    pub fn reason_to_restore(&self, copy: &CopySeen) -> Option<RestoreReason> {
+    pub fn reason_to_restore(&self, copy: &DataDirState) -> Option<RestoreReason> {
         let Some((_, survivor)) = self.survivor() else {
             return Some(RestoreReason::DatabaseAhead);
         };
@@ -137,13 +139,13 @@ impl Assessment<'_> {
     }
 
     /// The highest revision that a restore from this host's data can give, WAL replay included. `None`: nothing can be restored from it.
-    pub fn restorable_revision(&self, copy: &CopySeen) -> Option<u64> {
+    pub fn restorable_revision(&self, copy: &DataDirState) -> Option<u64> {
         let revision = self.restorable(copy)?.revision();
         if copy.wal_span.is_none() {
             return Some(revision);
         }
         // Not every request creates a revision, so a replay must not outrank intact data that has the same entries.
-        let has_all = |other: &CopySeen| {
+        let has_all = |other: &DataDirState| {
             let has_later_wal =
                 other.intact() && (other.last_term, other.last_index) >= (copy.last_term, copy.last_index);
             other.revision >= copy.revision && (has_later_wal || other.consistent_index >= copy.last_index)
@@ -158,7 +160,7 @@ impl Assessment<'_> {
     }
 
     /// What is lost if all members are restored from this data directory.
-    pub fn restore_loss(&self, copy: &CopySeen) -> Loss {
+    pub fn restore_loss(&self, copy: &DataDirState) -> Loss {
         let kept = self.restorable_revision(copy).or(copy.store_revision()).unwrap_or_default();
         let restorable = self.restorable(copy);
         let dropped = if restorable.as_ref().is_some_and(Restorable::replays_wal) { 0 } else { copy.unapplied };

@@ -6,7 +6,7 @@ use super::text::{Explanation, dead_flags, list};
 use super::{Assessment, OtherLoss};
 use crate::base::quote::quote;
 use crate::cluster::model::needed;
-use crate::op::copy::{CopySeen, Relation};
+use crate::op::copy::{DataDirState, Relation};
 
 /// The data directories of one history.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct Rival {
 }
 
 impl Rival {
-    pub fn on(host: &str, copy: &CopySeen) -> Self {
+    pub fn on(host: &str, copy: &DataDirState) -> Self {
         Self { hosts: vec![host.to_owned()], revision: copy.revision, has_own_writes: true }
     }
 
@@ -52,7 +52,7 @@ impl<'a> Assessment<'a> {
     /// Takes out the data that a recorded run has left behind, as long as some host has the data that followed it.
     pub(super) fn discount_superseded(&mut self) {
         let copies = self.copies();
-        let is_retired = |(host, copy): &(&str, &CopySeen)| {
+        let is_retired = |(host, copy): &(&str, &DataDirState)| {
             let is_recorded = self
                 .history
                 .retired
@@ -63,19 +63,19 @@ impl<'a> Assessment<'a> {
         let readable = copies.read.iter().copied().filter(|(_, copy)| copy.cluster.is_some() && copy.revision > 0);
         let (retired, current): (Vec<_>, Vec<_>) = readable.partition(is_retired);
         let is_superseded =
-            |old: &CopySeen| !current.is_empty() && current.iter().all(|(_, copy)| old.is_separate_from(copy));
+            |old: &DataDirState| !current.is_empty() && current.iter().all(|(_, copy)| old.is_separate_from(copy));
         let hosts: Vec<String> =
             retired.into_iter().filter(|(_, old)| is_superseded(old)).map(|(host, _)| host.to_owned()).collect();
         for (host, copy) in self.hosts.iter_mut().filter(|(host, _)| hosts.iter().any(|old| old == host)) {
             if let Ok(copy) = copy {
-                let empty = CopySeen { began_again: false, beside: Vec::new(), ..copy.clone().discounted() };
+                let empty = DataDirState { began_again: false, beside: Vec::new(), ..copy.clone().discounted() };
                 self.superseded.push((*host, std::mem::replace(copy, empty)));
             }
         }
     }
 
     /// The data from before a recorded recovery. In [`Self::data_dirs`], these hosts have no data.
-    pub fn superseded(&self) -> impl Iterator<Item = (&'a str, &CopySeen)> {
+    pub fn superseded(&self) -> impl Iterator<Item = (&'a str, &DataDirState)> {
         self.superseded.iter().map(|(host, copy)| (*host, copy))
     }
 
@@ -84,15 +84,15 @@ impl<'a> Assessment<'a> {
     }
 
     /// The histories that a recovery from `kept` would end.
-    pub fn rivals(&self, kept: &CopySeen) -> Vec<Rival> {
+    pub fn rivals(&self, kept: &DataDirState) -> Vec<Rival> {
         self.rivals_among(kept, |_, _| true)
     }
 
-    pub fn rivals_among(&self, kept: &CopySeen, counts: impl Fn(&str, &CopySeen) -> bool) -> Vec<Rival> {
+    pub fn rivals_among(&self, kept: &DataDirState, counts: impl Fn(&str, &DataDirState) -> bool) -> Vec<Rival> {
         let mut copies = self.copies().read;
         copies.retain(|(host, copy)| copy.revision > 1 && counts(host, copy));
         copies.sort_by_key(|(_, copy)| Reverse(copy.revision));
-        let mut rivals: Vec<(Rival, &CopySeen)> = Vec::new();
+        let mut rivals: Vec<(Rival, &DataDirState)> = Vec::new();
         for (host, copy) in copies {
             let is_deliberate = copy.restored || copy.has_removed(kept);
             let has_own_writes = match copy.relation_to(kept) {
@@ -110,13 +110,17 @@ impl<'a> Assessment<'a> {
     }
 
     /// The refusal to choose the data on this host for the operator, if it has rivals.
-    pub fn history_choice(&self, (host, kept): (&str, &CopySeen), dead: &[String]) -> Option<Explanation> {
+    pub fn history_choice(&self, (host, kept): (&str, &DataDirState), dead: &[String]) -> Option<Explanation> {
         let rivals = Some(self.rivals(kept)).filter(|rivals| !rivals.is_empty())?;
         Some(choose_history(std::iter::once(Rival::on(host, kept)).chain(rivals).map(|rival| rival.option(dead))))
     }
 
     /// The other histories as part of a loss. `counts` selects among the rivals.
-    pub(super) fn lost_histories(&self, kept: &CopySeen, counts: impl Fn(&str, &CopySeen) -> bool) -> Vec<OtherLoss> {
+    pub(super) fn lost_histories(
+        &self,
+        kept: &DataDirState,
+        counts: impl Fn(&str, &DataDirState) -> bool,
+    ) -> Vec<OtherLoss> {
         let old = self.superseded().filter(|(_, copy)| copy.may_have_own_writes(kept));
         let old: Vec<String> = old.map(|(host, _)| host.to_owned()).collect();
         let rivals = self.rivals_among(kept, counts).into_iter().map(Rival::loss);
@@ -124,14 +128,14 @@ impl<'a> Assessment<'a> {
     }
 
     /// Within one history, every quorum has each committed write. A quorum that lacks some has gone back in time.
-    fn is_in_quorum_behind(&self, copy: &CopySeen, kept: &CopySeen) -> bool {
-        let is_behind = |other: &CopySeen| {
+    fn is_in_quorum_behind(&self, copy: &DataDirState, kept: &DataDirState) -> bool {
+        let is_behind = |other: &DataDirState| {
             // The members of a serving cluster are read at different moments.
             let is_live =
                 other.running && kept.running && other.last_term == kept.last_term && !other.is_separate_from(kept);
             !is_live && other.revision > 0 && other.revision + other.unapplied < kept.revision
         };
-        let votes = |other: &CopySeen| {
+        let votes = |other: &DataDirState| {
             other.cluster == copy.cluster && other.member.is_some_and(|id| copy.voters.contains(&id))
         };
         let behind = self.copies().hosts(|_, other| votes(other) && is_behind(other));

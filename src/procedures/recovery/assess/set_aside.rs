@@ -6,7 +6,7 @@ use super::loss::{Loss, OtherLoss};
 use super::{Assessment, Copies, owned};
 use crate::cluster::member::Id;
 use crate::cluster::model;
-use crate::op::copy::{CopySeen, Relation, SetAsideData};
+use crate::op::copy::{DataDirState, Relation, SetAsideData};
 
 /// Data directories of one cluster that restore its quorum if they are put back.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,19 +51,19 @@ impl Assessment<'_> {
         // An empty database is at revision 1.
         let kept = directories.iter().map(|(_, old)| old.revision).fold(1, u64::max);
         let replaced = directories.iter().filter_map(|(host, _)| copies.on(host));
-        let written = replaced.filter(|copy| copy.intact() && copy.has_served()).map(CopySeen::reaches);
+        let written = replaced.filter(|copy| copy.intact() && copy.has_served()).map(DataDirState::reaches);
         let revisions = written.fold(1, u64::max) - 1;
         let mut loss = Loss::down_to(kept, self.highest_revision_for(Some(cluster)));
         loss.other.extend((revisions > 0).then_some(OtherLoss::SinceBootstrap { revisions }));
         let stored = directories.iter().map(|(_, old)| old.stored_revision()).fold(1, u64::max);
-        let seen = self.remembered_revision().max(self.history.backup_revision(cluster));
-        loss.other.extend((loss.revisions == 0 && seen > stored).then_some(OtherLoss::UnlessInWal { stored }));
+        let observed = self.remembered_revision().max(self.history.backup_revision(cluster));
+        loss.other.extend((loss.revisions == 0 && observed > stored).then_some(OtherLoss::UnlessInWal { stored }));
         let is_replaced = |host: &str| directories.iter().any(|(name, _)| *name == host);
         let restored = copies.hosts(|host, copy| is_replaced(host) && copy.is_restored_by_hand());
         loss.other.extend((!restored.is_empty()).then(|| OtherLoss::StepBack(owned(&restored))));
         if let Some((_, newest)) = directories.iter().max_by_key(|(_, old)| old.rank()) {
-            let data = CopySeen::of_database(newest.cluster, newest.revision, newest.recent_writes.clone());
-            let is_unnamed = |host: &str, copy: &CopySeen| {
+            let data = DataDirState::of_database(newest.cluster, newest.revision, newest.recent_writes.clone());
+            let is_unnamed = |host: &str, copy: &DataDirState| {
                 is_replaced(host) && !copy.intact() && copy.relation_to(&data) == Relation::Diverged
             };
             loss.other.extend(self.lost_histories(&data, is_unnamed));
@@ -83,14 +83,14 @@ impl<'a> Copies<'a> {
             may_return(host) && copy.unit && copy.intact() == quorum && (quorum || is_idle)
         });
         // They are sorted.
-        let newest = |copy: &'a CopySeen| copy.beside.iter().find(|old| old.cluster == Some(of));
+        let newest = |copy: &'a DataDirState| copy.beside.iter().find(|old| old.cluster == Some(of));
         let found: Vec<(&str, &SetAsideData)> =
             usable.filter_map(|(host, copy)| Some((*host, newest(copy)?))).collect();
         let (_, best) = *found.iter().max_by_key(|(_, old)| old.rank())?;
         let votes = |member: Option<Id>| member.is_some_and(|id| best.voters.contains(&id));
         let fitting: Vec<(&str, &SetAsideData)> = found.into_iter().filter(|(_, old)| votes(old.member)).collect();
         let stays = |host: &str| fitting.iter().all(|(other, _)| *other != host);
-        let ready = |(host, copy): &&(&str, &CopySeen)| {
+        let ready = |(host, copy): &&(&str, &DataDirState)| {
             copy.eligible() && copy.unit && copy.cluster == Some(of) && votes(copy.member) && stays(host)
         };
         let ready = self.read.iter().filter(ready).count();

@@ -3,7 +3,7 @@
 use super::copies::{ClusterCopies, Copies, Unfit, Unread};
 use super::loss::{Loss, OtherLoss};
 use super::{Assessment, Rival, owned};
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 
 /// What a start of the stopped members does.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +81,7 @@ impl Assessment<'_> {
     pub fn start(&self) -> Start {
         let copies = self.copies();
         let (freed, held) = (copies.freed(), copies.held());
-        let runs = |host: &str, copy: &CopySeen| copy.intact() && copy.unit && !held.contains(&host);
+        let runs = |host: &str, copy: &DataDirState| copy.intact() && copy.unit && !held.contains(&host);
         let unfenced = copies.hosts(|host, copy| runs(host, copy) && !copy.fenced);
         let found = copies.newest().and_then(|(_, newest)| newest.cluster);
         let another = found.zip(self.history.last_cluster).filter(|(found, last)| found != last);
@@ -144,8 +144,8 @@ impl Assessment<'_> {
             return match self.missing_revisions(copies, newest) {
                 None => Ok((quorum, 0)),
                 // Whoever restored the data has gone back on purpose.
-                Some(StartObstacle::RolledBack { seen, reached, .. }) if newest.restored => {
-                    Ok((quorum, seen - reached))
+                Some(StartObstacle::RolledBack { seen: observed, reached, .. }) if newest.restored => {
+                    Ok((quorum, observed - reached))
                 }
                 Some(obstacle) => Err(obstacle),
             };
@@ -161,19 +161,23 @@ impl Assessment<'_> {
 
     /// The obstacle if the cluster was seen at a later revision than its data directories reach. The whole log of a
     /// data directory counts, because a start also keeps entries that are not known to be committed.
-    fn missing_revisions(&self, copies: &Copies<'_>, newest: &CopySeen) -> Option<StartObstacle> {
+    fn missing_revisions(&self, copies: &Copies<'_>, newest: &DataDirState) -> Option<StartObstacle> {
         newest.store_revision()?;
-        let seen = self.remembered_revision().max(self.highest_revision_with_id(newest.cluster));
+        let observed = self.remembered_revision().max(self.highest_revision_with_id(newest.cluster));
         let same_cluster = copies.read.iter().filter(|(_, copy)| copy.cluster == newest.cluster);
         let reached = same_cluster.map(|(_, copy)| copy.store_revision().unwrap_or_default() + copy.unapplied).max()?;
-        if reached >= seen {
+        if reached >= observed {
             return None;
         }
         if !copies.blind.is_empty() {
-            return Some(StartObstacle::RevisionsUnread { seen, reached, unread: copies.unread() });
+            return Some(StartObstacle::RevisionsUnread { seen: observed, reached, unread: copies.unread() });
         }
         let is_last_cluster = newest.cluster.is_some() && newest.cluster == self.history.last_cluster;
-        is_last_cluster.then(|| StartObstacle::RolledBack { seen, reached, voters: owned(&copies.voters_of(newest)) })
+        is_last_cluster.then(|| StartObstacle::RolledBack {
+            seen: observed,
+            reached,
+            voters: owned(&copies.voters_of(newest)),
+        })
     }
 
     fn too_few(&self, copies: &Copies<'_>) -> StartObstacle {

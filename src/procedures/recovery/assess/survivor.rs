@@ -4,7 +4,7 @@ use super::copies::{Absent, ClusterCopies, Copies, Unfit, Unread};
 use super::loss::{Loss, OtherLoss};
 use super::{Assessment, owned};
 use crate::op::CallError;
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 
 /// A recovery from one survivor, as the operator asks for it.
 #[derive(Clone, Copy, Debug, Default)]
@@ -50,12 +50,12 @@ pub enum SurvivorObstacle {
 impl Assessment<'_> {
     /// The newest intact data directory of a voter, with its host. Of equally new ones it is the first in the
     /// inventory.
-    pub fn survivor(&self) -> Option<(&str, &CopySeen)> {
+    pub fn survivor(&self) -> Option<(&str, &DataDirState)> {
         self.candidates().newest()
     }
 
     /// What is lost if a new cluster is forced from this data directory.
-    pub fn survivor_loss(&self, chosen: &CopySeen) -> Loss {
+    pub fn survivor_loss(&self, chosen: &DataDirState) -> Loss {
         let copies = self.copies();
         let highest = self.highest_revision_for(chosen.cluster);
         // Requests in the WAL need not be writes. A database that has applied them all shows how many can be.
@@ -113,12 +113,12 @@ impl Assessment<'_> {
     }
 
     /// The voters of this data directory whose own data directories were not read.
-    pub fn absent_voters(&self, chosen: &CopySeen) -> Vec<Absent> {
+    pub fn absent_voters(&self, chosen: &DataDirState) -> Vec<Absent> {
         self.copies().absent(chosen, self.cluster)
     }
 
     /// What may be lost with voters whose data directory was not read, and with hosts on which no data was found.
-    pub(super) fn lost_with_other_voters(&self, chosen: &CopySeen) -> Vec<OtherLoss> {
+    pub(super) fn lost_with_other_voters(&self, chosen: &DataDirState) -> Vec<OtherLoss> {
         let absent: Vec<String> = self.absent_voters(chosen).iter().map(|voter| voter.word().to_owned()).collect();
         let empty = owned(&self.copies().hosts_without_data(chosen, self.cluster));
         let absent = (!absent.is_empty()).then_some(OtherLoss::OnlyOnVoters(absent));
@@ -126,7 +126,7 @@ impl Assessment<'_> {
         absent.into_iter().chain(empty).collect()
     }
 
-    fn unread_voters(&self, copies: &Copies<'_>, chosen: &CopySeen, dead: &[String]) -> Option<SurvivorObstacle> {
+    fn unread_voters(&self, copies: &Copies<'_>, chosen: &DataDirState, dead: &[String]) -> Option<SurvivorObstacle> {
         let mut unread = copies.unread();
         unread.retain(|unread| !dead.contains(&unread.host));
         let mut voters = self.absent_voters(chosen);

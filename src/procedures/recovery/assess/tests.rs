@@ -14,8 +14,8 @@ fn cluster() -> ClusterConfig {
 }
 
 /// The intact data directory of one of three voters, with this revision stored in its database.
-fn copy(number: u64, revision: u64) -> CopySeen {
-    CopySeen {
+fn copy(number: u64, revision: u64) -> DataDirState {
+    DataDirState {
         there: true,
         unit: true,
         sound_database: true,
@@ -28,15 +28,15 @@ fn copy(number: u64, revision: u64) -> CopySeen {
         revision,
         part: MemberRole::Voter,
         voters: (1..=3).map(Id).collect(),
-        ..CopySeen::default()
+        ..DataDirState::default()
     }
 }
 
-fn assess<'a>(cluster: &'a ClusterConfig, copies: &'a [CopySeen], history: History) -> Assessment<'a> {
+fn assess<'a>(cluster: &'a ClusterConfig, copies: &'a [DataDirState], history: History) -> Assessment<'a> {
     Assessment::of(cluster, HOSTS.into_iter().zip(copies.iter().map(Ok)), history)
 }
 
-fn seen_at(revision: u64) -> History {
+fn history_at(revision: u64) -> History {
     History::of(&Remembered { cluster_id: OURS, revision, ..Remembered::default() })
 }
 
@@ -54,7 +54,7 @@ fn equally_new_copies_are_ranked_by_the_order_of_the_inventory() {
 #[test]
 fn a_cluster_that_never_had_a_key_is_started_and_loses_nothing() {
     let (cluster, copies) = (cluster(), [1, 2, 3].map(|number| copy(number, 0)));
-    let assessment = assess(&cluster, &copies, seen_at(1));
+    let assessment = assess(&cluster, &copies, history_at(1));
     let start = assessment.start();
     assert_eq!(start.outcome, Ok(StartedQuorum { hosts: owned(&HOSTS), voters: 3 }));
     assert!(start.loss.is_nothing());
@@ -64,22 +64,22 @@ fn a_cluster_that_never_had_a_key_is_started_and_loses_nothing() {
 
 #[test]
 fn a_first_key_that_is_only_in_the_log_counts() {
-    let killed = |number| CopySeen { consistent_index: 49, unapplied: 1, ..copy(number, 0) };
+    let killed = |number| DataDirState { consistent_index: 49, unapplied: 1, ..copy(number, 0) };
     let (cluster, copies) = (cluster(), [1, 2, 3].map(killed));
-    let assessment = assess(&cluster, &copies, seen_at(2));
+    let assessment = assess(&cluster, &copies, history_at(2));
     assert!(assessment.start().outcome.is_ok());
     assert!(assessment.survivor_loss(&copies[0]).is_nothing());
     let rolled_back = StartObstacle::RolledBack { seen: 3, reached: 2, voters: owned(&HOSTS) };
-    assert_eq!(assess(&cluster, &copies, seen_at(3)).start().outcome, Err(rolled_back));
+    assert_eq!(assess(&cluster, &copies, history_at(3)).start().outcome, Err(rolled_back));
 }
 
 #[test]
 fn blank_copies_are_not_started_if_any_source_shows_keys() {
     let (cluster, copies) = (cluster(), [1, 2, 3].map(|number| copy(number, 0)));
     let backup = |standing| {
-        seen_at(1).with_backups([BackupRevision { cluster: OURS, revision: 40, standing, replay_index: None }])
+        history_at(1).with_backups([BackupRevision { cluster: OURS, revision: 40, standing, replay_index: None }])
     };
-    for history in [seen_at(40), backup(BackupStanding::Current), History::summarized(None, 40)] {
+    for history in [history_at(40), backup(BackupStanding::Current), History::summarized(None, 40)] {
         let start = assess(&cluster, &copies, history).start();
         assert_eq!(start.running, [""; 0]);
         let Err(StartObstacle::TooFew { shortfall, .. }) = start.outcome else { panic!("{start:?}") };
@@ -92,9 +92,9 @@ fn blank_copies_are_not_started_if_any_source_shows_keys() {
 #[test]
 fn the_revision_of_a_host_that_a_restore_left_out_counts_only_for_its_own_cluster() {
     let former = Some(Id(8));
-    let left_out = |fenced| [copy(1, 41), copy(2, 41), CopySeen { cluster: former, fenced, ..copy(7, 500) }];
+    let left_out = |fenced| [copy(1, 41), copy(2, 41), DataDirState { cluster: former, fenced, ..copy(7, 500) }];
     let (cluster, copies) = (cluster(), left_out(true));
-    let assessment = assess(&cluster, &copies, seen_at(41));
+    let assessment = assess(&cluster, &copies, history_at(41));
     assert_eq!(assessment.survivor().map(|(host, _)| host), Some("etcd-1"));
     assert_eq!(assessment.survivor_loss(&copies[0]).revisions, 0);
     let backup = BackupRevision { cluster: former, revision: 450, standing: BackupStanding::Other, replay_index: None };
@@ -102,7 +102,7 @@ fn the_revision_of_a_host_that_a_restore_left_out_counts_only_for_its_own_cluste
 
     // Without a fence the other cluster may be the newer one.
     let copies = left_out(false);
-    assert_eq!(assess(&cluster, &copies, seen_at(41)).survivor_loss(&copies[0]).revisions, 459);
+    assert_eq!(assess(&cluster, &copies, history_at(41)).survivor_loss(&copies[0]).revisions, 459);
 }
 
 #[test]
@@ -118,14 +118,14 @@ fn a_loss_of_unknown_size_is_not_nothing() {
 #[test]
 fn after_a_shutdown_the_furthest_database_has_every_acknowledged_write() {
     let cluster = cluster();
-    let complete = |copies: &[CopySeen], shut_down: &[&str]| {
+    let complete = |copies: &[DataDirState], shut_down: &[&str]| {
         let assessment = assess(&cluster, copies, History::default());
         assessment.database_after_shutdown(&owned(shut_down)).map(|(host, _)| host.to_owned())
     };
     // etcd-1 has the longest WAL, but etcd-2 has applied more of it.
     let mut copies = [
-        CopySeen { commit: 52, last_index: 54, unapplied: 4, ..copy(1, 5) },
-        CopySeen { commit: 52, consistent_index: 52, last_index: 53, unapplied: 1, ..copy(2, 7) },
+        DataDirState { commit: 52, last_index: 54, unapplied: 4, ..copy(1, 5) },
+        DataDirState { commit: 52, consistent_index: 52, last_index: 53, unapplied: 1, ..copy(2, 7) },
         copy(3, 5),
     ];
     assert_eq!(complete(&copies, &HOSTS).as_deref(), Some("etcd-2"));
@@ -138,8 +138,8 @@ fn after_a_shutdown_the_furthest_database_has_every_acknowledged_write() {
 }
 
 /// A member without a database, whose WAL has the entries after `after` up to 50. Each one from 11 on is a write.
-fn only_wal(after: u64) -> CopySeen {
-    CopySeen {
+fn only_wal(after: u64) -> DataDirState {
+    DataDirState {
         damage: vec!["the database is missing".to_owned()],
         sound_database: false,
         consistent_index: 0,
@@ -150,19 +150,19 @@ fn only_wal(after: u64) -> CopySeen {
 
 #[test]
 fn a_wal_counts_only_with_a_database_of_its_history_that_it_reaches() {
-    let older = CopySeen { commit: 30, consistent_index: 30, last_index: 30, ..copy(2, 21) };
+    let older = DataDirState { commit: 30, consistent_index: 30, last_index: 30, ..copy(2, 21) };
     let cluster = cluster();
     for (case, after, other, revision, source) in [
         ("reached", 30, older.clone(), Some(41), Some("etcd-1")),
         ("gap", 31, older.clone(), None, Some("etcd-2")),
-        ("other cluster", 30, CopySeen { cluster: Some(Id(8)), ..older.clone() }, None, Some("etcd-2")),
-        ("forced", 30, CopySeen { removed: vec![Id(1)], ..older }, None, Some("etcd-2")),
-        ("bootstrap", 0, CopySeen::default(), Some(41), Some("etcd-1")),
-        ("restored", 3, CopySeen::default(), None, None),
-        ("no gain", 0, CopySeen { consistent_index: 51, last_index: 51, ..copy(2, 35) }, Some(35), Some("etcd-2")),
+        ("other cluster", 30, DataDirState { cluster: Some(Id(8)), ..older.clone() }, None, Some("etcd-2")),
+        ("forced", 30, DataDirState { removed: vec![Id(1)], ..older }, None, Some("etcd-2")),
+        ("bootstrap", 0, DataDirState::default(), Some(41), Some("etcd-1")),
+        ("restored", 3, DataDirState::default(), None, None),
+        ("no gain", 0, DataDirState { consistent_index: 51, last_index: 51, ..copy(2, 35) }, Some(35), Some("etcd-2")),
     ] {
         let copies = [only_wal(after), other];
-        let assessment = assess(&cluster, &copies, seen_at(41));
+        let assessment = assess(&cluster, &copies, history_at(41));
         assert_eq!(assessment.restorable_revision(&copies[0]), revision, "{case}");
         assert_eq!(assessment.restore_loss(&copies[0]).revisions, 41 - revision.unwrap_or(0), "{case}");
         assert_eq!(assessment.copy_to_restore().map(|(host, _)| host), source, "{case}");

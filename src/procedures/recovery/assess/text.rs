@@ -70,16 +70,16 @@ impl StartObstacle {
                 ),
                 MENU_HINT,
             ),
-            Self::RolledBack { seen, reached, voters } => Explanation::new(
+            Self::RolledBack { seen: observed, reached, voters } => Explanation::new(
                 format!(
-                    "the data on disk is at revision {reached}, but the cluster was last seen at revision {seen}, so it may have been wiped \
+                    "the data on disk is at revision {reached}, but the cluster was last seen at revision {observed}, so it may have been wiped \
                      or rolled back"
                 ),
                 format!("{MENU_HINT}\n{}", start_as_it_is(voters)),
             ),
-            Self::RevisionsUnread { seen, reached, unread } => Explanation::new(
+            Self::RevisionsUnread { seen: observed, reached, unread } => Explanation::new(
                 format!(
-                    "the cluster was last seen at revision {seen}, but the reachable hosts are at revision {reached}; {} may have the rest",
+                    "the cluster was last seen at revision {observed}, but the reachable hosts are at revision {reached}; {} may have the rest",
                     hosts_of(unread).join(", ")
                 ),
                 advice(unread),

@@ -5,7 +5,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::Remembered;
-use crate::op::CopySeen;
+use crate::op::DataDirState;
 
 /// The hosts, addresses and IDs that are known to belong to a cluster.
 #[derive(Clone, Copy)]
@@ -29,7 +29,7 @@ impl Footprint<'_> {
     }
 
     /// Whether the data that was found through this host has keys, and no tie to this cluster.
-    pub fn excludes(self, host: &Host, copy: &CopySeen) -> bool {
+    pub fn excludes(self, host: &Host, copy: &DataDirState) -> bool {
         let has_keys = copy.revision > 1 || copy.v2_data;
         let is_comparable = self.known.cluster_id.is_some()
             || host.peer_url.is_some() && self.cluster.hosts.iter().any(|host| self.has_host(host));
@@ -41,7 +41,7 @@ impl Footprint<'_> {
     }
 
     /// Whether a spare host is in use by another cluster.
-    pub fn is_taken(self, host: &Host, copy: &CopySeen) -> bool {
+    pub fn is_taken(self, host: &Host, copy: &DataDirState) -> bool {
         self.excludes(host, copy) && !self.has_host(host)
     }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::op::{Observations, StoreSeen};
+use crate::op::{Observations, StoreState};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse_without_hint};
 
@@ -35,9 +35,9 @@ impl Content {
     }
 
     /// The store of the host's member, if it has reached the revision.
-    fn held(&self, host: &str, seen: &Observations) -> Result<StoreSeen, Unmet> {
+    fn held(&self, host: &str, observations: &Observations) -> Result<StoreState, Unmet> {
         let unknown = |why: &str| Unmet::Unknown(format!("{host}: {why}"));
-        let store = match seen.stores(self.at())?.iter().find(|(place, _)| place == host) {
+        let store = match observations.stores(self.at())?.iter().find(|(place, _)| place == host) {
             Some((_, Ok(store))) => *store,
             Some((_, Err(why))) => return Err(unknown(why)),
             None => return Err(unknown("no member answered for it")),
@@ -71,11 +71,16 @@ impl Condition for Content {
         text
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let mut agree: Option<(StoreSeen, &str)> = None;
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let mut agree: Option<(StoreState, &str)> = None;
         let mut short = Vec::new();
         for host in &self.equal_on {
-            match self.held(host, seen) {
+            match self.held(host, observations) {
                 Err(why) => short.push(why),
                 Ok(store) => {
                     if let Some(wanted) = self.keys.filter(|keys| *keys != store.keys) {
@@ -113,19 +118,19 @@ impl Condition for Content {
 #[cfg(test)]
 mod tests {
     use super::Content;
-    use crate::op::{Observation, StoreSeen};
+    use crate::op::{Observation, StoreState};
     use crate::step::condition::tests::WithAnswers;
     use crate::step::condition::{Unmet, Verdict};
     use crate::step::membership::tests::with_context;
 
     fn judged(content: &Content, stores: &[(u32, u64, u64)]) -> Verdict {
-        let seen = content.equal_on.iter().zip(stores).map(|(host, (hash, keys, revision))| {
+        let states = content.equal_on.iter().zip(stores).map(|(host, (hash, keys, revision))| {
             let (hash, keys, revision) = (*hash, *keys, *revision);
             let compacted = 0;
-            let store = StoreSeen { hash, keys, revision, compacted };
+            let store = StoreState { hash, keys, revision, compacted };
             (host.clone(), Ok(store))
         });
-        let observation = Observation::Hashes(seen.collect());
+        let observation = Observation::Hashes(states.collect());
         let mut verdict = None;
         with_context(|context| verdict = Some(content.judged(context, std::slice::from_ref(&observation))));
         verdict.unwrap()

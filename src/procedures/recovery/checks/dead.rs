@@ -46,8 +46,13 @@ impl Condition for Dead {
         }
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let alive = self.alive(context, seen);
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let alive = self.alive(context, observations);
         if !alive.is_empty() {
             return refuse(alive.join("; "), LEAVE_OUT.to_owned());
         }
@@ -66,16 +71,17 @@ pub(super) const LEAVE_OUT: &str = "leave it out of --dead, so that its data is 
 impl Dead {
     /// Lists what still responds on a host that was declared dead, as checked from the bastion and each other host.
     /// Example: `its peer port, asked from etcd-1,`.
-    fn signs_of_life(&self, context: &StepContext<'_>, seen: &Observations, host: &Host) -> Vec<String> {
+    fn signs_of_life(&self, context: &StepContext<'_>, observations: &Observations, host: &Host) -> Vec<String> {
         let mut signs = Vec::new();
-        if has_answered(seen.service(&host.name)) {
+        if has_answered(observations.service(&host.name)) {
             signs.push("its shell".to_owned());
         }
         let urls = self.urls(context, host);
-        let answering = urls.iter().filter(|(url, _)| has_answered(seen.http(HttpRequest::get(url, "/version"))));
+        let answering =
+            urls.iter().filter(|(url, _)| has_answered(observations.http(HttpRequest::get(url, "/version"))));
         signs.extend(answering.map(|(_, what)| (*what).to_owned()));
         for (address, port, what) in ports(host, &urls) {
-            for (other, ran) in seen.ask_each(&self.asked_from, &connect(&address, port)) {
+            for (other, ran) in observations.ask_each(&self.asked_from, &connect(&address, port)) {
                 // An error of the other host says nothing about this one.
                 if ran.map_or_else(|error| other == host.name && comes_from_host(error), |ran| ran.code == 0) {
                     signs.push(format!("{what}, asked from {other},"));
@@ -86,10 +92,10 @@ impl Dead {
     }
 
     /// The messages about dead hosts that respond.
-    fn alive(&self, context: &StepContext<'_>, seen: &Observations) -> Vec<String> {
+    fn alive(&self, context: &StepContext<'_>, observations: &Observations) -> Vec<String> {
         let hosts = self.hosts.iter().filter_map(|name| context.cluster.host(name));
         let first_sign = |host: &Host| {
-            let what = self.signs_of_life(context, seen, host).into_iter().next()?;
+            let what = self.signs_of_life(context, observations, host).into_iter().next()?;
             Some(format!("{} is not dead: {what} responds", host.name))
         };
         hosts.filter_map(first_sign).collect()

@@ -8,8 +8,8 @@ use super::old_data;
 use super::old_data::HostPaths;
 use crate::base::size;
 use crate::cluster::host::Host;
-use crate::host::service::DiskSeen;
-use crate::op::host::OldDataSeen;
+use crate::host::service::DiskState;
+use crate::op::host::OldDataState;
 use crate::op::{self, Answered, CallError, LibraryOp, Observations, Query};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
@@ -78,10 +78,10 @@ struct Need {
 }
 
 /// The data that leaves a host, by its name.
-type Leaving<'a> = BTreeMap<&'a str, &'a OldDataSeen>;
+type Leaving<'a> = BTreeMap<&'a str, &'a OldDataState>;
 
 /// The paths of one host, each with its disk.
-type Disks<'a> = Vec<(SpaceWanted, Answered<'a, DiskSeen>)>;
+type Disks<'a> = Vec<(SpaceWanted, Answered<'a, DiskState>)>;
 
 impl DiskSpace {
     /// All hosts to check. The host that keeps old data and the helper come last, unless they are among the named ones.
@@ -141,11 +141,11 @@ impl DiskSpace {
 
     /// The missing space for backups on this machine.
     #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
-    fn here(&self, context: &StepContext<'_>, seen: &Observations) -> Result<Option<String>, String> {
+    fn here(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Option<String>, String> {
         if self.library <= 0.0 {
             return Ok(None);
         }
-        let free = *seen.read::<u64>(&Query::Library(LibraryOp::Room))? as f64;
+        let free = *observations.read::<u64>(&Query::Library(LibraryOp::Room))? as f64;
         let folder = context.cluster.library();
         let place = folder.map_or_else(String::new, |folder| format!(" in {}", folder.display()));
         Ok((free < self.library).then(|| {
@@ -155,9 +155,15 @@ impl DiskSpace {
     }
 
     /// The old data that leaves each host.
-    fn leaving<'a>(&'a self, context: &StepContext<'_>, seen: &'a Observations) -> Result<Leaving<'a>, &'a CallError> {
-        let asked =
-            self.leaving.iter().filter_map(|host| Some((host, old_data::ask(context, seen, &self.found, host)?)));
+    fn leaving<'a>(
+        &'a self,
+        context: &StepContext<'_>,
+        observations: &'a Observations,
+    ) -> Result<Leaving<'a>, &'a CallError> {
+        let asked = self
+            .leaving
+            .iter()
+            .filter_map(|host| Some((host, old_data::ask(context, observations, &self.found, host)?)));
         let asked: Vec<_> = asked.collect();
         asked.into_iter().map(|(host, old)| Ok((host.as_str(), old?))).collect()
     }
@@ -166,12 +172,12 @@ impl DiskSpace {
     fn disks<'a>(
         &'a self,
         context: &'a StepContext<'_>,
-        seen: &'a Observations,
+        observations: &'a Observations,
         leaving: &Leaving<'_>,
     ) -> Vec<(&'a str, Disks<'a>)> {
         let of_host = |host| {
             let with_disk = |wanted: SpaceWanted| {
-                let disk = seen.ask(host, op::Disk { path: wanted.path.clone() });
+                let disk = observations.ask(host, op::Disk { path: wanted.path.clone() });
                 (wanted, disk)
             };
             (host, self.paths(context, host, leaving).into_iter().map(with_disk).collect())
@@ -215,10 +221,17 @@ impl Condition for DiskSpace {
     }
 
     #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let leaving = self.leaving(context, seen);
-        let (disks, here) =
-            (self.disks(context, seen, leaving.as_ref().unwrap_or(&Leaving::new())), self.here(context, seen));
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let leaving = self.leaving(context, observations);
+        let (disks, here) = (
+            self.disks(context, observations, leaving.as_ref().unwrap_or(&Leaving::new())),
+            self.here(context, observations),
+        );
         leaving?;
         let (mut short, mut least) = (Vec::new(), f64::INFINITY);
         for (host, disks) in disks {

@@ -45,10 +45,15 @@ impl Condition for Fenced {
         text
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let (hosts, homeless) = self.hosts(context);
         let (mut not_fenced, mut blind) = (Vec::new(), Vec::new());
-        for (host, service) in seen.ask_each(hosts, &op::InspectService) {
+        for (host, service) in observations.ask_each(hosts, &op::InspectService) {
             match service {
                 Ok(service) if service.fenced => {
                     let why = service.why_not_stopped();
@@ -69,7 +74,7 @@ impl Condition for Fenced {
 #[cfg(test)]
 mod tests {
     use super::Fenced;
-    use crate::host::service::ServiceSeen;
+    use crate::host::service::ServiceState;
     use crate::op::Observation;
     use crate::op::host::HostAnswer;
     use crate::step::condition::tests::WithAnswers;
@@ -77,11 +82,11 @@ mod tests {
     use crate::step::membership::tests::with_context;
 
     fn service(fenced: bool, active: &str) -> Observation {
-        Observation::Host(HostAnswer::Service(Box::new(ServiceSeen {
+        Observation::Host(HostAnswer::Service(Box::new(ServiceState {
             exists: true,
             fenced,
             active: active.to_owned(),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         })))
     }
 

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::member::Member;
 use crate::cluster::model;
-use crate::cluster::observed::{MemberSeen, Observed};
+use crate::cluster::observed::{MemberState, Observed};
 use crate::op::Observations;
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 use crate::procedures::recovery::assess::text::{self, Explanation, MENU_HINT};
 use crate::procedures::recovery::assess::{
     Absent, Assessment, Copies, History, SurvivorObstacle, SurvivorRequest, Unfit, Unread,
@@ -73,9 +73,9 @@ impl Newest {
 
     /// Whether only discarded members serve, and the survivor has later writes than they do.
     fn overrules(&self, observed: &Observed, assessment: &Assessment<'_>) -> bool {
-        let is_discarded = |row: &MemberSeen| row.host.as_ref().is_some_and(|host| self.discarded.contains(host));
+        let is_discarded = |row: &MemberState| row.host.as_ref().is_some_and(|host| self.discarded.contains(host));
         let mut serving = observed.members.iter().filter(|row| row.leader.is_some());
-        let revisions = assessment.copies().on(&self.is).map(CopySeen::reaches).zip(observed.read_revision);
+        let revisions = assessment.copies().on(&self.is).map(DataDirState::reaches).zip(observed.read_revision);
         serving.all(is_discarded) && revisions.is_some_and(|(own, served)| own > served)
     }
 
@@ -169,8 +169,9 @@ fn remembered_leader(member: &str, election_timeout: Option<&str>) -> Verdict {
 
 /// Where the log on a host ends.
 fn log_end(copies: &Copies<'_>, host: &str) -> String {
-    let words =
-        |copy: &CopySeen| format!("{}, its last entry {} of term {}", copy.position(), copy.last_index, copy.last_term);
+    let words = |copy: &DataDirState| {
+        format!("{}, its last entry {} of term {}", copy.position(), copy.last_index, copy.last_term)
+    };
     copies.on(host).map(words).unwrap_or_default()
 }
 
@@ -204,12 +205,17 @@ impl Condition for Newest {
         text
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let living = self.living();
-        let observed = seen.cluster();
-        let assessment = Assessment::ask(context.cluster, seen, &living, History::summarized(None, self.seen));
-        let dead = self.dead().judge(context, seen, None);
-        if self.forced && assessment.copies().on(&self.is).is_some_and(CopySeen::votes_alone) {
+        let observed = observations.cluster();
+        let assessment = Assessment::ask(context.cluster, observations, &living, History::summarized(None, self.seen));
+        let dead = self.dead().judge(context, observations, None);
+        if self.forced && assessment.copies().on(&self.is).is_some_and(DataDirState::votes_alone) {
             return Ok(format!("{} was forced already: no other member votes", self.is));
         }
         if let Some(observed) = observed.ok().filter(|observed| !self.overrules(observed, &assessment)) {
@@ -217,7 +223,7 @@ impl Condition for Newest {
             if let Some(row) = knows.filter(|_| observed.leader.is_some() || observed.quorum_proved) {
                 let word = row.host.as_deref().unwrap_or(&row.endpoint);
                 if !observed.quorum_proved {
-                    let service = row.host.as_deref().and_then(|host| seen.service(host).ok());
+                    let service = row.host.as_deref().and_then(|host| observations.service(host).ok());
                     return remembered_leader(word, service.and_then(|service| service.setting("election-timeout")));
                 }
                 let saw = format!("{word} knows a leader: the cluster is not lost");

@@ -42,10 +42,15 @@ impl Condition for OldCopiesUsable {
         "the data directories that were moved aside make a quorum".to_owned()
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let id = |text: Option<&str>| text.and_then(|text| text.parse::<Id>().ok());
         let history = History::summarized(id(self.last_cluster.as_deref()), 0);
-        let assessment = Assessment::ask(context.cluster, seen, self.all(), history);
+        let assessment = Assessment::ask(context.cluster, observations, self.all(), history);
         let named = id(self.of_cluster.as_deref());
         if let Some(text) = self.of_cluster.as_ref().filter(|_| named.is_none()) {
             return refuse(

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::size::bytes;
-use crate::op::host::{OldDataSeen, StatSeen};
+use crate::op::host::{OldDataState, PathState};
 use crate::op::{self, Answered, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -32,12 +32,12 @@ pub const KIND: ConditionKind = ConditionKind::of::<OldDataMovable>("old_data");
 /// The data that would leave a host; `None` if its data directory is unknown.
 pub(super) fn ask<'s>(
     context: &StepContext<'_>,
-    seen: &'s Observations,
+    observations: &'s Observations,
     found: &[HostPaths],
     host: &str,
-) -> Option<Answered<'s, OldDataSeen>> {
+) -> Option<Answered<'s, OldDataState>> {
     let (data_dir, wal_dir) = places(context, found, host);
-    Some(seen.ask(host, op::OldData { data_dir: data_dir?, wal_dir }))
+    Some(observations.ask(host, op::OldData { data_dir: data_dir?, wal_dir }))
 }
 
 /// The places of a host's data, and of a separate log.
@@ -69,7 +69,7 @@ impl OldDataMovable {
     }
 
     /// Refuses a directory that cannot take the data.
-    fn check_folder(&self, context: &StepContext<'_>, stat: &StatSeen) -> Result<(), String> {
+    fn check_folder(&self, context: &StepContext<'_>, stat: &PathState) -> Result<(), String> {
         let folder = self.folder()?;
         let place = format!("{}:{folder}", self.on);
         match stat.kind.as_deref() {
@@ -98,14 +98,20 @@ impl Condition for OldDataMovable {
         )
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let another = "specify an existing directory on a reachable host: --old-data-to HOST:PATH";
         if context.dead.contains(&self.on) {
             return refuse(format!("{} is declared dead", self.on), another);
         }
         // A link that ends with a slash would be taken for the directory that it leads to.
-        let folder = seen.stat(&self.on, self.folder().unwrap_or("/"));
-        let leaving: Vec<_> = self.of.iter().map(|host| (host, ask(context, seen, &self.found, host))).collect();
+        let folder = observations.stat(&self.on, self.folder().unwrap_or("/"));
+        let leaving: Vec<_> =
+            self.of.iter().map(|host| (host, ask(context, observations, &self.found, host))).collect();
         if let Err(why) = self.check_folder(context, folder?) {
             return refuse(why, another);
         }
@@ -150,18 +156,18 @@ mod tests {
     use crate::step::membership::tests::with_context;
 
     fn stat(kind: &str) -> Observation {
-        Observation::Host(HostAnswer::Stat(StatSeen {
+        Observation::Host(HostAnswer::Stat(PathState {
             kind: Some(kind.to_owned()).filter(|kind| !kind.is_empty()),
-            ..StatSeen::default()
+            ..PathState::default()
         }))
     }
 
     fn holds(refused: Option<&str>) -> Observation {
-        Observation::Host(HostAnswer::OldData(OldDataSeen {
+        Observation::Host(HostAnswer::OldData(OldDataState {
             holds: true,
             packed: 10_240,
             refused: refused.map(str::to_owned),
-            ..OldDataSeen::default()
+            ..OldDataState::default()
         }))
     }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::size::bytes;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::quota::{SETTING, in_force};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
@@ -29,7 +29,7 @@ pub const KIND: ConditionKind =
     ConditionKind::of::<Quota>("quota").acceptable().asks_steps_host(HostParameter::List("of"));
 
 /// The quota after the next start.
-fn quota(service: &ServiceSeen) -> u64 {
+fn quota(service: &ServiceState) -> u64 {
     let at_next_start = service.at_next_start.get(SETTING);
     in_force(at_next_start.map_or(service.setting(SETTING), Option::as_deref))
 }
@@ -40,9 +40,14 @@ impl Condition for Quota {
         format!("the quota of {of} is above {}", bytes(self.above))
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let mut least = u64::MAX;
-        for (host, service) in seen.ask_each(hosts(&self.of, context), &op::InspectService) {
+        for (host, service) in observations.ask_each(hosts(&self.of, context), &op::InspectService) {
             let service = service?;
             let quota = self.planned.unwrap_or_else(|| quota(service));
             if quota <= self.above {
@@ -71,11 +76,11 @@ mod tests {
     use crate::step::condition::tests::WithAnswers;
     use crate::step::membership::tests::with_context;
 
-    fn service_with(set: Option<&str>) -> ServiceSeen {
+    fn service_with(set: Option<&str>) -> ServiceState {
         let setting = set.map(|value| Setting { value: value.to_owned(), from: SettingFrom::Flag });
-        ServiceSeen {
+        ServiceState {
             settings: setting.map(|setting| (SETTING.to_owned(), setting)).into_iter().collect(),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         }
     }
 
@@ -92,7 +97,7 @@ mod tests {
         for (set, above) in [(Some("16777216"), 16 << 20), (None, 2 << 30), (Some("0"), 3 << 30)] {
             assert!(matches!(judged(set, above), Err(Unmet::No { .. })), "{set:?}");
         }
-        let raised = ServiceSeen {
+        let raised = ServiceState {
             at_next_start: [(SETTING.to_owned(), Some("33554432".to_owned()))].into(),
             ..service_with(Some("16777216"))
         };

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::library::LocalTool;
 use crate::op::{self, CallError, Observations};
 use crate::procedures::recovery::assess::text::UNIT_HINT;
@@ -42,16 +42,16 @@ const STRICT: (u16, u16) = (3, 7);
 
 impl Restorable {
     /// The refusal for a host whose container was removed, as by `docker compose down`. Nothing else is known about such a host.
-    fn missing_container(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Verdict> {
+    fn missing_container(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Verdict> {
         hosts(&self.on, context).into_iter().find_map(|host| {
-            let service = seen.service(host).ok()?;
+            let service = observations.service(host).ok()?;
             (service.kind == ServiceKind::StandaloneContainer && !service.exists)
                 .then(|| no_unit(context, host, &service.config))
         })
     }
 
     /// The tool that restores for this host: its own, another host's, or this machine's.
-    fn restored_by(&self, host: &str, service: &ServiceSeen, by: Help<'_>) -> Result<String, String> {
+    fn restored_by(&self, host: &str, service: &ServiceState, by: Help<'_>) -> Result<String, String> {
         if let Some(why) = service.why_masked() {
             return Err(format!("{host}: {why}"));
         }
@@ -78,13 +78,13 @@ impl Restorable {
     }
 
     /// Whether a tool is found for each host, whatever the backup's version.
-    fn tools_fit(&self, services: &[(&str, &ServiceSeen)], by: Help<'_>) -> bool {
+    fn tools_fit(&self, services: &[(&str, &ServiceState)], by: Help<'_>) -> bool {
         let any_version = Self { version: None, ..self.clone() };
         services.iter().all(|(host, service)| any_version.restored_by(host, service, by).is_ok())
     }
 
     /// The tool of this machine. What it makes fits every etcd of the same minor version.
-    fn lent(&self, host: &str, service: &ServiceSeen, lent: &LocalTool) -> Result<String, String> {
+    fn lent(&self, host: &str, service: &ServiceState, lent: &LocalTool) -> Result<String, String> {
         let version = lent.version;
         if self.bump > 0 && !version.restore_can_bump() {
             return Err(format!(
@@ -103,7 +103,13 @@ impl Restorable {
         }
     }
 
-    fn helped(&self, host: &str, service: &ServiceSeen, helper: &str, helping: &ServiceSeen) -> Result<String, String> {
+    fn helped(
+        &self,
+        host: &str,
+        service: &ServiceState,
+        helper: &str,
+        helping: &ServiceState,
+    ) -> Result<String, String> {
         let (tool, version) = fitting(helping, helper, self.bump)?;
         match service.version {
             Some(installed) if installed.series() != version.series() => Err(format!(
@@ -120,7 +126,7 @@ impl Restorable {
 /// Who can restore for a host that lacks the tool.
 #[derive(Clone, Copy, Default)]
 struct Help<'a> {
-    helping: Option<&'a ServiceSeen>,
+    helping: Option<&'a ServiceState>,
     lent: Option<&'a LocalTool>,
 }
 
@@ -131,18 +137,23 @@ impl Condition for Restorable {
         format!("{} can restore a backup and run on it", hosts(&self.on, context).join(", "))
     }
 
-    fn causes_other_refusals(&self, context: &StepContext<'_>, seen: &Observations) -> bool {
-        self.missing_container(context, seen).is_some()
+    fn causes_other_refusals(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
+        self.missing_container(context, observations).is_some()
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let services = seen.ask_each(hosts(&self.on, context), &op::InspectService).into_iter();
-        let helping = self.helper.as_deref().map(|helper| seen.service(helper));
-        let lent = self.lent.then(|| seen.tool("etcdutl").ok().flatten()).flatten();
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let services = observations.ask_each(hosts(&self.on, context), &op::InspectService).into_iter();
+        let helping = self.helper.as_deref().map(|helper| observations.service(helper));
+        let lent = self.lent.then(|| observations.tool("etcdutl").ok().flatten()).flatten();
         let services = services.map(|(host, service)| Ok((host, service?)));
-        let services: Vec<(&str, &ServiceSeen)> = services.collect::<Result<_, &CallError>>()?;
+        let services: Vec<(&str, &ServiceState)> = services.collect::<Result<_, &CallError>>()?;
         let help = Help { helping: helping.transpose()?, lent };
-        if let Some(refusal) = self.missing_container(context, seen) {
+        if let Some(refusal) = self.missing_container(context, observations) {
             return refusal;
         }
         let unnamed = services.iter().any(|(_, service)| !service.exists && service.masked.is_none());
@@ -178,19 +189,19 @@ mod tests {
     use crate::step::membership::tests::with_context;
 
     fn observation(tools: &[(&str, &str)], etcd: &str) -> Observation {
-        let service = ServiceSeen {
+        let service = ServiceState {
             exists: true,
             data_dir: Some("/var/lib/etcd".to_owned()),
             version: etcd.parse().ok(),
             tools: tools.iter().map(|(name, version)| ((*name).to_owned(), version.parse().unwrap())).collect(),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
         Observation::Host(HostAnswer::Service(Box::new(service)))
     }
 
-    fn judged(seen: &[Observation], condition: &Restorable) -> Verdict {
+    fn judged(observations: &[Observation], condition: &Restorable) -> Verdict {
         let mut verdict = None;
-        with_context(|context| verdict = Some(condition.judged(context, seen)));
+        with_context(|context| verdict = Some(condition.judged(context, observations)));
         verdict.unwrap()
     }
 
@@ -273,7 +284,7 @@ mod tests {
             panic!("it fits");
         };
         assert_eq!(said, "etcd-1: this machine lends it etcdutl 3.6.16");
-        let refused = |seen: &[Observation]| match judged(seen, &condition(0)) {
+        let refused = |observations: &[Observation]| match judged(observations, &condition(0)) {
             Err(Unmet::No { saw, .. }) => saw,
             other => panic!("{other:?}"),
         };

@@ -30,9 +30,14 @@ impl Condition for Startable {
         "enough voters have intact data to make a quorum".to_owned()
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let history = History::summarized(self.of_cluster.as_deref().and_then(|id| id.parse().ok()), self.seen);
-        match Assessment::ask(context.cluster, seen, &self.hosts, history).start().outcome {
+        match Assessment::ask(context.cluster, observations, &self.hosts, history).start().outcome {
             Ok(StartedQuorum { hosts, voters }) => {
                 Ok(format!("{} of {voters} voters: {}", hosts.len(), hosts.join(", ")))
             }

@@ -6,7 +6,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::model::needed;
 use crate::cluster::observed::Remembered;
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 use crate::op::{CallError, Fault, Observations};
 use crate::procedures::recovery::assess::text::{GONE_HINT, UNIT_HINT};
 use crate::procedures::recovery::assess::{Assessment, Copies, History};
@@ -59,11 +59,11 @@ pub struct UnmanagedVoters {
 }
 
 /// The members from the newest source. `None`: only the backup contains them.
-fn last_known<'a>(copies: &Copies<'a>, seen: &'a Remembered) -> Option<&'a [Member]> {
-    let of_it = |copy: &CopySeen| seen.cluster_id.is_none() || copy.cluster == seen.cluster_id;
+fn last_known<'a>(copies: &Copies<'a>, remembered: &'a Remembered) -> Option<&'a [Member]> {
+    let of_it = |copy: &DataDirState| remembered.cluster_id.is_none() || copy.cluster == remembered.cluster_id;
     match copies.most_advanced(|_, copy| !copy.members.is_empty() && of_it(copy)) {
-        Some((_, copy)) if seen.members.is_empty() || copy.revision >= seen.revision => Some(&copy.members),
-        _ => (!seen.members.is_empty()).then_some(seen.members.as_slice()),
+        Some((_, copy)) if remembered.members.is_empty() || copy.revision >= remembered.revision => Some(&copy.members),
+        _ => (!remembered.members.is_empty()).then_some(remembered.members.as_slice()),
     }
 }
 
@@ -73,10 +73,10 @@ impl UnmanagedVoters {
         cluster: &ClusterConfig,
         dead: &[String],
         copies: &Copies<'_>,
-        seen: &Remembered,
+        remembered: &Remembered,
         backup: &[Member],
     ) -> Self {
-        let known = last_known(copies, seen);
+        let known = last_known(copies, remembered);
         let voters = known.unwrap_or(backup).iter().filter(|member| !member.learner);
         let voters: Vec<&Member> = voters.collect();
         let mut given_up = 0;
@@ -100,7 +100,7 @@ impl UnmanagedVoters {
             let masked = |(blind, error): &&(&str, &CallError)| blind == host && error.fault == Fault::Masked;
             if dead.contains(host) {
                 given_up += 1;
-            } else if copies.on(host).is_some_and(CopySeen::is_unknown) {
+            } else if copies.on(host).is_some_and(DataDirState::is_unknown) {
                 loose.unnamed.push(host.clone());
             } else if let Some((_, error)) = copies.blind.iter().find(masked) {
                 loose.masked.push((host.clone(), error.message.clone()));
@@ -157,10 +157,10 @@ const HOMELESS_HINT: &str =
     "add their hosts under `hosts:` of the inventory; then name the permanently lost ones with --dead";
 
 impl Strangers {
-    fn loose(&self, context: &StepContext<'_>, seen: &Observations) -> Result<UnmanagedVoters, String> {
+    fn loose(&self, context: &StepContext<'_>, observations: &Observations) -> Result<UnmanagedVoters, String> {
         let (backup, counted) = (
-            seen.backup(&self.backup),
-            Assessment::ask(context.cluster, seen, &self.on, History::summarized(None, self.revision)),
+            observations.backup(&self.backup),
+            Assessment::ask(context.cluster, observations, &self.on, History::summarized(None, self.revision)),
         );
         let (backup, copies) = (backup?.map(|kept| kept.manifest.content.members.as_slice()), counted.copies());
         let before = Remembered {
@@ -172,7 +172,7 @@ impl Strangers {
         let mut voters =
             UnmanagedVoters::of(context.cluster, context.dead, &copies, &before, backup.unwrap_or_default());
         let is_fenced = |host: &String| {
-            self.without.contains(host) && seen.service(host).is_ok_and(|service| service.masked.is_some())
+            self.without.contains(host) && observations.service(host).is_ok_and(|service| service.masked.is_some())
         };
         voters.unnamed.retain(|host| !is_fenced(host));
         voters.masked.retain(|(host, _)| !is_fenced(host));
@@ -185,8 +185,13 @@ impl Condition for Strangers {
         "no unmanaged member keeps serving next to the restored cluster".to_owned()
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let loose = self.loose(context, seen)?;
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let loose = self.loose(context, observations)?;
         if let Some((saw, hint)) = loose.refusal() {
             return refuse(saw, hint);
         }
@@ -197,8 +202,8 @@ impl Condition for Strangers {
     }
 
     /// Another cluster may keep running on purpose, but this cluster must never have a second majority.
-    fn may_accept(&self, context: &StepContext<'_>, seen: &Observations) -> bool {
-        seen.is_empty() || self.loose(context, seen).is_ok_and(|loose| loose.elsewhere)
+    fn may_accept(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
+        observations.is_empty() || self.loose(context, observations).is_ok_and(|loose| loose.elsewhere)
     }
 }
 
@@ -220,8 +225,8 @@ mod tests {
         numbers.iter().map(member).collect()
     }
 
-    fn copy(cluster: u64, revision: u64, numbers: &[u64]) -> CopySeen {
-        CopySeen {
+    fn copy(cluster: u64, revision: u64, numbers: &[u64]) -> DataDirState {
+        DataDirState {
             there: true,
             unit: true,
             member: Some(Id(1)),
@@ -229,16 +234,16 @@ mod tests {
             commit: revision,
             revision,
             members: members(numbers),
-            ..CopySeen::default()
+            ..DataDirState::default()
         }
     }
 
     /// The voters reported without a host, and whether they could serve.
-    fn loose(copy: Option<&CopySeen>, seen: &[u64], backup: &[u64], dead: &[&str]) -> (usize, bool) {
+    fn loose(copy: Option<&DataDirState>, observed: &[u64], backup: &[u64], dead: &[&str]) -> (usize, bool) {
         let before = Remembered {
-            cluster_id: (!seen.is_empty()).then_some(Id(9)),
+            cluster_id: (!observed.is_empty()).then_some(Id(9)),
             revision: 50,
-            members: members(seen),
+            members: members(observed),
             ..Remembered::default()
         };
         let copies = Copies { read: copy.map(|copy| ("etcd-1", copy)).into_iter().collect(), ..Copies::default() };
@@ -246,7 +251,7 @@ mod tests {
         let mut found = UnmanagedVoters::default();
         with_context(|context| found = UnmanagedVoters::of(context.cluster, &dead, &copies, &before, &members(backup)));
         assert_eq!(found.refusal().is_some(), found.could_serve());
-        assert_eq!(found.elsewhere, copy.is_none() && seen.is_empty());
+        assert_eq!(found.elsewhere, copy.is_none() && observed.is_empty());
         (found.names().len(), found.could_serve())
     }
 
@@ -286,8 +291,8 @@ mod tests {
     #[test]
     fn a_voter_with_an_unknown_unit_cannot_be_fenced() {
         let known = copy(9, 60, &[1, 2, 3]);
-        let whole = CopySeen { member: Some(Id(2)), unit: false, ..known.clone() };
-        let obscure = CopySeen::default();
+        let whole = DataDirState { member: Some(Id(2)), unit: false, ..known.clone() };
+        let obscure = DataDirState::default();
         let masked = CallError::new(Fault::Masked, "read", "etcd-3", "systemctl unmask etcd.service");
         let read = |third| vec![("etcd-1", &known), ("etcd-2", &whole), ("etcd-3", third)];
         let refused = |copies: &Copies<'_>| {
@@ -303,7 +308,7 @@ mod tests {
         let (_, hint) = refused(&all(read(&obscure)[..2].to_vec(), vec![("etcd-3", &masked)])).unwrap();
         assert!(hint.ends_with("systemctl unmask etcd.service"), "{hint}");
         // The host was set up again, and the only other voter has no quorum.
-        let wiped = CopySeen { data_dir: Some("/var/lib/etcd".to_owned()), ..CopySeen::default() };
+        let wiped = DataDirState { data_dir: Some("/var/lib/etcd".to_owned()), ..DataDirState::default() };
         assert_eq!(refused(&all(read(&wiped), Vec::new())), None);
     }
 }

@@ -25,9 +25,16 @@ impl Condition for V2Data {
         format!("no data of the v2 API is lost by backup {}", self.backup)
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        let (kept, read) =
-            (seen.backup(&self.backup), Assessment::ask(context.cluster, seen, &self.on, History::default()));
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        let (kept, read) = (
+            observations.backup(&self.backup),
+            Assessment::ask(context.cluster, observations, &self.on, History::default()),
+        );
         let Some(kept) = kept? else {
             return Err(Unmet::Unknown(format!("there is no backup {}", self.backup)));
         };
@@ -61,7 +68,7 @@ mod tests {
     use crate::cluster::version::Version;
     use crate::etcd_files::manifest::tests::sample;
     use crate::etcd_files::{Forced, Form};
-    use crate::op::copy::CopySeen;
+    use crate::op::copy::DataDirState;
     use crate::op::host::HostAnswer;
     use crate::op::{LibraryAnswer, Observation};
     use crate::step::condition::Unmet;
@@ -72,7 +79,7 @@ mod tests {
     fn a_snapshot_is_refused_if_v2_data_would_be_lost() {
         let condition = V2Data { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()], backup: "b".to_owned() };
         let copy = |v2_data| {
-            let copy = CopySeen { v2_data, ..CopySeen::default() };
+            let copy = DataDirState { v2_data, ..DataDirState::default() };
             Observation::Host(HostAnswer::Copy(Box::new(copy)))
         };
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);

@@ -50,12 +50,13 @@ impl Planner<'_> {
     /// etcd starts with its host, and would then replace its data with that of the others.
     fn advise_stop(self, assessment: &Assessment<'_>) -> Option<String> {
         let unread = Some(assessment.copies().unread_hosts()).filter(|hosts| !hosts.is_empty())?;
-        let serving = self.found.evidence.observed.members.iter().filter(|seen| seen.standing != Standing::Unreachable);
+        let serving =
+            self.found.evidence.observed.members.iter().filter(|state| state.standing != Standing::Unreachable);
         Some(format!(
             "{} may have the old data, and would overwrite it on joining. Before you power it on and repeat this command, run: \
              etcdops stop {} --accept quorum",
             list(&unread),
-            join(serving.filter_map(|seen| seen.host.as_deref()))
+            join(serving.filter_map(|state| state.host.as_deref()))
         ))
     }
 }

@@ -12,7 +12,7 @@ use crate::cluster::observed::Remembered;
 use crate::etcd_files::Shelf;
 use crate::observe::READING_BOUND;
 use crate::observe::record::LastKnown;
-use crate::op::{Call, CopySeen, Fault, LibraryAnswer, LibraryOp, Reply, To, Unwatched};
+use crate::op::{Call, DataDirState, Fault, LibraryAnswer, LibraryOp, Reply, To, Unwatched};
 use crate::procedures::recovery::assess::text::{dead_flags, list};
 use crate::procedures::recovery::assess::{
     Assessment, BackupCandidate, BackupRevision, Copies, History, RestoredBackup,
@@ -41,7 +41,7 @@ pub struct BackupFound {
     /// The members that it contains.
     pub members: Vec<Member>,
     /// For the comparison with data directories.
-    pub data: CopySeen,
+    pub data: DataDirState,
 }
 
 impl BackupFound {
@@ -59,9 +59,9 @@ impl BackupFound {
                 fell: shelf.key_loss_warning(kept),
                 lacks: kept.manifest.lacks(),
                 members: kept.manifest.content.members.clone(),
-                data: CopySeen {
+                data: DataDirState {
                     alarms: kept.manifest.content.alarms.clone(),
-                    ..CopySeen::of_database(revision.cluster, revision.revision, Vec::new())
+                    ..DataDirState::of_database(revision.cluster, revision.revision, Vec::new())
                 },
             }
         });
@@ -213,8 +213,8 @@ impl Findings {
 
     /// Whether etcd on this host has responded.
     fn answers(&self, host: &str) -> bool {
-        let seen = self.evidence.observed.on_host(host);
-        seen.is_some_and(|seen| seen.version.is_some() || seen.raft_term.is_some())
+        let state = self.evidence.observed.on_host(host);
+        state.is_some_and(|state| state.version.is_some() || state.raft_term.is_some())
     }
 }
 

@@ -11,10 +11,10 @@ use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::observed::Remembered;
 use crate::cluster::runs::placement::Placement;
 use crate::host::misplaced::{Homes, Misplaced, Wrong};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, HASHING_BOUND, READING_BOUND, observe_with_evidence};
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 use crate::op::{self, CallError};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History, LossLimit, UpTo};
 use crate::step::explain::hangs;
@@ -25,7 +25,7 @@ const NOSPACE: &str = "NOSPACE";
 const FORCE: &str = "force-new-cluster";
 
 /// A host, and the data directory on it.
-type CopyOnHost = (String, Result<CopySeen, CallError>);
+type CopyOnHost = (String, Result<DataDirState, CallError>);
 
 /// The findings on the hosts and from the members.
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ pub struct Findings {
     /// By host, in the inventory's order.
     pub copies: Vec<CopyOnHost>,
     /// The services of the hosts that responded.
-    pub services: BTreeMap<String, ServiceSeen>,
+    pub services: BTreeMap<String, ServiceState>,
     /// The source and destination of each peer connection that the network blocks. Tested only if a running member is unhealthy.
     pub cuts: BTreeSet<(String, String)>,
     /// The hosts on which etcd runs in a static pod.
@@ -134,8 +134,8 @@ impl Findings {
 
     /// Whether etcd runs on the host, but does not respond.
     pub(super) fn hangs(&self, host: &str) -> bool {
-        let seen = self.evidence.observed.on_host(host).zip(self.services.get(host));
-        seen.is_some_and(|(seen, service)| hangs(seen, service))
+        let state = self.evidence.observed.on_host(host).zip(self.services.get(host));
+        state.is_some_and(|(state, service)| hangs(state, service))
     }
 
     /// The cluster's state according to the reachable members, or else the last recorded state.
@@ -168,7 +168,7 @@ impl Findings {
     }
 
     /// The hosts whose data a recorded recovery has superseded, with that data.
-    pub fn superseded(&self, cluster: &ClusterConfig) -> Vec<(String, CopySeen)> {
+    pub fn superseded(&self, cluster: &ClusterConfig) -> Vec<(String, DataDirState)> {
         let assessment = self.assess(cluster, self.history(&[], None));
         assessment.superseded().map(|(host, copy)| (host.to_owned(), copy.clone())).collect()
     }
@@ -192,7 +192,7 @@ impl Findings {
         is_new
     }
 
-    pub(super) fn copy_on(&self, host: &str) -> Option<&CopySeen> {
+    pub(super) fn copy_on(&self, host: &str) -> Option<&DataDirState> {
         self.copies.iter().find(|(name, _)| name == host)?.1.as_ref().ok()
     }
 
@@ -205,7 +205,7 @@ impl Findings {
         let recorded = record.map(|record| (record.cluster_id, record.revision.unwrap_or_default(), &record.members));
         let known: Vec<_> =
             on_disk.chain(recorded).filter(|(_, revision, members)| *revision > 1 && members.len() > 1).collect();
-        let is_stray = |(host, copy): &(&String, &CopySeen)| {
+        let is_stray = |(host, copy): &(&String, &DataDirState)| {
             let members = known.iter().filter(|(id, ..)| *id != copy.cluster).flat_map(|(.., members)| *members);
             let mut homes = members.filter_map(|member| cluster.host_of_member(member));
             copy.running && copy.is_blank() && copy.votes_alone() && homes.any(|home| home.name == **host)
@@ -229,7 +229,7 @@ impl Findings {
 
     /// The hosts on which an interrupted recovery has left `force-new-cluster`, in an override or in the process.
     pub(super) fn list_forced_hosts(&self, dead: &[String]) -> Vec<String> {
-        let is_forced = |service: &ServiceSeen| {
+        let is_forced = |service: &ServiceState| {
             let is_removed = service.at_next_start.get(FORCE) == Some(&None) && self.has_unfinished_recovery;
             service.overrides.contains_key(FORCE) || is_removed
         };

@@ -4,7 +4,7 @@ use super::{BackupFound, Impasse, Planner, Sequence};
 use crate::base::quote::quote;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{Observed, Standing};
-use crate::op::copy::{CopySeen, Relation};
+use crate::op::copy::{DataDirState, Relation};
 use crate::procedures::recovery::assess::text::dead_flags;
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss, Rival, choose_history};
 
@@ -46,7 +46,7 @@ impl Planner<'_> {
 
         // A serving cluster is not replaced, so only writes that it certainly lacks are a reason to ask.
         let counts =
-            |host: &str, copy: &CopySeen| !is_kept || !serves(host) && copy.relation_to(kept) == Relation::Diverged;
+            |host: &str, copy: &DataDirState| !is_kept || !serves(host) && copy.relation_to(kept) == Relation::Diverged;
         let rivals = assessment.rivals_among(kept, counts);
         if !rivals.is_empty() {
             let all: Vec<Rival> = source.map(|(host, copy)| Rival::on(host, copy)).into_iter().chain(rivals).collect();

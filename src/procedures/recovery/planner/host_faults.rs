@@ -7,10 +7,10 @@ use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::observed::Standing;
 use crate::findings::Check;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::service::signs::then_start;
 use crate::host::settings::next_start::StartOutcome;
-use crate::op::CopySeen;
+use crate::op::DataDirState;
 use crate::step::checks::next_start::{around, refused};
 use crate::step::explain::{Explanation, Reason, explain, for_member, killed, logs_recoverable_fault};
 
@@ -49,7 +49,7 @@ impl Planner<'_> {
         self.found.copy_on(host).is_some_and(|copy| copy.intact() && !copy.is_blank())
     }
 
-    fn check_start(self, host: &str, service: &ServiceSeen) -> Option<HostFault> {
+    fn check_start(self, host: &str, service: &ServiceState) -> Option<HostFault> {
         let fault =
             |cause: &str, cure: &str| HostFault::new(host, Basis::StartCheck, cause, format!("On {host}: {cure}"));
         if let Some(unit) = &service.masked {
@@ -81,12 +81,12 @@ impl Planner<'_> {
         Some(fault(&trouble.to_string(), &trouble.remedy))
     }
 
-    fn find_failed_start(self, host: &str, service: &ServiceSeen) -> Option<HostFault> {
+    fn find_failed_start(self, host: &str, service: &ServiceState) -> Option<HostFault> {
         let row = self.found.evidence.observed.on_host(host);
         if !service.exists || row.is_some_and(|row| row.standing == Standing::Healthy) {
             return None;
         }
-        let why = explain(&ServiceSeen { fenced: false, ..service.clone() }, false);
+        let why = explain(&ServiceState { fenced: false, ..service.clone() }, false);
         // The loss of one host makes steps on the others fail.
         let is_lost = |host: &String| self.goal.dead.contains(host) || !self.found.services.contains_key(host);
         let attempts = || self.found.failed_attempts.iter().filter(|attempt| !attempt.hosts.iter().any(is_lost));
@@ -103,7 +103,7 @@ impl Planner<'_> {
         }
         let (attempt, error) = attempts().find_map(|attempt| Some((attempt, attempt.errors.get(host)?)))?;
         // If etcd rejects data that the run has just written, new data would fare no better.
-        let is_old = |copy: &CopySeen| copy.has_served() || copy.restored && !attempt.restores;
+        let is_old = |copy: &DataDirState| copy.has_served() || copy.restored && !attempt.restores;
         let has_old_data = self.found.copy_on(host).is_some_and(is_old);
         let is_of_data = has_old_data && why.is_some_and(|why| why.reason.is_lost() && why.evidence.is_some());
         let cause = format!("a step has failed there ({})", error.lines().next().unwrap_or_default());
@@ -112,12 +112,12 @@ impl Planner<'_> {
     }
 
     /// Whether etcd has exited for a reason that other data would not remove.
-    fn blames_host(self, host: &str, service: &ServiceSeen, why: &Explanation) -> bool {
+    fn blames_host(self, host: &str, service: &ServiceState, why: &Explanation) -> bool {
         let is_ignored = why.evidence.is_some() && logs_recoverable_fault(service);
         let has_exited = service.main_pid.is_none() || service.is_in_restart_loop();
         // Data that was restored on one host conflicts with the log of the members that serve.
         let conflicts = self.found.evidence.observed.quorum_proved
-            && self.found.copy_on(host).is_some_and(CopySeen::is_restored_by_hand);
+            && self.found.copy_on(host).is_some_and(DataDirState::is_restored_by_hand);
         let has_usable_data = self.has_intact_data(host) && !conflicts;
         match why.reason {
             Reason::CannotStart => has_exited && !is_ignored,

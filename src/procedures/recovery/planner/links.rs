@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::findings::Outcome;
 use crate::host::service::LinkFault;
 use crate::op::InspectWithLinks;
@@ -22,12 +22,12 @@ pub(super) async fn cuts(
     transport: &dyn Transport,
     timeout: Span,
 ) -> BTreeSet<(String, String)> {
-    let running: Vec<&MemberSeen> = live(observed).collect();
-    if running.len() < 2 || running.iter().all(|seen| seen.standing == Standing::Healthy) {
+    let running: Vec<&MemberState> = live(observed).collect();
+    if running.len() < 2 || running.iter().all(|state| state.standing == Standing::Healthy) {
         return BTreeSet::new();
     }
-    let members: Vec<Member> = running.iter().filter_map(|seen| seen.member.clone()).collect();
-    let asked = running.iter().filter_map(|seen| seen.host.as_ref()).map(async |host| {
+    let members: Vec<Member> = running.iter().filter_map(|state| state.member.clone()).collect();
+    let asked = running.iter().filter_map(|state| state.host.as_ref()).map(async |host| {
         let inspect = InspectWithLinks { peer_urls: urls_from(cluster, &members, host), ..Default::default() };
         Some((host.clone(), ask_host(host, inspect, transport, timeout).await.ok()?))
     });

@@ -1,9 +1,9 @@
 //! The methods that regain quorum, each with its loss and with what prevents it.
 
-use super::states::{Data, MemberState, Process, Reach, Service, Situation};
+use super::states::{Data, MemberCondition, Process, Reach, Service, Situation};
 use super::{Basis, Choice, HostFault, Obstacle, Planner};
 use crate::base::quote::quote;
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 use crate::procedures::recovery::assess::text::{dead_flags, list, peer_urls_gone, without_flags};
 use crate::procedures::recovery::assess::{
     Assessment, OldData, OtherLoss, RestoreReason, StartObstacle, SurvivorRequest,
@@ -11,7 +11,7 @@ use crate::procedures::recovery::assess::{
 use crate::procedures::recovery::checks::old_copies::put_back_command;
 use crate::procedures::recovery::method::Method;
 
-type Source<'c> = (&'c str, &'c CopySeen);
+type Source<'c> = (&'c str, &'c DataDirState);
 
 impl Planner<'_> {
     /// The option that loses the least comes first. `can_start`: some of the members can form a quorum as they are.
@@ -32,7 +32,7 @@ impl Planner<'_> {
         // A quorum that is only fenced, or that runs without electing a leader, still has all data.
         let (is_fenced, runs) = (assessment.copies().quorum_stays_fenced(), assessment.quorum_runs());
         let foreign = situation.names(|member| member.data == Data::Foreign);
-        let startable = situation.names(MemberState::can_start);
+        let startable = situation.names(MemberCondition::can_start);
         for choice in &mut all {
             self.apply_host_faults(choice, situation);
             let is_needed = match situation.service {
@@ -202,7 +202,7 @@ impl Planner<'_> {
 }
 
 /// Whether a restore from `data_dir` keeps writes that a rebuild from `survivor` loses.
-fn is_ahead(assessment: &Assessment<'_>, copy: &CopySeen, survivor: &CopySeen) -> bool {
+fn is_ahead(assessment: &Assessment<'_>, copy: &DataDirState, survivor: &DataDirState) -> bool {
     let has_later_writes = copy.eligible() || assessment.restorable_revision(copy) > survivor.store_revision();
     let replays_more =
         copy.wal_span.is_some() && assessment.restorable_revision(copy) > assessment.restorable_revision(survivor);
@@ -210,7 +210,7 @@ fn is_ahead(assessment: &Assessment<'_>, copy: &CopySeen, survivor: &CopySeen) -
 }
 
 /// The silent hosts of this data directory's voters.
-fn list_absent_hosts(assessment: &Assessment<'_>, copy: &CopySeen) -> Vec<String> {
+fn list_absent_hosts(assessment: &Assessment<'_>, copy: &DataDirState) -> Vec<String> {
     let unread = assessment.copies().unread();
     let responds = |host: &String| unread.iter().any(|unread| unread.host == *host && !unread.is_silent());
     assessment.absent_voters(copy).into_iter().filter_map(|voter| voter.host).filter(|host| !responds(host)).collect()

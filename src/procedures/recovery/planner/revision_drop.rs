@@ -3,7 +3,7 @@
 use super::Findings;
 use crate::cluster::host::ClusterConfig;
 use crate::observe::record::LastKnown;
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 
 /// The size of the loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ impl Findings {
         let record = record.filter(|record| record.cluster_id == observed.cluster_id);
         let recorded = record.and_then(|record| record.revision).unwrap_or_default();
         // After a rollback the cluster writes a log of its own, which may be longer than that of a stopped member.
-        let is_ahead = |copy: &CopySeen| copy.committed() > index || !copy.running && copy.revision > now;
+        let is_ahead = |copy: &DataDirState| copy.committed() > index || !copy.running && copy.revision > now;
         let superseded = self.superseded(cluster);
         let current = self.find_unused_copies(None).filter(|(host, _)| superseded.iter().all(|(old, _)| old != host));
         let further = current.filter(|(_, copy)| copy.cluster == observed.cluster_id && is_ahead(copy));
@@ -36,9 +36,12 @@ impl Findings {
     /// Data directories that the cluster does not use: etcd is stopped, or runs without taking part in the cluster.
     ///
     /// After a drop, this includes a follower that still serves the revision that the leader has lost.
-    pub(super) fn find_unused_copies(&self, fallen: Option<RevisionDrop>) -> impl Iterator<Item = (&str, &CopySeen)> {
+    pub(super) fn find_unused_copies(
+        &self,
+        fallen: Option<RevisionDrop>,
+    ) -> impl Iterator<Item = (&str, &DataDirState)> {
         let serves = move |host: &str| {
-            let revision = self.evidence.observed.on_host(host).and_then(|seen| seen.revision);
+            let revision = self.evidence.observed.on_host(host).and_then(|state| state.revision);
             revision.is_some_and(|revision| fallen.is_none_or(|fallen| revision < fallen.highest))
         };
         let read = self.copies.iter().filter_map(|(host, copy)| Some((host.as_str(), copy.as_ref().ok()?)));
@@ -51,7 +54,7 @@ impl Findings {
         self.copies.iter().any(|(_, copy)| copy.as_ref().is_ok_and(|copy| self.is_past_log(copy)))
     }
 
-    fn is_past_log(&self, copy: &CopySeen) -> bool {
+    fn is_past_log(&self, copy: &DataDirState) -> bool {
         let observed = &self.evidence.observed;
         let is_past = |index: u64| copy.consistent_index > index.max(copy.last_index);
         let leader = observed.leader.and_then(|id| observed.by_id(id)?.raft_index);

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::states::{Data, MemberState, Process, Reach, Role, Service, Situation};
+use super::states::{Data, MemberCondition, Process, Reach, Role, Service, Situation};
 use super::{Basis, Goal, HostFault};
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::Explanation;
@@ -111,7 +111,7 @@ impl Sequence {
         }
         sequence.spares = situation.spares.iter().filter(|host| sequence.voters.contains(host)).cloned().collect();
         sequence.abandoned = situation.list_faults_on(&sequence.departed);
-        sequence.without = [situation.names(MemberState::is_managed), situation.spares.clone()].concat();
+        sequence.without = [situation.names(MemberCondition::is_managed), situation.spares.clone()].concat();
         sequence.without.retain(|host| situation.is_blocked(host) && !sequence.voters.contains(host));
         sequence.retried = situation.list_faults_on(&sequence.voters);
         sequence.retried.retain(|fault| fault.basis == Basis::FailedRun);
@@ -183,7 +183,7 @@ impl Sequence {
 impl Situation {
     /// An unstarted voter without a host is a leftover, and does not raise the size.
     fn size(&self) -> usize {
-        let counts = |member: &&MemberState| member.votes() && !is_leftover(member);
+        let counts = |member: &&MemberCondition| member.votes() && !is_leftover(member);
         self.members.iter().filter(counts).count().max(self.declared)
     }
 
@@ -213,15 +213,15 @@ impl Situation {
     }
 }
 
-fn is_leftover(member: &MemberState) -> bool {
+fn is_leftover(member: &MemberCondition) -> bool {
     member.role == Role::Unstarted && member.reach == Reach::Unmanaged
 }
 
 /// The cluster has quorum. Voters with intact data are started again.
 fn revive(situation: &Situation) -> Sequence {
     let is_down =
-        |member: &MemberState| member.can_start() && !matches!(member.process, Process::Serves | Process::Waits);
-    let serves = |member: &MemberState| member.role == Role::Voter && member.process == Process::Serves;
+        |member: &MemberCondition| member.can_start() && !matches!(member.process, Process::Serves | Process::Waits);
+    let serves = |member: &MemberCondition| member.role == Role::Voter && member.process == Process::Serves;
     let mut sequence = Sequence {
         restart: situation.names(|member| is_down(member) && member.process == Process::Hangs),
         start: situation.names(is_down),
@@ -230,7 +230,7 @@ fn revive(situation: &Situation) -> Sequence {
     };
     repair(situation, &mut sequence);
     if sequence.voters.len() > 1 && !sequence.has_members_down() {
-        let is_doomed = |member: &MemberState| member.reach == Reach::Reachable && member.data == Data::Damaged;
+        let is_doomed = |member: &MemberCondition| member.reach == Reach::Reachable && member.data == Data::Damaged;
         sequence.replace =
             situation.names(|member| serves(member) && is_doomed(member) && !situation.is_blocked(&member.name));
     }
@@ -238,7 +238,7 @@ fn revive(situation: &Situation) -> Sequence {
 }
 
 /// Regains quorum by starting `voters`. `newest` has the current member list.
-fn start(situation: &Situation, newest: &MemberState, voters: Vec<String>) -> Result<Sequence, Impasse> {
+fn start(situation: &Situation, newest: &MemberCondition, voters: Vec<String>) -> Result<Sequence, Impasse> {
     if situation.names(|member| voters.contains(&member.name) && member.process != Process::Waits).is_empty() {
         return Err(Impasse::NoLeader(voters));
     }
@@ -258,7 +258,7 @@ fn start(situation: &Situation, newest: &MemberState, voters: Vec<String>) -> Re
 }
 
 /// Whether the member cannot return as it is. A learner that is down has nothing that is worth keeping.
-fn is_lost(member: &MemberState) -> bool {
+fn is_lost(member: &MemberCondition) -> bool {
     let is_unusable = match member.reach {
         Reach::Dead | Reach::Uninstalled | Reach::Abandoned => true,
         Reach::Reachable => !member.can_start(),
@@ -272,7 +272,7 @@ fn is_lost(member: &MemberState) -> bool {
 fn repair(situation: &Situation, sequence: &mut Sequence) {
     sequence.size = situation.size();
     let voters = sequence.voters.clone();
-    let stays_down = |member: &MemberState| {
+    let stays_down = |member: &MemberCondition| {
         let is_up = voters.contains(&member.name) || member.role == Role::Learner && member.process == Process::Serves;
         !is_up && !is_lost(member) && member.role != Role::Removed
     };
@@ -293,13 +293,13 @@ fn repair(situation: &Situation, sequence: &mut Sequence) {
     sequence.voters.extend(sequence.promote.iter().cloned());
     sequence.retire = situation.names(|member| member.reach == Reach::Abandoned && member.process == Process::Serves);
     sequence.voters.retain(|host| !sequence.retire.contains(host));
-    let rejoins = |member: &MemberState| is_lost(member) && member.reach == Reach::Reachable;
+    let rejoins = |member: &MemberCondition| is_lost(member) && member.reach == Reach::Reachable;
     // Somebody has begun to add these, so they join even if the cluster grows.
     let learners = situation.names(|member| rejoins(member) && member.role == Role::Learner);
     sequence.size = sequence.size.max(sequence.voters.len() + learners.len());
     let hosts = situation.free_hosts(&[learners, situation.names(|member| rejoins(member) && member.votes())].concat());
     let (join, skipped) = situation.fill(&mut sequence.voters, hosts, sequence.size);
-    let must_stop = |member: &MemberState| member.role == Role::Removed && member.process != Process::Stopped;
+    let must_stop = |member: &MemberCondition| member.role == Role::Removed && member.process != Process::Stopped;
     sequence.remove.extend(situation.names(|member| must_stop(member) && join.contains(&member.name)));
     sequence.join = join;
     sequence.close(situation, skipped);
@@ -319,15 +319,16 @@ fn rebuild(situation: &Situation, method: Option<&Method>) -> Result<Sequence, I
         return Err(Impasse::Unreachable(unreachable));
     }
     let is_kept =
-        |member: &MemberState| member.votes() && member.reach != Reach::Abandoned && !situation.abandons_faulty;
+        |member: &MemberCondition| member.votes() && member.reach != Reach::Abandoned && !situation.abandons_faulty;
     let faulty = situation.names(|member| is_kept(member) && situation.is_blocked(&member.name));
     if !faulty.is_empty() {
         return Err(Impasse::Faulty(situation.list_faults_on(&faulty)));
     }
     let method = method.ok_or(Impasse::NoData)?;
     let mut sequence = Sequence { method: Some(method.clone()), size: situation.size(), ..Sequence::default() };
-    let reachable =
-        |wanted: fn(&MemberState) -> bool| situation.names(|member| member.reach == Reach::Reachable && wanted(member));
+    let reachable = |wanted: fn(&MemberCondition) -> bool| {
+        situation.names(|member| member.reach == Reach::Reachable && wanted(member))
+    };
     if matches!(method, Method::Backup(_)) {
         sequence.salvageable = situation.names(|member| member.is_managed() && member.data == Data::Damaged);
     } else {
@@ -338,7 +339,7 @@ fn rebuild(situation: &Situation, method: Option<&Method>) -> Result<Sequence, I
     if sequence.source.as_ref().is_some_and(|source| serving.contains(source)) {
         sequence.fence_first = serving;
     }
-    let mut hosts = [reachable(MemberState::votes), reachable(|member| member.role == Role::Learner)].concat();
+    let mut hosts = [reachable(MemberCondition::votes), reachable(|member| member.role == Role::Learner)].concat();
     if let Method::Survivor(Some(survivor)) = method {
         hosts.retain(|host| host != survivor);
         sequence.overrule = situation.names(|member| member.is_managed() && member.name != *survivor);
@@ -362,7 +363,7 @@ impl Sequence {
     /// Notes what is missing once the voters are chosen. `skipped`: the hosts that could not get a member.
     fn close(&mut self, situation: &Situation, skipped: Vec<String>) {
         self.voters.sort();
-        let had_host = |member: &MemberState| member.role != Role::Removed && member.reach != Reach::Unmanaged;
+        let had_host = |member: &MemberCondition| member.role != Role::Removed && member.reach != Reach::Unmanaged;
         self.departed = situation.names(|member| had_host(member) && !self.voters.contains(&member.name));
         if self.voters.len() < self.size {
             let (blocked, skipped): (Vec<String>, Vec<String>) =

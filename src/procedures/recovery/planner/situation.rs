@@ -2,15 +2,15 @@
 
 use std::cmp::Reverse;
 
-use super::states::{Data, MemberState, Process, Reach, Role, Service, Situation};
+use super::states::{Data, MemberCondition, Process, Reach, Role, Service, Situation};
 use super::{BackupFound, Basis, Findings, Goal, HostFault, Impasse, Planner};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{MemberSeen, Standing, Symptom};
-use crate::host::service::{Absence, ServiceSeen};
+use crate::cluster::observed::{MemberState, Standing, Symptom};
+use crate::host::service::{Absence, ServiceState};
 use crate::observe::losses::Lost;
 use crate::observe::record::LastKnown;
-use crate::op::copy::{CopySeen, MemberRole};
+use crate::op::copy::{DataDirState, MemberRole};
 use crate::procedures::recovery::assess::{Assessment, Copies};
 use crate::step::explain::{Reason, explain, hangs};
 use crate::step::peer_links::configured_url;
@@ -32,7 +32,7 @@ impl Situation {
         let id = if service == Service::Down { on_disk() } else { found.evidence.observed.cluster_id };
         let reading = Reading { cluster, found, assessment, copies: assessment.copies(), goal, service, id };
         let listed = reading.members(backups.iter().find(|backup| !backup.v2 && backup.doubt.is_none()), record);
-        let mut members: Vec<MemberState> = listed.iter().map(|member| reading.state(member)).collect();
+        let mut members: Vec<MemberCondition> = listed.iter().map(|member| reading.state(member)).collect();
         let (former, spares) = reading.other_hosts(&members);
         members.extend(former);
         for member in &mut members {
@@ -40,8 +40,8 @@ impl Situation {
                 member.reach = apply_fault(member, fault, abandons_faulty);
             }
         }
-        let rank = |member: &MemberState| reading.copies.on(&member.name).map(CopySeen::rank);
-        let place = |member: &MemberState| cluster.hosts.iter().position(|host| host.name == member.name);
+        let rank = |member: &MemberCondition| reading.copies.on(&member.name).map(DataDirState::rank);
+        let place = |member: &MemberCondition| cluster.hosts.iter().position(|host| host.name == member.name);
         members.sort_by_key(|member| (Reverse(rank(member)), place(member)));
         if service != Service::Up {
             reading.mark_stale(&mut members);
@@ -64,7 +64,7 @@ impl Situation {
     }
 }
 
-fn apply_fault(member: &MemberState, fault: &HostFault, abandons_faulty: bool) -> Reach {
+fn apply_fault(member: &MemberCondition, fault: &HostFault, abandons_faulty: bool) -> Reach {
     match (fault.basis, member.process) {
         (Basis::Operator, _) => Reach::Abandoned,
         (_, Process::Serves) | (Basis::StartCheck, Process::Waits) => member.reach,
@@ -129,7 +129,7 @@ impl Reading<'_> {
         [on_disk, known, in_backup].into_iter().find(|members| !members.is_empty()).unwrap_or_default()
     }
 
-    fn state(&self, member: &Member) -> MemberState {
+    fn state(&self, member: &Member) -> MemberCondition {
         let observed = &self.found.evidence.observed;
         let by_id = observed.by_id(member.id);
         let host = by_id.and_then(|row| row.host.as_deref());
@@ -143,7 +143,7 @@ impl Reading<'_> {
         let serves = self.service != Service::Down && by_id.is_some_and(|row| row.standing == Standing::Healthy);
         let Some(host) = host else {
             let process = if serves { Process::Serves } else { Process::Stopped };
-            return MemberState {
+            return MemberCondition {
                 name: member.id.to_string(),
                 reach: Reach::Unmanaged,
                 process,
@@ -152,7 +152,7 @@ impl Reading<'_> {
             };
         };
         let process = if serves { Some(Process::Serves) } else { self.process(host, row) };
-        MemberState {
+        MemberCondition {
             name: host.to_owned(),
             reach: if process.is_some() { self.reach(host, row) } else { Reach::Unmanaged },
             process: process.unwrap_or(Process::Waits),
@@ -161,11 +161,11 @@ impl Reading<'_> {
         }
     }
 
-    fn reach(&self, host: &str, row: Option<&MemberSeen>) -> Reach {
+    fn reach(&self, host: &str, row: Option<&MemberState>) -> Reach {
         if self.goal.dead.iter().any(|dead| dead == host) {
             return Reach::Dead;
         }
-        let absence = self.found.services.get(host).and_then(ServiceSeen::absence);
+        let absence = self.found.services.get(host).and_then(ServiceState::absence);
         if matches!(absence, Some(Absence::NotInstalled | Absence::Reset)) {
             return Reach::Uninstalled;
         }
@@ -173,7 +173,7 @@ impl Reading<'_> {
             return Reach::Reachable;
         }
         let is_silent = self.copies.unread().iter().any(|unread| unread.host == host && unread.is_silent());
-        let responds = |row: &MemberSeen| {
+        let responds = |row: &MemberState| {
             // A member that has never started is unhealthy without having responded.
             let has_started = row.member.as_ref().is_none_or(Member::started);
             has_started && row.standing != Standing::Unreachable || row.symptom() == Some(Symptom::ConnectionRefused)
@@ -182,7 +182,7 @@ impl Reading<'_> {
     }
 
     /// The process of a member that does not serve. `None`: etcd runs, but cannot be queried from here.
-    fn process(&self, host: &str, row: Option<&MemberSeen>) -> Option<Process> {
+    fn process(&self, host: &str, row: Option<&MemberState>) -> Option<Process> {
         let Some(service) = self.found.services.get(host) else { return Some(Process::Stopped) };
         let may_lift_fence =
             || self.service == Service::Down && self.assessment.start().unfenced.iter().any(|one| one == host);
@@ -214,35 +214,35 @@ impl Reading<'_> {
             // A restore on one host starts a log that the serving members do not share.
             _ if self.service == Service::Up && copy.is_restored_by_hand() && !copy.running => Data::Foreign,
             _ if is_rejected || !copy.intact() => Data::Damaged,
-            CopySeen { unread: Some(_), .. } => Data::Unverified,
+            DataDirState { unread: Some(_), .. } => Data::Unverified,
             _ => Data::Current,
         }
     }
 
     /// A database that needs its WAL cannot leave a full disk, so etcd must be tried there.
     fn full_hosts(&self) -> Vec<String> {
-        let is_full = |service: &ServiceSeen| service.data_disk.as_ref().is_some_and(|disk| disk.free < WAL_SEGMENT);
-        let is_bound = |host: &str| self.copies.on(host).is_some_and(CopySeen::is_restored_with_log);
+        let is_full = |service: &ServiceState| service.data_disk.as_ref().is_some_and(|disk| disk.free < WAL_SEGMENT);
+        let is_bound = |host: &str| self.copies.on(host).is_some_and(DataDirState::is_restored_with_log);
         let full = self.found.services.iter().filter(|(host, service)| is_full(service) && !is_bound(host));
         full.map(|(host, _)| host.clone()).collect()
     }
 
     /// A data directory whose WAL cannot be read does not name its cluster.
-    fn is_own(&self, copy: &CopySeen) -> bool {
+    fn is_own(&self, copy: &DataDirState) -> bool {
         copy.cluster.zip(self.id).is_none_or(|(own, id)| own == id)
     }
 
     /// Marks the members that lack writes which another member, a database or an earlier check has.
-    fn mark_stale(&self, members: &mut [MemberState]) {
-        let copy = |member: &MemberState| self.copies.on(&member.name);
+    fn mark_stale(&self, members: &mut [MemberCondition]) {
+        let copy = |member: &MemberCondition| self.copies.on(&member.name);
         let voters = members.iter().filter(|member| member.role == Role::Voter && member.is_intact()).filter_map(copy);
         let stored = voters.clone().map(|voter| voter.revision).max().unwrap_or_default();
         let databases = members.iter().filter(|member| member.data != Data::Foreign).filter_map(copy);
         let sources = voters
             .chain(databases.filter(|copy| copy.sound_database && copy.revision > stored || copy.wal_span.is_some()));
-        let committed = sources.clone().map(CopySeen::committed).max().unwrap_or_default();
+        let committed = sources.clone().map(DataDirState::committed).max().unwrap_or_default();
         let revision = sources.map(|copy| copy.revision).fold(self.assessment.expected_revision(self.id), u64::max);
-        let is_stale = |member: &MemberState, copy: &CopySeen| match self.service {
+        let is_stale = |member: &MemberCondition, copy: &DataDirState| match self.service {
             // The members that serve have a log of their own, so only revisions can be compared.
             Service::RolledBack => member.process == Process::Serves || copy.reaches() <= self.found.served_revision(),
             _ => copy.last_index < committed || copy.revision.max(1) + copy.unapplied < revision,
@@ -253,8 +253,8 @@ impl Reading<'_> {
             }
         }
         let current = members.iter().filter(|member| member.is_intact() && member.data != Data::Stale);
-        let current: Vec<&CopySeen> = current.filter_map(copy).collect();
-        let can_follow = |stale: &CopySeen, leader: &CopySeen| {
+        let current: Vec<&DataDirState> = current.filter_map(copy).collect();
+        let can_follow = |stale: &DataDirState, leader: &DataDirState| {
             stale.last_term <= leader.last_term
                 && (!stale.restored || stale.has_served() || leader.restored)
                 && leader
@@ -269,12 +269,12 @@ impl Reading<'_> {
     }
 
     /// The hosts without a member that can take one: those of former members, and spare hosts.
-    fn other_hosts(&self, members: &[MemberState]) -> (Vec<MemberState>, Vec<String>) {
+    fn other_hosts(&self, members: &[MemberCondition]) -> (Vec<MemberCondition>, Vec<String>) {
         let services = &self.found.services;
         let versions: Vec<_> = members.iter().filter_map(|member| services.get(&member.name)?.version).collect();
         // A started member without a known host may run on any of them.
         let is_placed =
-            |member: &MemberState| member.role == Role::Unstarted || self.cluster.host(&member.name).is_some();
+            |member: &MemberCondition| member.role == Role::Unstarted || self.cluster.host(&member.name).is_some();
         let is_free = |host: &&Host| members.iter().all(|member| member.name != host.name && is_placed(member));
         let mut hosts: Vec<&Host> = self.cluster.hosts.iter().filter(is_free).collect();
         hosts.sort_by_key(|host| host.client_url.as_ref().is_none_or(|url| !self.cluster.endpoints.contains(url)));
@@ -290,7 +290,7 @@ impl Reading<'_> {
             if copy.there && is_known || self.assessment.is_superseded_on(name) {
                 let process = if service.is_active() { Process::Crashes } else { Process::Stopped };
                 let (name, reach) = (name.clone(), Reach::Reachable);
-                former.push(MemberState { name, reach, process, data: Data::Foreign, role: Role::Removed });
+                former.push(MemberCondition { name, reach, process, data: Data::Foreign, role: Role::Removed });
             } else if service.proved_stopped() {
                 spares.push(name.clone());
             }

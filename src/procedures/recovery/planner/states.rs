@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Basis, HostFault};
 use crate::cluster::member::Id;
 use crate::cluster::model::needed;
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 
 /// Whether etcdops can work on a member's host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +65,7 @@ pub(super) enum Role {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct MemberState {
+pub(super) struct MemberCondition {
     /// The member's host, or its ID if the inventory has no host for it.
     pub name: String,
     pub reach: Reach,
@@ -74,7 +74,7 @@ pub(super) struct MemberState {
     pub role: Role,
 }
 
-impl MemberState {
+impl MemberCondition {
     /// Whether the member counts in the size of the quorum.
     pub(super) fn votes(&self) -> bool {
         matches!(self.role, Role::Voter | Role::Unstarted)
@@ -115,7 +115,7 @@ pub(super) struct Situation {
     /// The cluster that is recovered. `None`: no data directory names it.
     pub id: Option<Id>,
     /// The member with the newest data comes first.
-    pub members: Vec<MemberState>,
+    pub members: Vec<MemberCondition>,
     /// The pairs of hosts whose peer connection fails in at least one direction.
     pub cuts: BTreeSet<(String, String)>,
     /// The hosts without a member that are ready for one, the preferred one first.
@@ -134,7 +134,7 @@ pub(super) struct Situation {
 }
 
 impl Situation {
-    pub(super) fn names(&self, wanted: impl Fn(&MemberState) -> bool) -> Vec<String> {
+    pub(super) fn names(&self, wanted: impl Fn(&MemberCondition) -> bool) -> Vec<String> {
         let mut names: Vec<String> =
             self.members.iter().filter(|member| wanted(member)).map(|member| member.name.clone()).collect();
         names.sort();
@@ -142,7 +142,7 @@ impl Situation {
     }
 
     /// A data directory whose WAL cannot be read does not name its cluster.
-    pub(super) fn includes(&self, copy: &CopySeen) -> bool {
+    pub(super) fn includes(&self, copy: &DataDirState) -> bool {
         copy.cluster.zip(self.id).is_none_or(|(own, id)| own == id)
     }
 
@@ -164,7 +164,7 @@ impl Situation {
 
     /// A voter with all data, and the quorum of intact voters that can reach it. Stale voters must be too few to elect
     /// each other.
-    pub(super) fn find_start_group(&self) -> Option<(&MemberState, Vec<String>)> {
+    pub(super) fn find_start_group(&self) -> Option<(&MemberCondition, Vec<String>)> {
         let needed = needed(self.members.iter().filter(|member| member.votes()).count());
         let stale = self.names(|member| member.can_start() && member.data == Data::Stale);
         if self.service == Service::RolledBack || !self.can_start || stale.len() >= needed {
@@ -178,10 +178,10 @@ impl Situation {
     }
 
     /// The newest voter on whose host a new cluster can be forced.
-    pub(super) fn find_survivor(&self) -> Option<&MemberState> {
+    pub(super) fn find_survivor(&self) -> Option<&MemberCondition> {
         let hosts = [self.names(|member| member.reach == Reach::Reachable), self.spares.clone()].concat();
         let is_space_elsewhere = hosts.iter().any(|host| !self.full.contains(host));
-        let is_usable = |member: &&MemberState| {
+        let is_usable = |member: &&MemberCondition| {
             let lacks_space = is_space_elsewhere && self.full.contains(&member.name);
             member.can_survive() && !self.is_blocked(&member.name) && !lacks_space
         };

@@ -16,7 +16,7 @@ use crate::etcd_files::Shelf;
 use crate::etcd_files::manifest::tests::sample;
 use crate::observe::sample::{assert_contains, member};
 use crate::op::copy::MemberRole;
-use crate::op::{CallError, CopySeen, Fault};
+use crate::op::{CallError, DataDirState, Fault};
 use crate::procedures::recovery::assess::{BackupRevision, BackupStanding};
 
 impl Findings {
@@ -46,8 +46,8 @@ fn cluster() -> ClusterConfig {
     cluster
 }
 
-fn copy(number: u64, commit: u64, last: u64) -> CopySeen {
-    CopySeen {
+fn copy(number: u64, commit: u64, last: u64) -> DataDirState {
+    DataDirState {
         there: true,
         unit: true,
         member: Some(Id(number)),
@@ -59,16 +59,16 @@ fn copy(number: u64, commit: u64, last: u64) -> CopySeen {
         part: MemberRole::Voter,
         voters: (1..=3).map(Id).collect(),
         members: (1..=3).map(member).collect(),
-        ..CopySeen::default()
+        ..DataDirState::default()
     }
 }
 
 /// Of a host with etcd's unit and no data.
-fn empty() -> CopySeen {
-    CopySeen { unit: true, ..CopySeen::default() }
+fn empty() -> DataDirState {
+    DataDirState { unit: true, ..DataDirState::default() }
 }
 
-fn found(copies: &[Option<CopySeen>]) -> Findings {
+fn found(copies: &[Option<DataDirState>]) -> Findings {
     let lost = || Err(CallError::new(Fault::Timeout, "read", "etcd", "no answer in time"));
     let copies = copies.iter().cloned().zip(1..);
     Findings {
@@ -79,7 +79,7 @@ fn found(copies: &[Option<CopySeen>]) -> Findings {
 
 fn backup(revision: u64) -> BackupFound {
     BackupFound {
-        data: CopySeen::of_database(None, revision, Vec::new()),
+        data: DataDirState::of_database(None, revision, Vec::new()),
         name: "b1".to_owned(),
         taken: "2026-11-20T03:00:00Z".parse().unwrap(),
         age: "41 minutes".to_owned(),
@@ -145,7 +145,7 @@ fn a_host_on_which_no_data_is_found_may_have_some_all_the_same() {
 
 #[test]
 fn hosts_whose_unit_has_another_name_are_not_called_too_few() {
-    let unnamed = |number| Some(CopySeen { unit: false, ..copy(number, 9, 9) });
+    let unnamed = |number| Some(DataDirState { unit: false, ..copy(number, 9, 9) });
     let found = found(&[Some(copy(1, 9, 9)), unnamed(2), unnamed(3)]);
     let choices = found.choices(&cluster(), &[backup(1)], None);
     assert_eq!(choices.recommended, None);
@@ -158,7 +158,7 @@ fn hosts_whose_unit_has_another_name_are_not_called_too_few() {
 
 #[test]
 fn without_any_data_nothing_is_recommended() {
-    let found = found(&[Some(CopySeen::default()), None, None]);
+    let found = found(&[Some(DataDirState::default()), None, None]);
     let choices = found.choices(&cluster(), &[], None);
     assert_eq!((choices.recommended, choices.all.len()), (None, 1));
 }
@@ -179,8 +179,8 @@ fn a_store_that_was_never_written_to_loses_nothing_that_is_known() {
 #[test]
 fn members_that_all_run_are_to_be_looked_at_once_more_and_fenced_ones_are_not_called_running() {
     let judged = |running, fenced| {
-        let copies = (1..=3).map(|number| Some(CopySeen { running, fenced, ..copy(number, 30, 30) }));
-        let copies: Vec<Option<CopySeen>> = copies.collect();
+        let copies = (1..=3).map(|number| Some(DataDirState { running, fenced, ..copy(number, 30, 30) }));
+        let copies: Vec<Option<DataDirState>> = copies.collect();
         found(&copies).choices(&cluster(), &[backup(1)], None)
     };
     let refused = |running, fenced| judged(running, fenced).all[0].refusal();
@@ -196,7 +196,7 @@ fn members_that_all_run_are_to_be_looked_at_once_more_and_fenced_ones_are_not_ca
 /// Hosts that a recovery has fenced are started if no other host can have newer data.
 #[test]
 fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
-    let fenced = |number: u64| CopySeen { fenced: true, ..copy(number, 30, 30) };
+    let fenced = |number: u64| DataDirState { fenced: true, ..copy(number, 30, 30) };
     let all = found(&[Some(fenced(1)), Some(copy(2, 30, 30)), Some(fenced(3))]);
     let start = all.choices(&cluster(), &[backup(1)], None).all.remove(0);
     assert_eq!(start.refused, None);
@@ -221,7 +221,7 @@ fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
     let refused = masked.choices(&cluster(), &[], None).all[0].refusal().unwrap();
     assert!(refused.contains(why) && !refused.contains("--dead"), "{refused}");
     // It can be read: the others are none of its members any more, and stay fenced.
-    let alone = CopySeen { voters: vec![Id(1)], ..copy(1, 40, 40) };
+    let alone = DataDirState { voters: vec![Id(1)], ..copy(1, 40, 40) };
     let forced = found(&[Some(alone), Some(fenced(2)), Some(fenced(3))]);
     let start = forced.choices(&cluster(), &[], None).all.remove(0);
     assert_eq!((start.refused, start.what.as_str()), (None, "Start etcd-1"));

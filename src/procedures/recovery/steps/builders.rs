@@ -1,13 +1,13 @@
 //! Chooses what builds the data directories of a restore: etcd's own tool if every member has one that fits, and etcdops otherwise.
 
 use super::etcd_restore::fitting;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 /// Whether the host's own tool can restore for its etcd.
 ///
 /// A tool fits an etcd of its own minor version. Tools before 3.5 leave the old members in the database, where etcd 3.6 finds them again, so
 /// they are not used for an unknown version.
-pub(super) fn has_tool(service: &ServiceSeen, bump: u64) -> bool {
+pub(super) fn has_tool(service: &ServiceState, bump: u64) -> bool {
     fitting(service, "", bump).is_ok_and(|(_, tool)| {
         service.version.map_or(tool.series() >= (3, 5), |installed| installed.series() == tool.series())
     })
@@ -30,10 +30,10 @@ mod tests {
             ("", "etcdctl 3.4.23", 0, false),
         ] {
             let tools = tool.split_once(' ').map(|(name, version)| (name.to_owned(), version.parse().unwrap()));
-            let service = ServiceSeen {
+            let service = ServiceState {
                 version: etcd.parse().ok(),
                 tools: tools.into_iter().collect(),
-                ..ServiceSeen::default()
+                ..ServiceState::default()
             };
             assert_eq!(has_tool(&service, bump), fits, "etcd {etcd}, {tool}, bump {bump}");
         }

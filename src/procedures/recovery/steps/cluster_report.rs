@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::counted::counted;
 use crate::cluster::observed::Observed;
-use crate::op::{Observations, StoreSeen};
+use crate::op::{Observations, StoreState};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, observation};
 
 /// Lists the members, and the hash, revision and number of keys of their data.
@@ -24,7 +24,7 @@ const OUTPUT: &[Output] = &[
     Output::SAYS,
 ];
 
-fn report(observed: &Observed, stores: &[(String, Result<StoreSeen, String>)]) -> Value {
+fn report(observed: &Observed, stores: &[(String, Result<StoreState, String>)]) -> Value {
     let mut members: Vec<String> = observation::members(observed)
         .map(|member| {
             let name = if member.started() { member.name.clone() } else { member.id.to_string() };
@@ -34,7 +34,7 @@ fn report(observed: &Observed, stores: &[(String, Result<StoreSeen, String>)]) -
         })
         .collect();
     members.sort();
-    let known: Vec<&StoreSeen> = stores.iter().filter_map(|(_, store)| store.as_ref().ok()).collect();
+    let known: Vec<&StoreState> = stores.iter().filter_map(|(_, store)| store.as_ref().ok()).collect();
     let equal = known.len() == stores.len() && known.windows(2).all(|pair| pair[0].hash == pair[1].hash);
     let first = known.first().copied().copied().unwrap_or_default();
     let held = if equal && !known.is_empty() {
@@ -67,8 +67,8 @@ impl Action for ClusterReport {
         "report members, hash, revision and keys".to_owned()
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (observed, stores) = (seen.cluster(), seen.stores(0));
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let (observed, stores) = (observations.cluster(), observations.stores(0));
         Ok(report(observed?, stores.map_or(&[], Vec::as_slice)))
     }
 }
@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn what_differs_is_not_called_the_same() {
-        let store = |hash| StoreSeen { hash, keys: 3, revision: 7, compacted: 0 };
+        let store = |hash| StoreState { hash, keys: 3, revision: 7, compacted: 0 };
         let of = |hash| ("etcd-1".to_owned(), Ok(store(hash)));
         let observed = Observed::default();
         let same = report(&observed, &[of(1), of(1)]);

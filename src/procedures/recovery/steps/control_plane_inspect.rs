@@ -42,9 +42,10 @@ impl Action for ControlPlaneInspect {
         "find the API servers that are static pods".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let reachable = self.among.iter().filter(|host| !context.dead.contains(host) && seen.service(host).is_ok());
-        let found = reachable.filter_map(|host| ApiServer::on(context.cluster, host, seen));
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let reachable =
+            self.among.iter().filter(|host| !context.dead.contains(host) && observations.service(host).is_ok());
+        let found = reachable.filter_map(|host| ApiServer::on(context.cluster, host, observations));
         let served = found.filter(|api| self.members.is_empty() || api.is_served_by(&self.members));
         let hosts: Vec<String> = served.map(|api| api.host).collect();
         let steps =

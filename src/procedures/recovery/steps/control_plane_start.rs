@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::counted::and_list;
 use crate::base::duration::Span;
-use crate::op::host::inspect_control_plane::{ControlPlaneSeen, Readiness};
+use crate::op::host::inspect_control_plane::{ControlPlaneState, Readiness};
 use crate::op::{self, Answered, Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, not_yet, observation};
 
@@ -24,12 +24,16 @@ pub struct ControlPlaneStart {
 pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStart>("control_plane.start").gives(&[Output::SAYS]);
 
 impl ControlPlaneStart {
-    fn inspect<'s>(&self, context: &StepContext<'_>, seen: &'s Observations) -> Answered<'s, ControlPlaneSeen> {
-        seen.ask(context.host_name(), op::InspectControlPlane { readyz: self.ready })
+    fn inspect<'s>(
+        &self,
+        context: &StepContext<'_>,
+        observations: &'s Observations,
+    ) -> Answered<'s, ControlPlaneState> {
+        observations.ask(context.host_name(), op::InspectControlPlane { readyz: self.ready })
     }
 
     /// Why a start is needed. A pod that still does not run after one start has another problem than its back-off.
-    fn why_start(&self, context: &StepContext<'_>, plane: &ControlPlaneSeen, has_tried: bool) -> Option<String> {
+    fn why_start(&self, context: &StepContext<'_>, plane: &ControlPlaneState, has_tried: bool) -> Option<String> {
         if plane.held_by.is_some() {
             return Some("the control plane is stopped".to_owned());
         }
@@ -44,7 +48,7 @@ impl ControlPlaneStart {
     }
 }
 
-fn not_running(plane: &ControlPlaneSeen) -> String {
+fn not_running(plane: &ControlPlaneState) -> String {
     format!("kubelet has not started {} yet", and_list(&plane.missing))
 }
 
@@ -53,8 +57,8 @@ impl Action for ControlPlaneStart {
         if self.ready { "wait for the Kubernetes API server" } else { "start the Kubernetes control plane" }.to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let plane = self.inspect(context, seen)?;
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
+        let plane = self.inspect(context, observations)?;
         if let Some(why) = self.why_start(context, plane, before.is_some()) {
             return not_yet(why);
         }
@@ -68,12 +72,12 @@ impl Action for ControlPlaneStart {
     }
 
     /// The probe tells from this whether a start was tried.
-    fn before(&self, _context: &StepContext<'_>, _seen: &Observations) -> Value {
+    fn before(&self, _context: &StepContext<'_>, _observations: &Observations) -> Value {
         json!({})
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        self.why_start(context, self.inspect(context, seen).ok()?, false).map(|_| self.start(context))
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        self.why_start(context, self.inspect(context, observations).ok()?, false).map(|_| self.start(context))
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {

@@ -23,8 +23,8 @@ impl Action for ControlPlaneStop {
         "stop the Kubernetes control plane".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let plane = seen.ask(context.host_name(), op::InspectControlPlane { readyz: false })?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let plane = observations.ask(context.host_name(), op::InspectControlPlane { readyz: false })?;
         if plane.enabled || plane.held_by.as_deref() != Some(context.run.as_str()) {
             return not_yet("the control plane is not stopped");
         }
@@ -34,7 +34,7 @@ impl Action for ControlPlaneStop {
         Ok(json!({}))
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let stop = op::StopControlPlane { earlier: context.attempts.min(MOST_REPEATS) };
         Some(observation::slow_on_host(context, stop, CALL_TIMEOUT))
     }

@@ -7,7 +7,7 @@ use super::etcd_send_data::{folders, in_use};
 use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::cluster::model::Model;
-use crate::op::host::{HostOp, StatSeen};
+use crate::op::host::{HostOp, PathState};
 use crate::op::{self, Call, CallError, Observations};
 use crate::step::{
     Action, ActionKind, Deferred, Output, Probe, Risk, SAYS, StepContext, conflict, not_yet, observation,
@@ -39,7 +39,7 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdDeleteData>("etcd.delete
 
 impl EtcdDeleteData {
     /// Why the archive on the other host is not the copy that was sent.
-    fn archive_fault(&self, stat: &StatSeen) -> Option<String> {
+    fn archive_fault(&self, stat: &PathState) -> Option<String> {
         let (Some(sha256), Some(size)) = (self.sha256.known(), self.size.known()) else {
             return Some("it is not known what was sent".to_owned());
         };
@@ -92,11 +92,13 @@ impl Action for EtcdDeleteData {
         Ok(())
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let left = seen
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let left = observations
             .ask(context.host_name(), op::OldData { data_dir: self.data_dir.clone(), wal_dir: self.wal_dir.clone() });
-        let (service, kept) =
-            (seen.service(context.host_name()), self.kept.known().map(|kept| seen.stat(&self.kept_on, kept)));
+        let (service, kept) = (
+            observations.service(context.host_name()),
+            self.kept.known().map(|kept| observations.stat(&self.kept_on, kept)),
+        );
         let left = left?;
         if !left.holds && left.refused.is_none() {
             let back = join(["tar", "-C", &self.data_dir, "-xpf", &self.kept.to_string()]);
@@ -115,7 +117,7 @@ impl Action for EtcdDeleteData {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let op = self.delete(self.sha256.known()?.clone(), *self.size.known()?);
         Some(observation::slow_on_host(context, op, Span::seconds(600)))
     }
@@ -136,14 +138,14 @@ impl Action for EtcdDeleteData {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::service::ServiceSeen;
+    use crate::host::service::ServiceState;
     use crate::op::Observation;
-    use crate::op::host::{HostAnswer, OldDataSeen};
+    use crate::op::host::{HostAnswer, OldDataState};
     use crate::step::Undone;
     use crate::step::membership::tests::{WithAnswers, with_context};
 
-    fn seen(holds: bool, service: ServiceSeen, stat: StatSeen) -> Vec<Observation> {
-        let left = OldDataSeen { holds, ..OldDataSeen::default() };
+    fn host_observations(holds: bool, service: ServiceState, stat: PathState) -> Vec<Observation> {
+        let left = OldDataState { holds, ..OldDataState::default() };
         vec![
             Observation::Host(HostAnswer::OldData(left)),
             Observation::Host(HostAnswer::Service(Box::new(service))),
@@ -161,29 +163,29 @@ mod tests {
             sha256: Deferred::Known("ab".to_owned()),
             size: Deferred::Known(7),
         };
-        let stopped = ServiceSeen {
+        let stopped = ServiceState {
             fenced: true,
             active: "inactive".to_owned(),
             data_dir: Some("/var/lib/etcd".to_owned()),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
         let whole =
-            StatSeen { kind: Some("file".to_owned()), size: 7, sha256: Some("ab".to_owned()), ..StatSeen::default() };
-        let with = |change: fn(&mut StatSeen)| {
+            PathState { kind: Some("file".to_owned()), size: 7, sha256: Some("ab".to_owned()), ..PathState::default() };
+        let with = |change: fn(&mut PathState)| {
             let mut stat = whole.clone();
             change(&mut stat);
             stat
         };
-        let fence_less = ServiceSeen { fenced: false, ..stopped.clone() };
+        let fence_less = ServiceState { fenced: false, ..stopped.clone() };
         with_context(|context| {
-            let probe = |holds, service: &ServiceSeen, stat: &StatSeen| {
-                action.probed(context, None, &seen(holds, service.clone(), stat.clone()))
+            let probe = |holds, service: &ServiceState, stat: &PathState| {
+                action.probed(context, None, &host_observations(holds, service.clone(), stat.clone()))
             };
             assert!(matches!(probe(true, &stopped, &whole), Err(Undone::NotYet(_))));
             assert!(probe(false, &stopped, &whole).is_ok());
             for (service, stat, words) in [
                 (&fence_less, whole.clone(), "not fenced"),
-                (&stopped, StatSeen::default(), "does not exist"),
+                (&stopped, PathState::default(), "does not exist"),
                 (&stopped, with(|stat| stat.size = 6), "not what was sent"),
                 (&stopped, with(|stat| stat.sha256 = Some("cd".to_owned())), "not what was sent"),
                 (&stopped, with(|stat| stat.kind = Some("link".to_owned())), "does not exist"),

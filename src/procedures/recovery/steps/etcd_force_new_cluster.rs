@@ -9,7 +9,7 @@ use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::{self, Call, CallError, EtcdOp, Observations};
 use crate::step::actions::service_start::{ServiceStart, check_not_ended, state_of};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, Undone, membership, not_yet, observation};
@@ -72,8 +72,8 @@ impl EtcdForce {
 
     /// Why the member must not accept writes yet.
     fn log_too_short(&self, observed: &Observed) -> Option<String> {
-        let mut members = observed.members.iter().filter(|seen| seen.member.is_some());
-        let index = members.find_map(|seen| seen.raft_index)?;
+        let mut members = observed.members.iter().filter(|state| state.member.is_some());
+        let index = members.find_map(|state| state.raft_index)?;
         (index <= self.past).then(|| {
             format!(
                 "its log is at {index}, its database at {}: etcd would keep nothing of the next {} entries; each `etcdctl alarm list` is one",
@@ -89,7 +89,7 @@ fn learner(observed: &Observed) -> Option<Id> {
     observation::members(observed).find(|member| member.learner).map(|member| member.id)
 }
 
-fn is_forced(service: &ServiceSeen) -> bool {
+fn is_forced(service: &ServiceState) -> bool {
     service.setting(SETTING) == Some("true")
 }
 
@@ -131,8 +131,8 @@ impl Action for EtcdForce {
         Ok(())
     }
 
-    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let (service, observed) = (seen.service(context.host_name()), seen.cluster());
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
+        let (service, observed) = (observations.service(context.host_name()), observations.cluster());
         let (service, observed) = (service?, observed?);
         if service.fenced {
             return not_yet("fenced");
@@ -143,31 +143,31 @@ impl Action for EtcdForce {
         if service.is_active() && service.main_pid.is_some() && !is_forced(service) {
             return not_yet(format!("etcd runs without {SETTING}"));
         }
-        check_not_ended(context, seen, service, before)?;
+        check_not_ended(context, observations, service, before)?;
         let state = state_of(context, service);
         not_yet(format!("{state}; its member is not alone in the cluster"))
     }
 
-    fn before(&self, context: &StepContext<'_>, seen: &Observations) -> Value {
-        Self::start().before(context, seen)
+    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+        Self::start().before(context, observations)
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(context.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let service = observations.service(context.host_name()).ok()?;
         // A reboot of the host removes the override, and may start etcd without it.
         if !service.overrides.contains_key(SETTING) {
             let (name, settings) = (SETTING.to_owned(), self.settings.clone());
             return Some(observation::on_host(context, op::SetOverride { name, settings }));
         }
         if service.fenced || !service.is_active() {
-            return Self::start().call(context, seen);
+            return Self::start().call(context, observations);
         }
         if !is_forced(service) {
             return Some(observation::on_host(context, op::Restart));
         }
-        let observed = seen.cluster().ok()?;
+        let observed = observations.cluster().ok()?;
         let id = learner(observed).filter(|_| observed.quorum_proved)?;
-        membership::through_leader(context, seen, EtcdOp::MemberRemove { id })
+        membership::through_leader(context, observations, EtcdOp::MemberRemove { id })
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {

@@ -13,10 +13,10 @@ pub struct EtcdProve {}
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdProve>("etcd.prove");
 
-fn endpoint(context: &StepContext<'_>, seen: &Observations) -> Option<String> {
-    let observed = seen.cluster().ok();
-    let seen = observed.and_then(|observed| observed.on_host(context.host_name()));
-    seen.map(|seen| seen.endpoint.clone()).or_else(|| context.host.and_then(|host| host.client_url.clone()))
+fn endpoint(context: &StepContext<'_>, observations: &Observations) -> Option<String> {
+    let observed = observations.cluster().ok();
+    let state = observed.and_then(|observed| observed.on_host(context.host_name()));
+    state.map(|state| state.endpoint.clone()).or_else(|| context.host.and_then(|host| host.client_url.clone()))
 }
 
 impl Action for EtcdProve {
@@ -24,15 +24,15 @@ impl Action for EtcdProve {
         "verify a write and a linearizable read through this member (no key is changed)".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        match endpoint(context, seen) {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        match endpoint(context, observations) {
             Some(_) => not_yet("not tried yet"),
             None => unknown(format!("no client URL is known for {}", context.host_name())),
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        Some(context.call(To::Etcd { endpoint: endpoint(context, seen)?, op: EtcdOp::Prove }))
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        Some(context.call(To::Etcd { endpoint: endpoint(context, observations)?, op: EtcdOp::Prove }))
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {

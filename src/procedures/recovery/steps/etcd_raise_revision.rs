@@ -27,8 +27,8 @@ impl Action for EtcdRaiseRevision {
     }
 
     /// The call reads the revision before and after its change, so the probe need not read the whole database.
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = observation::unit(context, seen)?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let service = observation::unit(context, observations)?;
         match service.why_not_stopped() {
             Some(why) => conflict(format!("etcd must be stopped first ({why})")),
             None if !service.fenced => conflict("etcd must be fenced first"),
@@ -36,7 +36,7 @@ impl Action for EtcdRaiseRevision {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let raise = op::RaiseRevision { data_dir: self.data_dir.clone(), to: self.to };
         Some(observation::slow_on_host(context, raise, Span::seconds(120)))
     }

@@ -7,7 +7,7 @@ use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
-use crate::host::service::{ServiceSeen, inside};
+use crate::host::service::{ServiceState, inside};
 use crate::op::host::Restore;
 use crate::op::host::restore::Build;
 use crate::op::{Call, MakeDirectories, Observations};
@@ -80,7 +80,7 @@ const V2_BACKUP: &str = "./v2/member";
 const PACKED: &str = "./member";
 
 /// The tool that restores on this host. It must be able to raise the revision unless `bump` is 0.
-pub fn fitting(service: &ServiceSeen, host: &str, bump: u64) -> Result<(&'static str, Version), String> {
+pub fn fitting(service: &ServiceState, host: &str, bump: u64) -> Result<(&'static str, Version), String> {
     let (tool, version) = tool(service, host)?;
     if bump > 0 && !version.restore_can_bump() {
         return Err(format!("{tool} {version} on {host} cannot raise the revision (3.4.27, 3.5.10 and newer can)"));
@@ -91,13 +91,13 @@ pub fn fitting(service: &ServiceSeen, host: &str, bump: u64) -> Result<(&'static
 /// Whether a restore is done. The digest in the output is that of the backup, or of the archive if one was made.
 pub(super) fn restore_probe(
     context: &StepContext<'_>,
-    seen: &Observations,
+    observations: &Observations,
     into: &str,
-    wanted: impl FnOnce(&ServiceSeen) -> Result<Restore, String>,
+    wanted: impl FnOnce(&ServiceState) -> Result<Restore, String>,
 ) -> Probe {
-    let service = seen.service(context.host_name());
-    let [made, proof, old_proof] =
-        [into, &proof(context, into), &Restore::old_proof(into)].map(|path| seen.stat(context.host_name(), path));
+    let service = observations.service(context.host_name());
+    let [made, proof, old_proof] = [into, &proof(context, into), &Restore::old_proof(into)]
+        .map(|path| observations.stat(context.host_name(), path));
     let (service, made, proof, old_proof) = (service?, made?, proof?, old_proof?);
     let restore = wanted(service).map_err(Undone::Conflict)?;
     let (kind, sha256) =
@@ -158,7 +158,7 @@ impl EtcdRestore {
         }
     }
 
-    fn restore(&self, context: &StepContext<'_>, service: &ServiceSeen) -> Result<Restore, String> {
+    fn restore(&self, context: &StepContext<'_>, service: &ServiceState) -> Result<Restore, String> {
         let host = context.host_name();
         let sent = context.own_file("etcdutl").unwrap_or_default();
         let tool = match (self.inside(), service.version) {
@@ -242,12 +242,12 @@ impl Action for EtcdRestore {
         parse_initial_cluster(&self.initial_cluster).map(|_| ())
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        restore_probe(context, seen, &self.into, |service| self.restore(context, service))
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        restore_probe(context, observations, &self.into, |service| self.restore(context, service))
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(context.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let service = observations.service(context.host_name()).ok()?;
         let restore = self.restore(context, service).ok()?;
         // An etcd in a restart loop would bootstrap an empty cluster as soon as it may write there.
         let is_parent = |path: &str| {

@@ -7,7 +7,7 @@ use super::etcd_restore::{bump_text, fitting, restore_call, restore_probe, token
 use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::cluster::model::Model;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::host::Restore;
 use crate::op::{Call, Observations};
 use crate::step::restoring::parse_initial_cluster;
@@ -72,7 +72,7 @@ impl EtcdRestoreFor {
         })
     }
 
-    fn restore(&self, context: &StepContext<'_>, service: &ServiceSeen) -> Result<Restore, String> {
+    fn restore(&self, context: &StepContext<'_>, service: &ServiceState) -> Result<Restore, String> {
         let (tool, _) = fitting(service, context.host_name(), self.bump.unwrap_or(0))?;
         if self.file.known().is_none() || self.sha256.known().is_none() {
             return Err("the file is not known yet".to_owned());
@@ -98,12 +98,12 @@ impl Action for EtcdRestoreFor {
         self.restore_with(context, "").map(|_| ())
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        restore_probe(context, seen, &self.archive(context), |service| self.restore(context, service))
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        restore_probe(context, observations, &self.archive(context), |service| self.restore(context, service))
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let restore = self.restore(context, seen.service(context.host_name()).ok()?).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let restore = self.restore(context, observations.service(context.host_name()).ok()?).ok()?;
         Some(restore_call(context, restore))
     }
 
@@ -124,7 +124,7 @@ impl Action for EtcdRestoreFor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::op::host::{HostAnswer, StatSeen};
+    use crate::op::host::{HostAnswer, PathState};
     use crate::op::{HostOp, Observation, To};
     use crate::step::Undone;
     use crate::step::membership::tests::{WithAnswers, with_context, with_host_context};
@@ -140,9 +140,11 @@ mod tests {
         }
     }
 
-    fn seen(made: StatSeen, proof: StatSeen, old_proof: StatSeen) -> Vec<Observation> {
-        let service =
-            ServiceSeen { tools: [("etcdutl".to_owned(), "3.5.30".parse().unwrap())].into(), ..ServiceSeen::default() };
+    fn host_observations(made: PathState, proof: PathState, old_proof: PathState) -> Vec<Observation> {
+        let service = ServiceState {
+            tools: [("etcdutl".to_owned(), "3.5.30".parse().unwrap())].into(),
+            ..ServiceState::default()
+        };
         vec![
             Observation::Host(HostAnswer::Service(Box::new(service))),
             Observation::Host(HostAnswer::Stat(made)),
@@ -155,7 +157,7 @@ mod tests {
     fn it_is_made_under_the_name_of_the_host_that_lacks_the_tool_and_told_with_its_own_digest() {
         with_host_context("etcd-1", |context| {
             let action = for_two();
-            let nothing = seen(StatSeen::default(), StatSeen::default(), StatSeen::default());
+            let nothing = host_observations(PathState::default(), PathState::default(), PathState::default());
             assert!(matches!(action.probed(context, None, &nothing), Err(Undone::NotYet(_))));
             let Some(Call { to: To::Host { op: HostOp::Restore(restore), .. }, .. }) = action.called(context, &nothing)
             else {
@@ -164,17 +166,19 @@ mod tests {
             assert!(restore.pack && restore.wal_into.is_none());
             assert_eq!((restore.name.as_str(), restore.peer_urls.as_str()), ("two", "http://etcd-2:2380"));
             assert!(restore.into.ends_with("/files/etcd-2.etcdops-data.tar"), "{}", restore.into);
-            let file = StatSeen { kind: Some("file".to_owned()), sha256: Some("cd".to_owned()), ..StatSeen::default() };
-            let proof = StatSeen { content: Some(format!("{}\n", restore.stamp())), ..file.clone() };
-            let Ok(output) = action.probed(context, None, &seen(file.clone(), proof.clone(), StatSeen::default()))
+            let file =
+                PathState { kind: Some("file".to_owned()), sha256: Some("cd".to_owned()), ..PathState::default() };
+            let proof = PathState { content: Some(format!("{}\n", restore.stamp())), ..file.clone() };
+            let Ok(output) =
+                action.probed(context, None, &host_observations(file.clone(), proof.clone(), PathState::default()))
             else {
                 panic!("it is there");
             };
             assert_eq!(output["sha256"], "cd");
-            let foreign = seen(file.clone(), StatSeen::default(), StatSeen::default());
+            let foreign = host_observations(file.clone(), PathState::default(), PathState::default());
             let foreign = action.probed(context, None, &foreign);
             assert!(matches!(foreign, Err(Undone::Conflict(_))), "{foreign:?}");
-            let old = action.probed(context, None, &seen(file, StatSeen::default(), proof));
+            let old = action.probed(context, None, &host_observations(file, PathState::default(), proof));
             assert!(matches!(&old, Err(Undone::NotYet(why)) if why.contains("restored again")), "{old:?}");
         });
     }

@@ -7,7 +7,7 @@ use crate::base::counted::counted;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::revocation::Revocation;
 use crate::etcd_files::wal::{Appendix, HardState};
-use crate::op::{self, Call, CopySeen, Observations};
+use crate::op::{self, Call, DataDirState, Observations};
 use crate::step::{Action, ActionKind, Deferred, Probe, StepContext, Undone, conflict, not_yet, observation};
 
 /// Appends lease revocations to the WAL of a stopped and fenced member. etcd applies them at its next start, before
@@ -34,19 +34,19 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRevokeLeases>("etcd.revo
 
 impl EtcdRevokeLeases {
     /// The keys that the requests change. They must be the same on all members of a restore.
-    fn recovered<'a>(&self, copy: &'a CopySeen, seen: &'a Observations) -> Result<&'a Leased, Undone> {
+    fn recovered<'a>(&self, copy: &'a DataDirState, observations: &'a Observations) -> Result<&'a Leased, Undone> {
         let has_rules = |revoke: &Revocation| revoke.patroni.iter().any(|election| election.rules.is_some());
         if copy.unread.is_none() || !self.revoke.known().is_some_and(has_rules) {
             return Ok(&copy.leased);
         }
-        let library = seen.library()?;
+        let library = observations.library()?;
         let backup = self.backup.as_ref().and_then(|name| library.find(name));
         let backup = backup.ok_or_else(|| Undone::Conflict("Patroni's keys could not be read".to_owned()))?;
-        Ok(seen.leased_keys(backup)?)
+        Ok(observations.leased_keys(backup)?)
     }
 
     /// The entries that the WAL still needs. `None`: it has all of them.
-    fn missing(&self, context: &StepContext<'_>, copy: &CopySeen, recovered: &Leased) -> Option<Appendix> {
+    fn missing(&self, context: &StepContext<'_>, copy: &DataDirState, recovered: &Leased) -> Option<Appendix> {
         // The request IDs are the same on all hosts, and identify this run's entries after an interruption.
         let base = u64::from(crc32c::crc32c(context.run.as_str().as_bytes())) << 30;
         let requests = self.revoke.known()?.requests(base, recovered);
@@ -86,8 +86,8 @@ impl Action for EtcdRevokeLeases {
         format!("revoke {leases}{patroni} in the WAL")
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let copy = seen.ask(context.host_name(), op::ReadCopy)?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let copy = observations.ask(context.host_name(), op::ReadCopy)?;
         if copy.running {
             return conflict("etcd is running, so its WAL cannot be changed");
         }
@@ -95,7 +95,7 @@ impl Action for EtcdRevokeLeases {
             let why = copy.damage.first().map_or("it is empty", String::as_str);
             return conflict(format!("the data directory is not intact: {why}"));
         }
-        let recovered = self.recovered(copy, seen)?;
+        let recovered = self.recovered(copy, observations)?;
         if self
             .revoke
             .known()
@@ -106,9 +106,9 @@ impl Action for EtcdRevokeLeases {
         not_yet("the WAL does not revoke the leases yet")
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let copy = seen.ask(context.host_name(), op::ReadCopy).ok()?;
-        let appendix = self.missing(context, copy, self.recovered(copy, seen).ok()?)?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let copy = observations.ask(context.host_name(), op::ReadCopy).ok()?;
+        let appendix = self.missing(context, copy, self.recovered(copy, observations).ok()?)?;
         let data_dir = copy.data_dir.clone()?;
         Some(observation::on_host(context, op::AppendWal { data_dir, end: copy.wal_end.clone(), appendix }))
     }
@@ -130,8 +130,8 @@ mod tests {
     }
 
     /// A member with two uncommitted entries, whose database is ahead of the commit index in its WAL.
-    fn killed() -> CopySeen {
-        CopySeen {
+    fn killed() -> DataDirState {
+        DataDirState {
             member: Some(Id(1)),
             voters: vec![Id(1), Id(2), Id(3)],
             term: 4,
@@ -139,7 +139,7 @@ mod tests {
             commit: 10,
             consistent_index: 11,
             last_index: 13,
-            ..CopySeen::default()
+            ..DataDirState::default()
         }
     }
 

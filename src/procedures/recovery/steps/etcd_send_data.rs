@@ -7,7 +7,7 @@ use crate::base::duration::Span;
 use crate::base::files::safe_name;
 use crate::base::size::bytes;
 use crate::cluster::model::Model;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, CallError, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, conflict, not_yet, observation};
@@ -39,7 +39,7 @@ const OUTPUT: &[Output] = &[
 ];
 
 /// Why the data directory must not be touched.
-pub(super) fn in_use(service: &ServiceSeen, data_dir: &str, wal_dir: Option<&str>) -> Option<String> {
+pub(super) fn in_use(service: &ServiceState, data_dir: &str, wal_dir: Option<&str>) -> Option<String> {
     if !service.fenced {
         return Some("etcd is not fenced there".to_owned());
     }
@@ -94,9 +94,9 @@ impl Action for EtcdSendData {
         Ok(())
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let path = self.path(context);
-        let (stat, service) = (seen.stat(&self.to, &path), seen.service(context.host_name()));
+        let (stat, service) = (observations.stat(&self.to, &path), observations.service(context.host_name()));
         let stat = stat?;
         match stat.kind.as_deref() {
             Some("file") => {
@@ -113,7 +113,7 @@ impl Action for EtcdSendData {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _seen: &Observations) -> Option<Call> {
+    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         Some(observation::slow_on_host(context, self.send(context), Span::seconds(600)))
     }
 
@@ -130,11 +130,11 @@ impl Action for EtcdSendData {
 mod tests {
     use super::*;
     use crate::op::Observation;
-    use crate::op::host::{HostAnswer, StatSeen};
+    use crate::op::host::{HostAnswer, PathState};
     use crate::step::Undone;
     use crate::step::membership::tests::{WithAnswers, with_host_context};
 
-    fn seen(stat: StatSeen, service: ServiceSeen) -> Vec<Observation> {
+    fn host_observations(stat: PathState, service: ServiceState) -> Vec<Observation> {
         vec![Observation::Host(HostAnswer::Stat(stat)), Observation::Host(HostAnswer::Service(Box::new(service)))]
     }
 
@@ -146,38 +146,39 @@ mod tests {
             to: "etcd-4".to_owned(),
             folder: "/srv/old/".to_owned(),
         };
-        let stopped = ServiceSeen {
+        let stopped = ServiceState {
             fenced: true,
             active: "inactive".to_owned(),
             data_dir: Some("/var/lib/etcd/x".to_owned()),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
         with_host_context("etcd-1", |context| {
             let path = format!("/srv/old/c-etcd-1-{}.tar", context.run);
             assert_eq!(action.path(context), path);
-            let probe =
-                |stat: StatSeen, service: &ServiceSeen| action.probed(context, None, &seen(stat, service.clone()));
-            assert!(matches!(probe(StatSeen::default(), &stopped), Err(Undone::NotYet(_))));
+            let probe = |stat: PathState, service: &ServiceState| {
+                action.probed(context, None, &host_observations(stat, service.clone()))
+            };
+            assert!(matches!(probe(PathState::default(), &stopped), Err(Undone::NotYet(_))));
             for (service, words) in [
-                (ServiceSeen { fenced: false, ..stopped.clone() }, "not fenced"),
-                (ServiceSeen { active: "active".to_owned(), ..stopped.clone() }, "may still be running"),
-                (ServiceSeen { holders: vec!["7 etcd".to_owned()], ..stopped.clone() }, "held by 7 etcd"),
-                (ServiceSeen { data_dir: Some("/srv/etcd".to_owned()), ..stopped.clone() }, "another directory"),
-                (ServiceSeen { wal_dir: Some("/srv/wal".to_owned()), ..stopped.clone() }, "another directory"),
+                (ServiceState { fenced: false, ..stopped.clone() }, "not fenced"),
+                (ServiceState { active: "active".to_owned(), ..stopped.clone() }, "may still be running"),
+                (ServiceState { holders: vec!["7 etcd".to_owned()], ..stopped.clone() }, "held by 7 etcd"),
+                (ServiceState { data_dir: Some("/srv/etcd".to_owned()), ..stopped.clone() }, "another directory"),
+                (ServiceState { wal_dir: Some("/srv/wal".to_owned()), ..stopped.clone() }, "another directory"),
             ] {
-                let Err(Undone::Conflict(why)) = probe(StatSeen::default(), &service) else {
+                let Err(Undone::Conflict(why)) = probe(PathState::default(), &service) else {
                     panic!("{words}: it would be sent");
                 };
                 assert!(why.contains(words), "{why}");
             }
-            let there = StatSeen {
+            let there = PathState {
                 kind: Some("file".to_owned()),
                 size: 10_240,
                 sha256: Some("ab".to_owned()),
-                ..StatSeen::default()
+                ..PathState::default()
             };
             // Later changes on the host do not matter.
-            let Ok(output) = probe(there, &ServiceSeen::default()) else {
+            let Ok(output) = probe(there, &ServiceState::default()) else {
                 panic!("it is there");
             };
             assert_eq!((&output["path"], &output["size"]), (&json!(path), &json!(10_240)));

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cluster::member::Id;
-use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
+use crate::op::copy::{DataDirState, MemberRole, SetAsideData};
 use crate::op::{self, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext};
 
@@ -59,7 +59,7 @@ const OUTPUT: &[Output] = &[
 
 impl EtcdSurvey {
     /// The data that was put aside and would return.
-    fn old_data<'c>(&self, copy: &'c CopySeen) -> Option<&'c SetAsideData> {
+    fn old_data<'c>(&self, copy: &'c DataDirState) -> Option<&'c SetAsideData> {
         let Some(wanted) = &self.old_data_of else {
             return copy.beside.first();
         };
@@ -78,16 +78,21 @@ impl Action for EtcdSurvey {
     }
 
     /// A host that does not respond is reported as an unusable data directory: the others must still be seen.
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        Ok(match seen.ask(context.host_name(), op::ReadCopy) {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        Ok(match observations.ask(context.host_name(), op::ReadCopy) {
             Ok(copy) => output(context, (copy, self.old_data(copy)), true, &why(copy)),
-            Err(why) => output(context, (&CopySeen::default(), None), false, &why.to_string()),
+            Err(why) => output(context, (&DataDirState::default(), None), false, &why.to_string()),
         })
     }
 }
 
 /// `old`: the data that was put aside and would return. `read`: the host has responded.
-fn output(context: &StepContext<'_>, (copy, old): (&CopySeen, Option<&SetAsideData>), read: bool, why: &str) -> Value {
+fn output(
+    context: &StepContext<'_>,
+    (copy, old): (&DataDirState, Option<&SetAsideData>),
+    read: bool,
+    why: &str,
+) -> Value {
     let hosts = copy.members.iter().filter_map(|member| context.cluster.host_of_member(member));
     let member_hosts: Vec<&str> = hosts.map(|host| host.name.as_str()).collect();
     let mut place = copy.data_dir.clone().unwrap_or_default();
@@ -134,7 +139,7 @@ fn output(context: &StepContext<'_>, (copy, old): (&CopySeen, Option<&SetAsideDa
 }
 
 /// The reason why the data directory is not intact; empty if it is.
-fn why(copy: &CopySeen) -> String {
+fn why(copy: &DataDirState) -> String {
     if copy.there {
         copy.damage.join("; ")
     } else {
@@ -142,7 +147,7 @@ fn why(copy: &CopySeen) -> String {
     }
 }
 
-fn says(copy: &CopySeen, why: &str) -> String {
+fn says(copy: &DataDirState, why: &str) -> String {
     if !copy.intact() {
         return why.to_owned();
     }

@@ -31,7 +31,7 @@ pub enum Revoke {
 
 /// The leased keys of a backup. The file is read only if its manifest does not rule them out.
 pub(super) fn of_backup(
-    seen: &Observations,
+    observations: &Observations,
     backup: &StoredBackup,
     revoke: Revoke,
     last: &LastState<'_>,
@@ -43,12 +43,12 @@ pub(super) fn of_backup(
         return Ok(Leased::default());
     }
     // The condition `backup` refuses a backup that is missing, corrupt or cannot be decrypted.
-    let Ok(Some(kept)) = seen.checked_backup(&backup.manifest.name) else { return Ok(Leased::default()) };
+    let Ok(Some(kept)) = observations.checked_backup(&backup.manifest.name) else { return Ok(Leased::default()) };
     let is_readable = kept.manifest.is_good() && kept.undecryptable.is_none();
     // The summary of an older manifest covers only a backup that has a snapshot's form.
     let may_have_leases = kept.manifest.content.clients.as_ref().is_none_or(|clients| clients.leased);
     if is_readable && (may_have_leases || is_needed) {
-        return Ok(seen.leased_keys(kept)?.clone());
+        return Ok(observations.leased_keys(kept)?.clone());
     }
     Ok(Leased::default())
 }

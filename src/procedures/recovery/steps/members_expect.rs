@@ -55,7 +55,7 @@ impl Action for MembersExpect {
         Ok(())
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, _seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, _observations: &Observations) -> Probe {
         Ok(json!({}))
     }
 }

@@ -8,7 +8,7 @@ use super::briefing::Briefing;
 use crate::base::printable::one_line;
 use crate::etcd_files::leased::{Leased, Patroni};
 use crate::etcd_files::revocation::{Election, Rules};
-use crate::op::CopySeen;
+use crate::op::DataDirState;
 use crate::procedures::recovery::assess::{Assessment, OtherLoss};
 
 /// The settings in `config` that limit the candidates. None of them is secret.
@@ -49,7 +49,7 @@ pub(super) struct LastState<'a> {
 
 impl<'a> LastState<'a> {
     /// `serving`: etcd has quorum. `survivor`: the data that is recovered, if it stays in place.
-    pub(super) fn of(assessment: &'a Assessment<'_>, serving: bool, survivor: Option<&'a CopySeen>) -> Self {
+    pub(super) fn of(assessment: &'a Assessment<'_>, serving: bool, survivor: Option<&'a DataDirState>) -> Self {
         let copies = assessment.copies();
         let everywhere = copies.read.iter().flat_map(|&(_, copy)| &copy.leased.patroni).collect();
         let Some((_, newest)) = assessment.survivor() else { return Self { everywhere, ..Self::default() } };

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::StoredBackup;
-use crate::op::{self, CopySeen, Observations};
+use crate::op::{self, DataDirState, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
 /// Finds the members on hosts declared dead, and whether they could form a quorum. Read-only.
@@ -43,10 +43,10 @@ impl Action for RecoveryDead {
         "find the members of hosts that are declared dead".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let copies = seen.ask_each(&self.copies_on, &op::ReadCopy);
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let copies = observations.ask_each(&self.copies_on, &op::ReadCopy);
         let copies = copies.iter().filter_map(|(_, copy)| copy.ok());
-        let backup = self.backup.as_ref().and_then(|name| seen.library().ok()?.find(name));
+        let backup = self.backup.as_ref().and_then(|name| observations.library().ok()?.find(name));
         let mut members: Vec<&Member> = Vec::new();
         for member in self.known.members.iter().chain(copies.clone().flat_map(|copy| &copy.members)) {
             if !members.contains(&member) {
@@ -72,7 +72,7 @@ pub(super) fn have_quorum<'c>(
     context: &StepContext<'_>,
     known: &Remembered,
     backup: Option<&StoredBackup>,
-    mut copies: impl Iterator<Item = &'c CopySeen>,
+    mut copies: impl Iterator<Item = &'c DataDirState>,
 ) -> bool {
     let among =
         |members: &[Member]| context.cluster.quorum_on(members.iter().filter(|member| !member.learner), context.dead);

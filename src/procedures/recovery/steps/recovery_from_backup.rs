@@ -13,7 +13,7 @@ use super::{enable_auth, recovery_dead};
 use crate::base::counted::{counted, grouped};
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::{ClientData, StoredBackup};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::text::list;
@@ -96,23 +96,23 @@ impl Action for RecoveryFromBackup {
         format!("find out what a restore of {} needs and loses", self.backup)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         if let Some(dead) = self.members.iter().find(|host| context.dead.contains(host)) {
             return conflict(recovery_dead::cannot_take_part(dead));
         }
-        let remains = Remains::ask(context, seen)?;
+        let remains = Remains::ask(context, observations)?;
         let backup = remains.backup(&self.backup)?;
-        let clients = client_data(backup, seen);
+        let clients = client_data(backup, observations);
         let wanted = &Self { known: self.known.clone().choosing(self.copy_of.as_deref()), ..self.clone() };
         let revisions = Revisions::of(wanted, context, &remains, backup, clients.kubernetes);
-        Restoration { wanted, context, remains, backup, clients, revisions }.output(seen)
+        Restoration { wanted, context, remains, backup, clients, revisions }.output(observations)
     }
 }
 
 /// The manifests of older versions lack the summary, which the check of the backup then reads from its file.
-fn client_data(backup: &StoredBackup, seen: &Observations) -> ClientData {
+fn client_data(backup: &StoredBackup, observations: &Observations) -> ClientData {
     let manifest = &backup.manifest;
-    let checked = manifest.content.clients.is_none().then(|| seen.checked_backup(&manifest.name));
+    let checked = manifest.content.clients.is_none().then(|| observations.checked_backup(&manifest.name));
     checked.and_then(Result::ok).flatten().unwrap_or(backup).manifest.client_data()
 }
 
@@ -126,20 +126,20 @@ struct Restoration<'a> {
 }
 
 impl Restoration<'_> {
-    fn lease_plan(&self, seen: &Observations, loss: &Loss) -> Result<LeasePlan, Undone> {
+    fn lease_plan(&self, observations: &Observations, loss: &Loss) -> Result<LeasePlan, Undone> {
         let assessment = self.remains.assess(self.context, &self.wanted.known);
         let last = LastState::of(&assessment, self.may_take_writes(), None);
         // The preview of `--from-copy` has no backup to read yet.
         let previewed = self.wanted.copy_of.as_deref().filter(|_| self.backup.is_forecast);
         let leased = match previewed.and_then(|host| assessment.copies().on(host)) {
             Some(copy) => copy.leased.clone(),
-            None => leases::of_backup(seen, self.backup, self.wanted.leases, &last)?,
+            None => leases::of_backup(observations, self.backup, self.wanted.leases, &last)?,
         };
         Ok(LeasePlan::new(&leased, self.wanted.leases, !loss.is_nothing(), &last))
     }
 
-    fn output(&self, seen: &Observations) -> Probe {
-        let others_with = |path: fn(&ServiceSeen) -> bool| {
+    fn output(&self, observations: &Observations) -> Probe {
+        let others_with = |path: fn(&ServiceState) -> bool| {
             self.remains.names(|host| {
                 self.is_other(host) && !self.keeps_data_in_place(host.name) && host.service.is_some_and(path)
             })
@@ -154,8 +154,8 @@ impl Restoration<'_> {
             briefing.warn(warning);
         }
         self.warnings(&mut briefing);
-        self.compare_kubernetes_ca(seen, &mut briefing);
-        let lease_plan = self.lease_plan(seen, &loss)?;
+        self.compare_kubernetes_ca(observations, &mut briefing);
+        let lease_plan = self.lease_plan(observations, &loss)?;
         lease_plan.brief(&mut briefing);
         self.next_steps(&mut briefing);
         Ok(briefing.add_to(json!({
@@ -199,7 +199,7 @@ impl Restoration<'_> {
     }
 
     /// The units of the members, each with the context of its host.
-    fn units(&self) -> impl Iterator<Item = (&ServiceSeen, StepContext<'_>)> {
+    fn units(&self) -> impl Iterator<Item = (&ServiceState, StepContext<'_>)> {
         let members = self.remains.hosts.iter().filter(|host| self.is_member(host));
         members.filter_map(|host| {
             Some((host.service?, StepContext { host: self.context.cluster.host(host.name), ..*self.context }))
@@ -289,11 +289,11 @@ impl Restoration<'_> {
     }
 
     /// A node that `kubeadm init` has set up again has a new CA, but the restored cluster publishes the old one.
-    fn compare_kubernetes_ca(&self, seen: &Observations, briefing: &mut Briefing<'_>) {
+    fn compare_kubernetes_ca(&self, observations: &Observations, briefing: &mut Briefing<'_>) {
         let Some(restored) = self.clients.kubernetes_ca.as_ref().filter(|_| self.remains.has_static_pods()) else {
             return;
         };
-        let digest = |host: &str| seen.stat(host, KUBEADM_CA).ok()?.sha256.as_ref();
+        let digest = |host: &str| observations.stat(host, KUBEADM_CA).ok()?.sha256.as_ref();
         let differing: Vec<&str> =
             self.members().filter(|host| digest(host).is_some_and(|own| own != restored)).collect();
         if !differing.is_empty() {

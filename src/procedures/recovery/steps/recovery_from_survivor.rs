@@ -11,7 +11,7 @@ use super::{recovery_dead, revisions};
 use crate::cluster::host::Host;
 use crate::cluster::observed::Remembered;
 use crate::host::service::cold_copy;
-use crate::op::{self, CopySeen, Observations};
+use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, conflict};
 
@@ -91,8 +91,8 @@ impl Action for RecoveryFromSurvivor {
         "find the member with the newest data, and what a recovery from it loses".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let remains = Remains::ask(context, seen)?;
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let remains = Remains::ask(context, observations)?;
         let assessment = remains.assess(context, &self.known.clone().choosing(self.survivor.as_deref()));
         let newest = self.default_survivor(&assessment);
         // Without a usable data directory any host will do: the condition `newest` gives the reason.
@@ -115,11 +115,11 @@ impl Action for RecoveryFromSurvivor {
         }
         // If this read fails, the plan announces the unverified pages as a possible loss.
         if survivor.copy.is_ok_and(|copy| copy.eligible() && copy.unread.is_some()) {
-            let _replaces_the_partial_read = seen.ask(name, op::ReadWholeCopy);
+            let _replaces_the_partial_read = observations.ask(name, op::ReadWholeCopy);
         }
         let state_root = context.cluster.host(name).map(Host::state_root).unwrap_or_default();
-        let free = seen.ask(name, op::Disk { path: state_root }).map(|disk| disk.free);
-        let unread = CopySeen::default();
+        let free = observations.ask(name, op::Disk { path: state_root }).map(|disk| disk.free);
+        let unread = DataDirState::default();
         let last = LastState::of(&assessment, false, survivor.copy.ok());
         let rebuild = Rebuild::new(self, context, &remains, &assessment, survivor, survivor.copy.unwrap_or(&unread));
         let has_room = free.ok().is_none_or(|free| free >= rebuild.copy_size());
@@ -131,14 +131,14 @@ impl RecoveryFromSurvivor {
     /// The newest intact voter, preferably among `onto`.
     fn default_survivor<'a>(&self, assessment: &'a Assessment<'_>) -> Option<&'a str> {
         let (newest, copy) = assessment.survivor()?;
-        let is_listed = |host: &str, other: &CopySeen| {
+        let is_listed = |host: &str, other: &DataDirState| {
             other.eligible() && other.cluster == copy.cluster && self.onto.iter().any(|listed| listed == host)
         };
         Some(assessment.copies().most_advanced(is_listed).map_or(newest, |(host, _)| host))
     }
 
     /// Whether the data on this host is given up in favor of the survivor's.
-    fn discards(&self, host: &HostRemains<'_>, survivor: &CopySeen, is_rolled_back: bool) -> bool {
+    fn discards(&self, host: &HostRemains<'_>, survivor: &DataDirState, is_rolled_back: bool) -> bool {
         let is_in = |hosts: &[String]| hosts.iter().any(|listed| listed == host.name);
         let is_overruled = is_rolled_back || is_in(&self.overrule) || !self.onto.is_empty() && !is_in(&self.onto);
         host.copy.map_or(is_in(&self.without), |copy| {
@@ -153,7 +153,7 @@ struct Rebuild<'a> {
     context: &'a StepContext<'a>,
     remains: &'a Remains<'a>,
     survivor: &'a HostRemains<'a>,
-    copy: &'a CopySeen,
+    copy: &'a DataDirState,
     stopped: Vec<&'a str>,
     /// The hosts of the rebuilt cluster, besides the survivor.
     members: Vec<&'a str>,
@@ -170,7 +170,7 @@ impl<'a> Rebuild<'a> {
         remains: &'a Remains<'a>,
         assessment: &Assessment<'_>,
         survivor: &'a HostRemains<'a>,
-        copy: &'a CopySeen,
+        copy: &'a DataDirState,
     ) -> Self {
         let homes = copy.members.iter().filter_map(|member| context.cluster.host_of_member(member));
         let homes: Vec<&str> = homes.map(|host| host.name.as_str()).collect();

@@ -56,11 +56,11 @@ impl Action for RecoveryFromV2Backup {
         format!("find out what a recovery from {} needs and loses", self.backup)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         if context.dead.contains(&self.host) {
             return conflict(recovery_dead::cannot_take_part(&self.host));
         }
-        let remains = Remains::ask(context, seen)?;
+        let remains = Remains::ask(context, observations)?;
         let backup = remains.backup(&self.backup)?;
         let urls: Vec<&String> = backup.manifest.content.peer_urls().collect();
         let recorded = context.cluster.hosts.iter().filter(|host| remains.has_peer_url(host, &urls));
@@ -78,7 +78,7 @@ impl Action for RecoveryFromV2Backup {
         briefing.unfenced_hosts(recovery_dead::have_quorum(context, &self.known, Some(backup), remains.copies()), &[]);
         let assessment = remains.assess(context, &self.known);
         let last = LastState::of(&assessment, remains.model.has_quorum(), None);
-        let leased = leases::of_backup(seen, backup, self.leases, &last)?;
+        let leased = leases::of_backup(observations, backup, self.leases, &last)?;
         let lease_plan = LeasePlan::new(&leased, self.leases, !loss.is_nothing(), &last);
         lease_plan.brief(&mut briefing);
         briefing.next("Check the v2 keys", "ETCDCTL_API=2 etcdctl ls --recursive");

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::observed::{Observed, Remembered, Standing};
 use crate::host::service::cold_copy;
-use crate::op::{self, CopySeen, Observations};
+use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::{Footprint, read_copy};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
@@ -42,15 +42,16 @@ impl Action for RecoveryOwnWrites {
         format!("compare the data on {} with that of the cluster", self.on)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let found = self.data_to_save(context, seen.cluster()?, seen);
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let found = self.data_to_save(context, observations.cluster()?, observations);
         let has_space = || {
-            let disk = seen.ask(&self.on, op::Disk { path: context.cluster.host(&self.on)?.state_root() }).ok()?;
-            Some(disk.free > cold_copy::needed_space(seen.service(&self.on).ok()?))
+            let disk =
+                observations.ask(&self.on, op::Disk { path: context.cluster.host(&self.on)?.state_root() }).ok()?;
+            Some(disk.free > cold_copy::needed_space(observations.service(&self.on).ok()?))
         };
         Ok(json!({
             "found": found.is_some(),
-            "with_wal": found.is_some_and(CopySeen::is_restored_with_log) && has_space() == Some(true),
+            "with_wal": found.is_some_and(DataDirState::is_restored_with_log) && has_space() == Some(true),
             "database": found.and_then(|copy| copy.data_dir.as_ref()).map(|path| format!("{path}/member/snap/db")),
             "cluster_id": found.and_then(|copy| copy.cluster.or(self.known.cluster_id)),
         }))
@@ -62,27 +63,29 @@ impl RecoveryOwnWrites {
         &self,
         context: &StepContext<'_>,
         observed: &Observed,
-        seen: &'s Observations,
-    ) -> Option<&'s CopySeen> {
+        observations: &'s Observations,
+    ) -> Option<&'s DataDirState> {
         let host = context.cluster.host(&self.on).filter(|host| !context.dead.contains(&host.name))?;
         let healthy =
             || observed.members.iter().filter(|row| row.standing == Standing::Healthy && row.member.is_some());
         if !self.assume && healthy().any(|row| row.host.as_ref() == Some(&self.on)) {
             return None;
         }
-        seen.service(&self.on)
+        observations
+            .service(&self.on)
             .ok()
             .filter(|service| service.exists && service.data_dir_exists && !service.data_dir_empty)?;
-        let copy = read_copy(seen, &self.on).ok().filter(|copy| copy.store_revision().is_some());
+        let copy = read_copy(observations, &self.on).ok().filter(|copy| copy.store_revision().is_some());
         if self.assume {
             return copy;
         }
         let kept = healthy().find_map(|row| {
             // One member is enough, so the next one is read only if this one is unreadable.
             let host = row.host.as_deref()?;
-            seen.decide(|seen| read_copy(seen, host).is_ok_and(|kept| kept.store_revision().is_some()))
+            observations
+                .decide(|observations| read_copy(observations, host).is_ok_and(|kept| kept.store_revision().is_some()))
                 .unwrap_or(true)
-                .then(|| read_copy(seen, host))
+                .then(|| read_copy(observations, host))
         });
         let (copy, kept) = (copy?, kept?.ok()?);
         let is_unrelated = Footprint { cluster: context.cluster, known: &self.known }.excludes(host, copy);

@@ -14,7 +14,7 @@ use crate::cluster::observed::Remembered;
 use crate::cluster::runs::placement::Placement;
 use crate::etcd_files::leased::Leased;
 use crate::op::Observations;
-use crate::op::copy::{CopySeen, SetAsideData};
+use crate::op::copy::{DataDirState, SetAsideData};
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Assessment, OldData};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
@@ -79,11 +79,11 @@ impl Action for RecoveryPutBack {
     }
 
     /// If no old data can be put back, the condition `old_copies` refuses the plan and gives the reason.
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         // The data that a recovery has left in place may complete the old quorum.
         let known = Remembered { placement: Placement::default(), ..self.known.clone() };
-        let history = history(context, &known, seen.library().ok());
-        let assessment = Assessment::ask(context.cluster, seen, &self.among, history);
+        let history = history(context, &known, observations.library().ok());
+        let assessment = Assessment::ask(context.cluster, observations, &self.among, history);
         let named = self.of_cluster.as_ref().and_then(|id| id.parse().ok());
         let found = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
         let mut output = json!({
@@ -111,7 +111,7 @@ impl Action for RecoveryPutBack {
         output["revoke"] = leases.revoke();
         output["first"] = json!(first.hosts);
         output["term"] = json!(first.term);
-        let remains = Remains::ask(context, seen)?;
+        let remains = Remains::ask(context, observations)?;
         let mut briefing = Briefing::new(context, &remains, &old.loss);
         leases.brief(&mut briefing);
         let Some((host, data, member)) = raised else {
@@ -175,7 +175,7 @@ impl<'a> FirstVoters<'a> {
     /// No leader is ever elected in a term that is this far ahead, so no other entry can have it.
     const TERMS_AHEAD: u64 = 1000;
 
-    fn of(old: &OldData<'a>, copies: &[(&'a str, &'a CopySeen)]) -> Option<Self> {
+    fn of(old: &OldData<'a>, copies: &[(&'a str, &'a DataDirState)]) -> Option<Self> {
         let (_, best) = old.directories.iter().max_by_key(|(_, data)| data.rank())?;
         let returning = old.directories.iter();
         let returning = returning.map(|&(host, data)| (host, (data.last_term, data.last_index), false, &data.leased));

@@ -39,11 +39,11 @@ impl Action for RecoveryRefreshPatroni {
         "read the final state of any Patroni cluster".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let (mut revoke, mut output) = (self.revoke.clone(), json!({}));
         for election in &mut revoke.patroni {
             let Some(rules) = election.rules.as_mut().filter(|rules| !rules.manual) else { continue };
-            let assessment = Assessment::ask(context.cluster, seen, &self.among, History::of(&self.known));
+            let assessment = Assessment::ask(context.cluster, observations, &self.among, History::of(&self.known));
             let last = assessment.survivor().and_then(|(_, copy)| copy.leased.patroni_at(&election.prefix));
             if let Some(last) = last.filter(|last| last.system == election.system && !last.unsettled) {
                 *rules = rules_of(last);

@@ -45,14 +45,14 @@ impl Action for RecoveryStart {
         "find the hosts on which etcd can be started".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let history = history(context, &self.known, seen.library().ok());
-        let assessment = Assessment::ask(context.cluster, seen, &self.among, history);
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let history = history(context, &self.known, observations.library().ok());
+        let assessment = Assessment::ask(context.cluster, observations, &self.among, history);
         let start = assessment.start();
-        let observed = seen.cluster()?;
+        let observed = observations.cluster()?;
         let is_hung = |host: &&String| {
             let row = observed.on_host(host).filter(|_| !observed.quorum_proved);
-            row.is_some_and(|row| seen.service(host).is_ok_and(|service| hangs(row, service)))
+            row.is_some_and(|row| observations.service(host).is_ok_and(|service| hangs(row, service)))
         };
         Ok(json!({
             "hung": start.running.iter().filter(is_hung).collect::<Vec<_>>(),

@@ -6,8 +6,8 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::summary::WriteDigest;
 use crate::etcd_files::{Shelf, StoredBackup};
-use crate::host::service::ServiceSeen;
-use crate::op::{Answered, CopySeen, LibraryOp, Observations, Query};
+use crate::host::service::ServiceState;
+use crate::op::{Answered, DataDirState, LibraryOp, Observations, Query};
 use crate::procedures::recovery::assess::{
     Assessment, BackupCandidate, BackupRevision, History, Loss, RestoredBackup, read_copy,
 };
@@ -27,9 +27,9 @@ pub(super) fn history(context: &StepContext<'_>, known: &Remembered, library: Op
 pub(super) struct HostRemains<'a> {
     pub(super) name: &'a str,
     /// `None`: the host did not respond.
-    pub(super) service: Option<&'a ServiceSeen>,
+    pub(super) service: Option<&'a ServiceState>,
     /// Its data directory, or the reason why it could not be read.
-    pub(super) copy: Answered<'a, CopySeen>,
+    pub(super) copy: Answered<'a, DataDirState>,
 }
 
 impl HostRemains<'_> {
@@ -50,7 +50,7 @@ impl HostRemains<'_> {
 
     /// It was searched, and has no data.
     pub(super) fn is_empty(&self) -> bool {
-        self.copy.is_ok_and(CopySeen::is_empty)
+        self.copy.is_ok_and(DataDirState::is_empty)
     }
 }
 
@@ -67,16 +67,23 @@ pub(super) struct Remains<'a> {
 }
 
 impl<'a> Remains<'a> {
-    pub(super) fn ask(context: &StepContext<'a>, seen: &'a Observations) -> Result<Self, Undone> {
+    pub(super) fn ask(context: &StepContext<'a>, observations: &'a Observations) -> Result<Self, Undone> {
         let alive = context.cluster.hosts.iter().filter(|host| !context.dead.contains(&host.name));
         let hosts = alive.map(|Host { name, .. }| HostRemains {
             name,
-            service: seen.service(name).ok(),
-            copy: read_copy(seen, name),
+            service: observations.service(name).ok(),
+            copy: read_copy(observations, name),
         });
         let hosts: Vec<_> = hosts.collect();
-        let has_control_plane = hosts.iter().any(|host| ApiServer::on(context.cluster, host.name, seen).is_some());
-        Ok(Self { hosts, has_control_plane, seen, library: seen.library().ok(), model: seen.cluster()?.model() })
+        let has_control_plane =
+            hosts.iter().any(|host| ApiServer::on(context.cluster, host.name, observations).is_some());
+        Ok(Self {
+            hosts,
+            has_control_plane,
+            seen: observations,
+            library: observations.library().ok(),
+            model: observations.cluster()?.model(),
+        })
     }
 
     pub(super) fn assess(&self, context: &StepContext<'a>, known: &Remembered) -> Assessment<'a> {
@@ -123,7 +130,7 @@ impl<'a> Remains<'a> {
     }
 
     /// The backup's file is read only if its revision does not show whether it includes the data on the hosts.
-    fn data_of(&self, assessment: &Assessment<'_>, kept: &StoredBackup) -> CopySeen {
+    fn data_of(&self, assessment: &Assessment<'_>, kept: &StoredBackup) -> DataDirState {
         let revision = kept.manifest.content.store_revision();
         let is_idle = self.model.has_quorum()
             && self.copies().all(|copy| {
@@ -133,7 +140,11 @@ impl<'a> Remains<'a> {
         let query = Query::Library(LibraryOp::RecentWrites(Box::new(kept.clone())));
         let writes =
             (!is_idle && assessment.has_data_up_to(revision)).then(|| self.seen.read::<Vec<WriteDigest>>(&query).ok());
-        CopySeen::of_database(kept.manifest.source.cluster_id, revision, writes.flatten().cloned().unwrap_or_default())
+        DataDirState::of_database(
+            kept.manifest.source.cluster_id,
+            revision,
+            writes.flatten().cloned().unwrap_or_default(),
+        )
     }
 
     /// The names of the wanted hosts.
@@ -142,7 +153,7 @@ impl<'a> Remains<'a> {
     }
 
     /// The data directories that could be read.
-    pub(super) fn copies(&self) -> impl Iterator<Item = &'a CopySeen> + Clone {
+    pub(super) fn copies(&self) -> impl Iterator<Item = &'a DataDirState> + Clone {
         self.hosts.iter().filter_map(|host| host.copy.ok())
     }
 

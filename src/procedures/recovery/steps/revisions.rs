@@ -2,7 +2,7 @@
 
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::StoredBackup;
-use crate::op::CopySeen;
+use crate::op::DataDirState;
 use crate::procedures::recovery::assess::LEAST_BUMP;
 use crate::step::StepContext;
 
@@ -56,12 +56,12 @@ impl Revisions {
         let cluster = revision.cluster.or(known.cluster_id);
         // A salvage has replayed the logs of its hosts, and a corrupt data directory has not grown since.
         let salvaged = backup.salvaged.as_ref().map_or(&[][..], |salvaged| salvaged.from.as_slice());
-        let is_replayed = |name: &str, copy: &CopySeen| !copy.intact() && salvaged.iter().any(|from| from == name);
+        let is_replayed = |name: &str, copy: &DataDirState| !copy.intact() && salvaged.iter().any(|from| from == name);
         let copies =
             remains.hosts.iter().filter_map(|host| host.copy.ok().filter(|copy| !is_replayed(host.name, copy)));
         let copies = copies.filter(|copy| cluster.is_none() || copy.cluster == cluster);
         // Without a quorum nothing adds to a log, and what it has beyond its database may be requests of clients.
-        let reached = copies.map(CopySeen::reaches).fold(lost.highest, u64::max);
+        let reached = copies.map(DataDirState::reaches).fold(lost.highest, u64::max);
         let ever = highest_ever(remains, known, lost.highest);
         let raise = wanted.raise.unwrap_or(kubernetes || backup.rewound().is_some());
         let bump = if wanted.bump == 0 && raise { default_bump(ever) } else { wanted.bump };

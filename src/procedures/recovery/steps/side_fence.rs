@@ -79,21 +79,26 @@ impl Action for SideFence {
         Ok(())
     }
 
-    fn check_majority(&self, _context: &StepContext<'_>, _model: &Model, seen: &Observations) -> Result<(), DataRisk> {
-        self.check(seen.cluster().map_or(&[], |observed| &observed.sides))
+    fn check_majority(
+        &self,
+        _context: &StepContext<'_>,
+        _model: &Model,
+        observations: &Observations,
+    ) -> Result<(), DataRisk> {
+        self.check(observations.cluster().map_or(&[], |observed| &observed.sides))
     }
 
-    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let stopped = stop().probe(context, before, seen);
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
+        let stopped = stop().probe(context, before, observations);
         // The other side may have failed since the plan was made.
         if stopped.is_err() && context.attempts == 0 {
-            self.check_other_side(&seen.cluster()?.sides)?;
+            self.check_other_side(&observations.cluster()?.sides)?;
         }
         stopped
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        stop().call(context, seen)
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        stop().call(context, observations)
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {

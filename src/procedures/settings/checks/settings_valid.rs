@@ -40,12 +40,18 @@ impl Condition for SettingsValid {
         "the new settings are valid on every member".to_owned()
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let change = Change::parse(&self.set, &self.unset)?;
-        let reports =
-            seen.ask_each(&self.on, &op::CheckFlags { binary: EtcdBinary::InUse, flags: rules::flags(&change) });
-        let members: Vec<_> = self.on.iter().map(|host| MemberChange::of(context, host, &change, seen)).collect();
-        let rows = &seen.cluster()?.members;
+        let reports = observations
+            .ask_each(&self.on, &op::CheckFlags { binary: EtcdBinary::InUse, flags: rules::flags(&change) });
+        let members: Vec<_> =
+            self.on.iter().map(|host| MemberChange::of(context, host, &change, observations)).collect();
+        let rows = &observations.cluster()?.members;
         if let Some(row) = rows.iter().find(|row| row.member.is_some() && row.host.is_none()) {
             let saw = format!("the inventory has no host for the member {}", observation::name(row));
             return refuse(saw, "add its host under `hosts:` in the inventory");

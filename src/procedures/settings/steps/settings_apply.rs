@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::base::hash::sha256_hex;
 use crate::cluster::observed::Standing;
-use crate::host::service::{self, ServiceSeen};
-use crate::host::settings::ConfigSeen;
+use crate::host::service::{self, ServiceState};
+use crate::host::settings::ConfigState;
 use crate::host::settings::writer::Edit;
 use crate::op::host::reconfigure::Reconfiguration;
 use crate::op::host::upgrade::SettingsEdit;
@@ -64,10 +64,10 @@ impl From<Rejection> for Undone {
 }
 
 impl SettingsApply {
-    fn next(&self, context: &StepContext<'_>, seen: &Observations) -> Result<Next, Undone> {
+    fn next(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Next, Undone> {
         let change = Change::parse(&self.set, &self.unset)?;
-        let is_restarted = observation::last_call_succeeded(context, seen);
-        let member = MemberChange::of(context, context.host_name(), &change, seen)?;
+        let is_restarted = observation::last_call_succeeded(context, observations);
+        let member = MemberChange::of(context, context.host_name(), &change, observations)?;
         if member.service.fenced {
             return Err(Undone::Conflict(
                 "etcd is fenced on this host, so a restart would leave it stopped".to_owned(),
@@ -111,12 +111,12 @@ fn reconfigure(context: &StepContext<'_>, what: Reconfiguration) -> Call {
     observation::slow_on_host(context, op::Reconfigure { id, what }, CALL_TIMEOUT)
 }
 
-fn has_exited(service: &ServiceSeen) -> bool {
+fn has_exited(service: &ServiceState) -> bool {
     service.main_pid.is_none() || service.is_in_restart_loop()
 }
 
 /// kubelet would restart etcd as soon as its manifest changes, so the new manifest is written next to it.
-fn placed(edit: Edit, config: &ConfigSeen) -> SettingsEdit {
+fn placed(edit: Edit, config: &ConfigState) -> SettingsEdit {
     let is_manifest = config.manifest().is_some_and(|manifest| manifest.target == edit.path);
     match config.later.as_ref().filter(|_| is_manifest) {
         Some(later) => SettingsEdit {
@@ -135,8 +135,8 @@ impl Action for SettingsApply {
         format!("restart etcd {}", with.into_iter().chain(without).collect::<Vec<_>>().join(" and "))
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        match self.next(context, seen)? {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        match self.next(context, observations)? {
             Next::Nothing => Ok(json!({})),
             Next::Apply(_) => not_yet("etcd does not run with the new settings"),
             Next::Wait => not_yet("etcd is not healthy yet"),
@@ -144,8 +144,8 @@ impl Action for SettingsApply {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let what = match self.next(context, seen).ok()? {
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let what = match self.next(context, observations).ok()? {
             Next::Nothing | Next::Wait => return None,
             Next::Apply(edits) => Reconfiguration::Apply(edits),
             Next::Restore(why) => Reconfiguration::Restore { why },
@@ -171,7 +171,12 @@ impl Action for SettingsApply {
         true
     }
 
-    fn left_behind(&self, _context: &StepContext<'_>, error: &CallError, _seen: &Observations) -> Option<String> {
+    fn left_behind(
+        &self,
+        _context: &StepContext<'_>,
+        error: &CallError,
+        _observations: &Observations,
+    ) -> Option<String> {
         (error.fault == Fault::Refused).then(|| "to find the cause: etcdops logs --since 15m".to_owned())
     }
 

@@ -55,9 +55,10 @@ impl Action for SettingsCompare {
         "compare the settings of the members".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let change = Change::parse(&self.set, &self.unset).unwrap_or_default();
-        let members: Vec<_> = self.hosts.iter().map(|host| MemberChange::of(context, host, &change, seen)).collect();
+        let members: Vec<_> =
+            self.hosts.iter().map(|host| MemberChange::of(context, host, &change, observations)).collect();
         let with_edits = members.iter().flatten().filter_map(|member| Some((member, member.edits().ok()?)));
         let changed: Vec<_> = with_edits.filter(|(member, edits)| !edits.is_empty() || member.is_outdated()).collect();
         let diffs = grouped(changed.iter().map(|(member, edits)| (member.host, diff(member, edits))));

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::settings_compare::diff;
 use crate::base::counted::and_list;
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::understood::Known;
 use crate::host::settings::{catalog, quota};
 use crate::op::{self, Observations};
@@ -43,15 +43,19 @@ const INHERITED: [&str; 4] = [quota::SETTING, RETENTION, "max-request-bytes", "m
 
 impl SettingsInherit {
     /// The hosts that define the cluster's settings. Hosts that join earlier in the same plan are not among them.
-    fn sources<'a>(&'a self, context: &StepContext<'_>, seen: &'a Observations) -> Vec<(&'a str, ServiceSeen)> {
+    fn sources<'a>(
+        &'a self,
+        context: &StepContext<'_>,
+        observations: &'a Observations,
+    ) -> Vec<(&'a str, ServiceState)> {
         if let Some(host) = self.like.as_deref() {
-            return seen.service(host).into_iter().map(|service| (host, after_start(service))).collect();
+            return observations.service(host).into_iter().map(|service| (host, after_start(service))).collect();
         }
-        let members = seen.cluster().into_iter().flat_map(|observed| &observed.members);
+        let members = observations.cluster().into_iter().flat_map(|observed| &observed.members);
         let hosts =
             members.filter(|row| row.member.is_some() && row.version.is_some()).filter_map(|row| row.host.as_ref());
         let services =
-            seen.ask_each(hosts.filter(|host| !context.dead.contains(host)), &op::InspectService).into_iter();
+            observations.ask_each(hosts.filter(|host| !context.dead.contains(host)), &op::InspectService).into_iter();
         let running = services.filter_map(|(host, service)| Some((host, service.ok().filter(|one| one.is_active())?)));
         // The process that is replaced on the same host must not undo the operator's edits.
         running
@@ -71,10 +75,10 @@ impl Action for SettingsInherit {
         "compare the settings with those of the cluster".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let (host, sources) = (context.host_name(), self.sources(context, seen));
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let (host, sources) = (context.host_name(), self.sources(context, observations));
         let (mut change, mut warnings, mut unknown) = (Change::default(), Vec::new(), Vec::new());
-        let own = after_start(MemberChange::of(context, host, &change, seen)?.service);
+        let own = after_start(MemberChange::of(context, host, &change, observations)?.service);
         for name in INHERITED {
             let readable = sources.iter().filter(|(_, service)| is_readable(name, service));
             let members: Vec<_> = readable.map(|(host, service)| inspected(host, service)).collect();
@@ -88,7 +92,7 @@ impl Action for SettingsInherit {
                 .iter()
                 .map(|(name, one)| ((*name).to_owned(), one.value.clone().filter(|_| one.source != Source::Default)));
             let part = Change(explicit.collect());
-            if MemberChange::of(context, host, &part, seen)?.edits().is_ok() {
+            if MemberChange::of(context, host, &part, observations)?.edits().is_ok() {
                 change.0.extend(part.0);
             } else {
                 let lines = values.iter().filter_map(|(name, one)| Some(format!("{name}={}", one.value.as_ref()?)));
@@ -101,7 +105,7 @@ impl Action for SettingsInherit {
         if !unknown.is_empty() {
             warnings.push(format!("{host} keeps its own {}. The members' values cannot be read.", and_list(&unknown)));
         }
-        let member = MemberChange::of(context, host, &change, seen)?;
+        let member = MemberChange::of(context, host, &change, observations)?;
         let (files, mut lines) = diff(&member, &member.edits().unwrap_or_default());
         if !lines.is_empty() {
             lines.insert(0, format!("{files} on {host}, to match the cluster"));
@@ -118,16 +122,16 @@ impl Action for SettingsInherit {
 }
 
 /// The service with the settings of its next start.
-fn after_start(service: &ServiceSeen) -> ServiceSeen {
-    ServiceSeen { settings: service.config.settings.clone(), main_pid: None, ..service.clone() }
+fn after_start(service: &ServiceState) -> ServiceState {
+    ServiceState { settings: service.config.settings.clone(), main_pid: None, ..service.clone() }
 }
 
 /// The version of an image may be unknown, but the inherited settings have the same defaults in all versions.
-fn inspected<'a>(host: &'a str, service: &'a ServiceSeen) -> Inspected<'a> {
+fn inspected<'a>(host: &'a str, service: &'a ServiceState) -> Inspected<'a> {
     Inspected { host, service, version: Some(Version::new(3, 6, 0)) }
 }
 
-fn is_readable(name: &str, service: &ServiceSeen) -> bool {
+fn is_readable(name: &str, service: &ServiceState) -> bool {
     group_of(name).into_iter().all(|name| match service.known(name) {
         Known::Value(_) => service.settings.get(name).is_some_and(|set| catalog::expected(name, set).is_none()),
         Known::Unset => true,

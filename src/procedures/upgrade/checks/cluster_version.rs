@@ -33,10 +33,15 @@ impl Condition for ClusterVersion {
         format!("the members have agreed on version {}", self.is)
     }
 
-    fn judge(&self, context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
+    fn judge(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
         let mut said = Vec::new();
         let urls = self.hosts(context).filter_map(|host| host.client_url.as_deref());
-        let answers: Vec<_> = urls.map(|url| seen.http(HttpRequest::get(url, "/version"))).collect();
+        let answers: Vec<_> = urls.map(|url| observations.http(HttpRequest::get(url, "/version"))).collect();
         for answer in answers {
             let body: Value = serde_json::from_str(&answer?.body).unwrap_or_default();
             let version = body.get("etcdcluster").and_then(Value::as_str).unwrap_or("not known");

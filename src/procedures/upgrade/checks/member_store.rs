@@ -23,8 +23,13 @@ impl Condition for MemberStore {
         "no current member is marked as removed in the data (3.6 would expel it)".to_owned()
     }
 
-    fn judge(&self, _context: &StepContext<'_>, seen: &Observations, _earlier: Option<&Observations>) -> Verdict {
-        for (host, copy) in seen.ask_each(&self.on, &op::ReadCopy) {
+    fn judge(
+        &self,
+        _context: &StepContext<'_>,
+        observations: &Observations,
+        _earlier: Option<&Observations>,
+    ) -> Verdict {
+        for (host, copy) in observations.ask_each(&self.on, &op::ReadCopy) {
             let copy = copy?;
             if let Some(id) = copy.wrongly_removed.first() {
                 return refuse_without_hint(format!("{host}: {}", why_wrong(*id)));

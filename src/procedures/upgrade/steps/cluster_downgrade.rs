@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations, To};
 use crate::step::{Action, ActionKind, Probe, StepContext, conflict, membership, not_yet, unknown};
@@ -33,11 +33,11 @@ impl Action for ClusterDowngrade {
         true
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let Ok(to) = self.to.parse::<Version>() else {
             return conflict(format!("`{}` is not a version of etcd", self.to));
         };
-        let observed = seen.cluster()?;
+        let observed = observations.cluster()?;
         let is_requested = observed.downgrade_to.is_some_and(|now| now.series() == to.series());
         let mut versions = observed.members.iter().filter_map(|member| member.version).peekable();
         // etcd ends the downgrade when all members run the older version.
@@ -48,8 +48,8 @@ impl Action for ClusterDowngrade {
         not_yet("not requested yet")
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let observed = seen.cluster().ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let observed = observations.cluster().ok()?;
         let through = observed.members.iter().find(|member| member.standing == Standing::Healthy)?;
         Some(context.call(To::Etcd { endpoint: through.endpoint.clone(), op: self.op() }))
     }
@@ -76,7 +76,7 @@ pub struct CancelDowngrade {}
 pub const CANCEL_DOWNGRADE: ActionKind = ActionKind::of::<CancelDowngrade>("cluster.cancel_downgrade");
 
 /// A member whose version reports downgrades.
-fn reporting(observed: &Observed) -> Option<&MemberSeen> {
+fn reporting(observed: &Observed) -> Option<&MemberState> {
     let reports = |version: Version| version >= Version::new(3, 6, 0);
     let mut members = observed.members.iter().filter(|member| member.standing == Standing::Healthy);
     members.find(|member| member.version.is_some_and(reports))
@@ -91,8 +91,8 @@ impl Action for CancelDowngrade {
         true
     }
 
-    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        let observed = seen.cluster()?;
+    fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let observed = observations.cluster()?;
         match (observed.downgrade_to, reporting(observed)) {
             (Some(to), _) => not_yet(format!("a downgrade to {}.{} is in progress", to.major, to.minor)),
             (None, Some(_)) => Ok(json!({})),
@@ -100,8 +100,8 @@ impl Action for CancelDowngrade {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let through = reporting(seen.cluster().ok()?)?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let through = reporting(observations.cluster().ok()?)?;
         Some(context.call(To::Etcd { endpoint: through.endpoint.clone(), op: EtcdOp::CancelDowngrade }))
     }
 

@@ -27,8 +27,8 @@ impl Action for RaftSnapshot {
         "restart etcd to write a raft snapshot, because the next version cannot read older WAL entries".to_owned()
     }
 
-    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, seen: &Observations) -> Probe {
-        let service = observation::unit(context, seen)?;
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
+        let service = observation::unit(context, observations)?;
         let wanted = before.and_then(|before| before.get("index")?.as_u64());
         match (wanted, service.raft_snapshot) {
             (Some(wanted), Some(at)) if at >= wanted => Ok(json!({ "index": at })),
@@ -37,14 +37,14 @@ impl Action for RaftSnapshot {
     }
 
     /// The snapshot must cover all entries up to now.
-    fn before(&self, _context: &StepContext<'_>, seen: &Observations) -> Value {
-        let observed = seen.cluster().ok();
+    fn before(&self, _context: &StepContext<'_>, observations: &Observations) -> Value {
+        let observed = observations.cluster().ok();
         let members = observed.into_iter().flat_map(|observed| &observed.members);
         json!({ "index": members.filter_map(|member| member.raft_index).max() })
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let service = seen.service(context.host_name()).ok()?;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let service = observations.service(context.host_name()).ok()?;
         if !service.overrides.contains_key(OFTEN) {
             let op = op::SetOverride { name: OFTEN.to_owned(), settings: [(COUNT.to_owned(), EACH.to_owned())].into() };
             return Some(observation::on_host(context, op));
@@ -53,12 +53,12 @@ impl Action for RaftSnapshot {
         if running != Some(EACH) {
             return Some(observation::on_host(context, op::Restart));
         }
-        let member = seen.cluster().ok()?.on_host(context.host_name())?;
+        let member = observations.cluster().ok()?.on_host(context.host_name())?;
         Some(context.call(To::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::LogEntries { count: ENTRIES } }))
     }
 
-    fn is_under_way(&self, context: &StepContext<'_>, seen: &Observations) -> bool {
-        crate::step::actions::service_restart::is_being_restarted(context, seen)
+    fn is_under_way(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
+        crate::step::actions::service_restart::is_being_restarted(context, observations)
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {

@@ -59,11 +59,11 @@ struct ProgramToSend {
 }
 
 impl SendPrograms {
-    fn programs(&self, context: &StepContext<'_>, seen: &Observations) -> Result<Vec<ProgramToSend>, String> {
+    fn programs(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Vec<ProgramToSend>, String> {
         let Install::Binaries(folder) = install(self.from.as_ref(), context)? else {
             return Err("no directory with binaries was given".to_owned());
         };
-        let mut lines = seen.bastion(digest_command(folder, &self.version), true)?.stdout.lines();
+        let mut lines = observations.bastion(digest_command(folder, &self.version), true)?.stdout.lines();
         let folder = lines.next().unwrap_or_default();
         let found: Vec<ProgramToSend> = lines
             .filter_map(|line| {
@@ -80,9 +80,13 @@ impl SendPrograms {
     }
 
     /// The first binary that is not on the host yet.
-    fn next_missing(&self, context: &StepContext<'_>, seen: &Observations) -> Result<Option<ProgramToSend>, String> {
-        for program in self.programs(context, seen)? {
-            let there = seen.stat(context.host_name(), &place(context, program.name, &self.version))?;
+    fn next_missing(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+    ) -> Result<Option<ProgramToSend>, String> {
+        for program in self.programs(context, observations)? {
+            let there = observations.stat(context.host_name(), &place(context, program.name, &self.version))?;
             if there.sha256.as_ref() != Some(&program.sha256) {
                 return Ok(Some(program));
             }
@@ -107,12 +111,12 @@ impl Action for SendPrograms {
         format!("upload and test the binaries of etcd {}", self.version)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let [server, ..] =
-            PROGRAMS.map(|program| seen.stat(context.host_name(), &place(context, program, &self.version)));
+            PROGRAMS.map(|program| observations.stat(context.host_name(), &place(context, program, &self.version)));
         let binary = EtcdBinary::Sent(place(context, PROGRAMS[0], &self.version));
         let trial = op::CheckFlags { binary, flags: Vec::new() };
-        let (said, missing) = (seen.ask(context.host_name(), trial), self.next_missing(context, seen));
+        let (said, missing) = (observations.ask(context.host_name(), trial), self.next_missing(context, observations));
         server?;
         if let Some(program) = missing.map_err(Undone::Conflict)? {
             return not_yet(format!("{} is not there", program.name));
@@ -133,8 +137,8 @@ impl Action for SendPrograms {
         ))
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        let program = self.next_missing(context, seen).ok()??;
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let program = self.next_missing(context, observations).ok()??;
         Some(Call { timeout: TIMEOUT, ..observation::on_host(context, self.put(context, program)) })
     }
 

@@ -53,9 +53,9 @@ impl EtcdUpgrade {
         self.version.parse().map_err(|_| Undone::Conflict(format!("`{}` is not a version of etcd", self.version)))
     }
 
-    fn settings(&self, context: &StepContext<'_>, seen: &Observations) -> Result<SettingsChange, Undone> {
+    fn settings(&self, context: &StepContext<'_>, observations: &Observations) -> Result<SettingsChange, Undone> {
         let host = context.host_name();
-        let (service, config) = (seen.service(host), seen.ask(host, op::ReadConfig));
+        let (service, config) = (observations.service(host), observations.ask(host, op::ReadConfig));
         let (service, config) = (service?, config?);
         let wanted = renamed::for_version(config, self.wanted()?.version()).map_err(Undone::Conflict)?;
         if wanted != WantedSettings::default() && service.overrides.contains_key(OFTEN) {
@@ -66,7 +66,7 @@ impl EtcdUpgrade {
             Undone::Conflict(format!("{}. Change by hand on {host}: {}", refused.why, refused.lines.join("  ")))
         })?;
         let required = RequiredFlags::of(&renamed::after(config, &wanted, &edits));
-        let installed = seen.ask(host, op::CheckFlags::installed(config))?;
+        let installed = observations.ask(host, op::CheckFlags::installed(config))?;
         let flags = match FlagReport::parse(&installed.stdout) {
             Ok(installed) => required.in_effect(&installed).arguments(),
             // An interrupted installation can leave a broken binary. The host still has the flags from that attempt.
@@ -101,9 +101,9 @@ impl Action for EtcdUpgrade {
         )
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let wanted = self.wanted()?;
-        let (service, observed) = (observation::unit(context, seen), seen.cluster());
+        let (service, observed) = (observation::unit(context, observations), observations.cluster());
         let service = service?;
         let installed = service.version.filter(|version| wanted.is(*version));
         let member = observed.ok().and_then(|observed| observed.on_host(context.host_name()));
@@ -111,15 +111,15 @@ impl Action for EtcdUpgrade {
         if let (Some(installed), true) = (installed, running.is_some_and(|version| wanted.is(version))) {
             return Ok(json!({ "version": installed }));
         }
-        self.settings(context, seen)?;
+        self.settings(context, observations)?;
         not_yet(match running {
             Some(running) => format!("etcd {running} runs"),
             None => "etcd does not respond".to_owned(),
         })
     }
 
-    fn call(&self, context: &StepContext<'_>, seen: &Observations) -> Option<Call> {
-        Some(match self.settings(context, seen).ok()? {
+    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        Some(match self.settings(context, observations).ok()? {
             SettingsChange::Overridden => observation::on_host(context, op::DropOverride { name: OFTEN.to_owned() }),
             SettingsChange::Ready { edits, flags } => {
                 observation::slow_on_host(context, op::Upgrade { edits, flags, ..self.op(context)? }, TIMEOUT)

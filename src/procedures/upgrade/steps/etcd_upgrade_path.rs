@@ -11,13 +11,13 @@ use serde_json::{Value, json};
 
 use crate::base::quote::quote;
 use crate::cluster::host::Install;
-use crate::cluster::observed::{MemberSeen, Observed};
+use crate::cluster::observed::{MemberState, Observed};
 use crate::cluster::upgrade::{WantedVersion, path_down, path_up};
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::host::{Command, RunOutput};
 use crate::op::http::HttpRequest;
-use crate::op::{self, Answered, CopySeen, Observations};
+use crate::op::{self, Answered, DataDirState, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, Undone, membership, observation};
 
 /// Computes the intermediate versions of an upgrade, and checks that etcd can start with each. Read-only.
@@ -70,18 +70,18 @@ fn versions_of_apt(offered: &str) -> Vec<Version> {
 }
 
 /// The binaries of etcd in a directory of this machine.
-fn programs_in(folder: &str, seen: &Observations) -> Result<Vec<room::LocalProgram>, String> {
-    Ok(room::programs(&seen.bastion(room::list_command(folder), false)?.stdout))
+fn programs_in(folder: &str, observations: &Observations) -> Result<Vec<room::LocalProgram>, String> {
+    Ok(room::programs(&observations.bastion(room::list_command(folder), false)?.stdout))
 }
 
 impl UpgradePath {
     /// Queries the installable versions, either on this machine or on the hosts.
-    fn offers<'s>(&self, context: &StepContext<'_>, seen: &'s Observations) -> Vec<Answered<'s, RunOutput>> {
+    fn offers<'s>(&self, context: &StepContext<'_>, observations: &'s Observations) -> Vec<Answered<'s, RunOutput>> {
         match install(self.from.as_ref(), context) {
-            Ok(Install::Binaries(folder)) => vec![seen.bastion(room::list_command(folder), false)],
+            Ok(Install::Binaries(folder)) => vec![observations.bastion(room::list_command(folder), false)],
             Ok(Install::Package(name)) => {
                 let command = Command::Argv(["apt-cache", "madison", name].map(str::to_owned).to_vec());
-                let each = seen.ask_each(&self.hosts, &op::RunQuery { command, become_root: true });
+                let each = observations.ask_each(&self.hosts, &op::RunQuery { command, become_root: true });
                 each.into_iter().map(|(_, offer)| offer).collect()
             }
             _ => Vec::new(),
@@ -92,13 +92,13 @@ impl UpgradePath {
     fn available_versions(
         &self,
         context: &StepContext<'_>,
-        seen: &Observations,
+        observations: &Observations,
         to: WantedVersion,
     ) -> Result<Option<Vec<Version>>, String> {
         match install(self.from.as_ref(), context)? {
             Install::Command(_) => Ok(None),
             Install::Binaries(folder) => {
-                let programs = programs_in(folder, seen)?;
+                let programs = programs_in(folder, observations)?;
                 let mut found = room::versions(&programs);
                 if found.is_empty() && room::is_bare(&programs, folder) {
                     if to.patch.is_none() {
@@ -119,7 +119,7 @@ impl UpgradePath {
             }
             Install::Package(name) => {
                 let mut common: Option<Vec<Version>> = None;
-                for (host, offer) in self.hosts.iter().zip(self.offers(context, seen)) {
+                for (host, offer) in self.hosts.iter().zip(self.offers(context, observations)) {
                     let offered = versions_of_apt(&offer?.stdout);
                     if offered.is_empty() {
                         return Err(format!(
@@ -136,26 +136,26 @@ impl UpgradePath {
         }
     }
 
-    fn path(&self, context: &StepContext<'_>, seen: &Observations) -> Result<Value, String> {
+    fn path(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Value, String> {
         let to: WantedVersion =
             self.to.parse().map_err(|error: crate::cluster::version::NoVersion| error.to_string())?;
-        let (units, observed) = (seen.ask_each(&self.hosts, &op::InspectForUpgrade), seen.cluster());
-        let _asked = self.offers(context, seen);
+        let (units, observed) = (observations.ask_each(&self.hosts, &op::InspectForUpgrade), observations.cluster());
+        let _asked = self.offers(context, observations);
         let old = || self.hosts.iter().filter(|_| self.old);
-        let copies: Vec<&CopySeen> = old().filter_map(|host| seen.ask(host, op::ReadCopy).ok()).collect();
+        let copies: Vec<&DataDirState> = old().filter_map(|host| observations.ask(host, op::ReadCopy).ok()).collect();
         let client_url = |host: &String| {
             let listed = || Some(observed.as_ref().ok()?.on_host(host)?.endpoint.as_str());
             context.cluster.host(host)?.client_url.as_deref().or_else(listed)
         };
-        let has_v2_keys = has_v2_keys(old().filter_map(client_url), seen);
+        let has_v2_keys = has_v2_keys(old().filter_map(client_url), observations);
         let observed = observed?;
         // First, because the host of a member that is down often does not respond either.
         let running = member_versions(observed)?;
         let units = units.into_iter().map(|(host, unit)| Ok((host, unit?)));
-        let units = units.collect::<Result<BTreeMap<&str, &ServiceSeen>, String>>()?;
+        let units = units.collect::<Result<BTreeMap<&str, &ServiceState>, String>>()?;
         // If all members run this version already, nothing is installed, and no source of binaries is needed.
         let is_there = running.iter().all(|version| to == WantedVersion::exactly(*version));
-        let available = if is_there { None } else { self.available_versions(context, seen, to)? };
+        let available = if is_there { None } else { self.available_versions(context, observations, to)? };
         let (lowest, highest) = (running.iter().min(), running.iter().max());
         let (Some(lowest), Some(highest)) = (lowest.copied(), highest.copied()) else {
             return Err("no member reports its version".to_owned());
@@ -165,7 +165,7 @@ impl UpgradePath {
         } else {
             path_up(lowest, to, available.as_deref())?
         };
-        let by_host = |seen: &MemberSeen| Some((seen.host.clone()?, seen.version?));
+        let by_host = |state: &MemberState| Some((state.host.clone()?, state.version?));
         let running: BTreeMap<String, Version> = observed.members.iter().filter_map(by_host).collect();
 
         let path = gates::VersionPath {
@@ -181,12 +181,12 @@ impl UpgradePath {
         };
         let checked = path.check(&units, &copies)?;
         let validator =
-            validation::Validator { source: install(self.from.as_ref(), context).ok(), units: &units, seen };
+            validation::Validator { source: install(self.from.as_ref(), context).ok(), units: &units, observations };
         let notes = [checked.notes, validator.validate(&checked.settings)?].concat();
         let versions: Vec<String> = steps.iter().map(WantedVersion::to_string).collect();
         let last = versions.last().cloned().unwrap_or_else(|| lowest.to_string());
         let sent = match install(self.from.as_ref(), context) {
-            Ok(Install::Binaries(folder)) if !is_there => Some(programs_in(folder, seen)?),
+            Ok(Install::Binaries(folder)) if !is_there => Some(programs_in(folder, observations)?),
             _ => None,
         };
         // It keeps the members from agreeing on a newer version.
@@ -207,8 +207,8 @@ impl UpgradePath {
 
 /// Whether there are keys of the v2 API, according to the members that serve it. `None`: no member does. The data on disk can then
 /// only show that there are none.
-fn has_v2_keys<'u>(client_urls: impl Iterator<Item = &'u str>, seen: &Observations) -> Option<bool> {
-    let answers = client_urls.filter_map(|url| seen.http(HttpRequest::get(url, "/v2/keys/")).ok());
+fn has_v2_keys<'u>(client_urls: impl Iterator<Item = &'u str>, observations: &Observations) -> Option<bool> {
+    let answers = client_urls.filter_map(|url| observations.http(HttpRequest::get(url, "/v2/keys/")).ok());
     let served = answers.filter(|answer| answer.status == 200);
     let has_keys = served.map(|answer| answer.body.contains("\"nodes\":["));
     has_keys.reduce(|one, other| one || other)
@@ -217,27 +217,27 @@ fn has_v2_keys<'u>(client_urls: impl Iterator<Item = &'u str>, seen: &Observatio
 /// The version of each member.
 fn member_versions(observed: &Observed) -> Result<Vec<Version>, String> {
     let mut found = Vec::new();
-    for seen in &observed.members {
-        let Some(member) = &seen.member else { continue };
+    for state in &observed.members {
+        let Some(member) = &state.member else { continue };
         if !member.started() {
-            let (saw, next) = membership::never_started(member.id, seen.host.as_deref());
+            let (saw, next) = membership::never_started(member.id, state.host.as_deref());
             return Err(format!("{saw}: it has no version yet; {next}"));
         }
-        let Some(host) = &seen.host else {
+        let Some(host) = &state.host else {
             return Err(format!(
                 "the inventory has no host for the member at {}: all members get the new version, so add it under `hosts:`",
-                seen.endpoint
+                state.endpoint
             ));
         };
         let silent = || {
             format!(
                 "{} does not report its version, and all members must be up: etcdops health says how to start it; if {host} is permanently \
                  lost: etcdops replace-member {}",
-                observation::name(seen),
+                observation::name(state),
                 quote(host)
             )
         };
-        found.push(seen.version.ok_or_else(silent)?);
+        found.push(state.version.ok_or_else(silent)?);
     }
     Ok(found)
 }
@@ -251,8 +251,8 @@ impl Action for UpgradePath {
         format!("find the upgrade path to etcd {}", self.to)
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, seen: &Observations) -> Probe {
-        self.path(context, seen).map_err(Undone::Conflict)
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        self.path(context, observations).map_err(Undone::Conflict)
     }
 }
 
@@ -274,7 +274,7 @@ mod tests {
         let off = answer(404, "404 page not found");
         let served = |answers: &[Observation]| {
             let urls = || ["http://a:2379", "http://b:2379", "http://c:2379"].into_iter().take(answers.len());
-            let queries = Observations::wanted(|seen| has_v2_keys(urls(), seen));
+            let queries = Observations::wanted(|observations| has_v2_keys(urls(), observations));
             has_v2_keys(urls(), &answering(queries, answers))
         };
         assert_eq!(served(std::slice::from_ref(&off)), None);

@@ -9,7 +9,7 @@ use crate::cluster::upgrade;
 use crate::cluster::version::NoVersion;
 use crate::host::settings::called::AdvertisedUrl;
 use crate::host::settings::writer::WantedSettings;
-use crate::host::settings::{ConfigSeen, renamed, variable_of};
+use crate::host::settings::{ConfigState, renamed, variable_of};
 use crate::step::StepContext;
 
 /// The setting with which etcd finds the members of a new cluster through DNS.
@@ -18,13 +18,13 @@ pub(super) const BY_DNS: &str = "discovery-srv";
 pub(super) fn of(
     action: &EtcdConfigure,
     context: &StepContext<'_>,
-    seen: &ConfigSeen,
+    config: &ConfigState,
 ) -> Result<WantedSettings, String> {
-    let without = action.unset.iter().map(|name| seen.key_for(name)).collect();
+    let without = action.unset.iter().map(|name| config.key_for(name)).collect();
     let mut wanted = WantedSettings { set: action.own_settings(context), without, ready_within: action.ready_within };
     if let Some(version) = &action.for_version {
         let version: upgrade::WantedVersion = version.parse().map_err(|error: NoVersion| error.to_string())?;
-        let own = renamed::for_version(seen, version.version())?;
+        let own = renamed::for_version(config, version.version())?;
         wanted.set.extend(own.set);
         wanted.without.extend(own.without);
     }
@@ -39,13 +39,13 @@ pub(super) fn of(
     if !by_dns {
         wanted.set.insert("initial-cluster".to_owned(), members.clone());
     }
-    let conflicting = seen.settings.keys().filter(|key| {
+    let conflicting = config.settings.keys().filter(|key| {
         let finds_members = key.split('-').next() == Some("discovery") || by_dns && *key == "initial-cluster";
         finds_members && !wanted.set.contains_key(*key) && !wanted.without.contains(key)
     });
     let conflicting: Vec<String> = conflicting.cloned().collect();
     wanted.without.extend(conflicting);
-    add_urls(action, &mut wanted.set, members, (context, seen))?;
+    add_urls(action, &mut wanted.set, members, (context, config))?;
     Ok(wanted)
 }
 
@@ -54,7 +54,7 @@ fn add_urls(
     action: &EtcdConfigure,
     set: &mut BTreeMap<String, String>,
     members: &str,
-    (context, seen): (&StepContext<'_>, &ConfigSeen),
+    (context, config): (&StepContext<'_>, &ConfigState),
 ) -> Result<(), String> {
     let name = set.get("name").cloned().unwrap_or_default();
     let own: Vec<&str> = members
@@ -70,13 +70,13 @@ fn add_urls(
         set.entry(key.to_owned()).or_insert(value);
     };
     // A container's internal ports may differ from its published ports.
-    let exact = action.urls_of_inventory && seen.container.is_none();
-    if !seen.value("initial-advertise-peer-urls").is_some_and(|urls| same(urls, &own)) {
+    let exact = action.urls_of_inventory && config.container.is_none();
+    if !config.value("initial-advertise-peer-urls").is_some_and(|urls| same(urls, &own)) {
         default_to("initial-advertise-peer-urls", own.join(","));
     }
     let hears_peers = |urls: &str| own.iter().all(|at| AdvertisedUrl::by_peers(at).is_served_by(Some(urls)));
-    if seen.value("listen-peer-urls").is_none_or(|urls| lacks_tls(urls, own[0]) || exact && !hears_peers(urls)) {
-        let same_addresses = seen.value("listen-peer-urls").map(with_tls).filter(|urls| exact && hears_peers(urls));
+    if config.value("listen-peer-urls").is_none_or(|urls| lacks_tls(urls, own[0]) || exact && !hears_peers(urls)) {
+        let same_addresses = config.value("listen-peer-urls").map(with_tls).filter(|urls| exact && hears_peers(urls));
         default_to("listen-peer-urls", same_addresses.map_or_else(|| listen_urls(&own), Ok)?);
     }
     let client = context.host.and_then(|host| host.client_url.as_deref()).map(on_its_host);
@@ -84,9 +84,9 @@ fn add_urls(
         return Ok(());
     };
     let hears_clients = |urls: &str| AdvertisedUrl::by_clients(client, false).is_served_by(Some(urls));
-    let kept = seen.value("listen-client-urls");
+    let kept = config.value("listen-client-urls");
     let kept = kept.filter(|urls| !lacks_tls(urls, client) && (!exact || hears_clients(urls)));
-    let same_addresses = seen.value("listen-client-urls").map(with_tls).filter(|urls| exact && hears_clients(urls));
+    let same_addresses = config.value("listen-client-urls").map(with_tls).filter(|urls| exact && hears_clients(urls));
     let listens = kept.map(str::to_owned).or(same_addresses).map_or_else(|| listen_urls(&[client]), Ok)?;
     if kept.is_none() {
         default_to("listen-client-urls", listens.clone());
@@ -97,7 +97,7 @@ fn add_urls(
             || lost_clear_text(urls, &listens, client)
             || action.urls_of_inventory && !urls.split(',').any(|url| url.trim().trim_end_matches('/') == client)
     };
-    if seen.value("advertise-client-urls").is_none_or(is_useless) {
+    if config.value("advertise-client-urls").is_none_or(is_useless) {
         default_to("advertise-client-urls", client.to_owned());
     }
     Ok(())
@@ -218,7 +218,7 @@ mod tests {
             Setting { value: value.to_owned(), from }
         };
         let settings = set.iter().map(|(key, value)| ((*key).to_owned(), setting(value))).collect();
-        let seen = ConfigSeen { settings, ..ConfigSeen::default() };
+        let config = ConfigState { settings, ..ConfigState::default() };
         let host = Host { client_url: Some(client_url.to_owned()), ..Host::named("etcd-4") };
         let peer_url = client_url.replace("2379", "2380");
         let configure = EtcdConfigure {
@@ -230,7 +230,7 @@ mod tests {
         let mut found = None;
         with_context(|context| {
             let there = StepContext { host: Some(&host), ..*context };
-            found = Some(of(&configure, &there, &seen).unwrap());
+            found = Some(of(&configure, &there, &config).unwrap());
         });
         let set = found.unwrap().set;
         set.into_iter().filter(|(key, _)| key.ends_with("-urls")).collect()
@@ -242,9 +242,9 @@ mod tests {
         let configure: EtcdConfigure = serde_json::from_value(step).unwrap();
         let setting = Setting { value: "true".to_owned(), from: SettingFrom::Flag };
         let settings = ["enable-v2", "discovery"].map(|key| (key.to_owned(), setting.clone()));
-        let seen = ConfigSeen { settings: settings.into(), ..ConfigSeen::default() };
+        let config = ConfigState { settings: settings.into(), ..ConfigState::default() };
         with_host_context("etcd-4", |context| {
-            assert_eq!(of(&configure, context, &seen).unwrap().without, ["enable-v2", "discovery"]);
+            assert_eq!(of(&configure, context, &config).unwrap().without, ["enable-v2", "discovery"]);
         });
     }
 

@@ -2,7 +2,7 @@ use super::*;
 use crate::cluster::host::Host;
 use crate::host::settings::{self, Setting, SettingFrom};
 use crate::op::Observation;
-use crate::op::host::{HostAnswer, LogSeen};
+use crate::op::host::{HostAnswer, LogState};
 use crate::step::Undone;
 use crate::step::membership::tests::{WithAnswers, with_context};
 
@@ -13,15 +13,15 @@ fn set((key, value): &(&str, &str)) -> (String, Setting) {
 
 /// The output of `debug-log status` for a member that has run since noon.
 fn says(version: Version, settings: &[(&str, &str)], log: &[&str]) -> String {
-    let service = ServiceSeen {
+    let service = ServiceState {
         exists: true,
         active: "active".to_owned(),
         version: Some(version),
         started_at: Some(1_763_640_000),
         settings: settings.iter().map(set).collect(),
-        ..ServiceSeen::default()
+        ..ServiceState::default()
     };
-    let log = LogSeen {
+    let log = LogState {
         lines: log.iter().map(|line| (*line).to_owned()).collect(),
         from: "2025-11-20T12:00:00Z".parse().ok(),
         cut: false,
@@ -43,8 +43,11 @@ fn a_level_from_an_override_that_is_gone_lasts_until_the_restart() {
         (&[("config-file", "/old.yaml")], &[("config-file", "/etc/etcd.yaml")], false),
     ] {
         let configured = configured.iter().map(set).collect();
-        let mut service =
-            ServiceSeen { main_pid: Some(1), settings: runs_with.iter().map(set).collect(), ..ServiceSeen::default() };
+        let mut service = ServiceState {
+            main_pid: Some(1),
+            settings: runs_with.iter().map(set).collect(),
+            ..ServiceState::default()
+        };
         service.at_next_start = settings::changes(&service.settings, &configured);
         assert_eq!(debug_until_restart(&service), left, "{runs_with:?} {configured:?}");
         service.exists = true;
@@ -54,13 +57,13 @@ fn a_level_from_an_override_that_is_gone_lasts_until_the_restart() {
 
 #[test]
 fn a_lease_that_the_host_gave_up_is_not_told_as_one_that_will_end() {
-    let mut service = ServiceSeen {
+    let mut service = ServiceState {
         exists: true,
         active: "active".to_owned(),
         leases: [("debug-log".to_owned(), "2026-11-20T13:30:00Z".to_owned())].into(),
-        ..ServiceSeen::default()
+        ..ServiceState::default()
     };
-    let summary_of = |service: &ServiceSeen| summary(service, "etcd-1", "debug");
+    let summary_of = |service: &ServiceState| summary(service, "etcd-1", "debug");
     assert!(service.lease_is_armed("debug-log"));
     assert_eq!(summary_of(&service), "active, log level debug; the host reverts debug-log at 2026-11-20T13:30:00Z");
     let since = "2026-11-20T19:30:30Z".to_owned();
@@ -75,22 +78,22 @@ fn a_lease_that_the_host_gave_up_is_not_told_as_one_that_will_end() {
 
 #[test]
 fn a_process_that_cannot_be_read_has_no_known_level_and_answers_no_question_about_it() {
-    let service = ServiceSeen {
+    let service = ServiceState {
         active: "active".to_owned(),
         main_pid: Some(41),
         process_unread: Some("cannot be read".to_owned()),
-        ..ServiceSeen::default()
+        ..ServiceState::default()
     };
     assert!(!debug_until_restart(&service));
     let inspect = |process| ServiceInspect { log_level: true, process, ..ServiceInspect::default() };
     assert!(level(&service, None).starts_with("not known"));
-    let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+    let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
     with_context(|context| {
-        let Err(Undone::Unknown(why)) = inspect(true).probed(context, None, &seen) else {
+        let Err(Undone::Unknown(why)) = inspect(true).probed(context, None, &observations) else {
             panic!("what is decided by it must wait");
         };
         assert_eq!(why, "cannot be read");
-        assert!(inspect(false).probed(context, None, &seen).is_ok());
+        assert!(inspect(false).probed(context, None, &observations).is_ok());
     });
 }
 
@@ -98,11 +101,11 @@ fn a_process_that_cannot_be_read_has_no_known_level_and_answers_no_question_abou
 fn what_runs_beside_its_unit_could_not_be_stopped() {
     let judged = |exists, active: &str, ports: &[u16]| {
         let service =
-            ServiceSeen { exists, active: active.to_owned(), ports_open: ports.to_vec(), ..ServiceSeen::default() };
+            ServiceState { exists, active: active.to_owned(), ports_open: ports.to_vec(), ..ServiceState::default() };
         let inspect = ServiceInspect { by_unit: true, ..ServiceInspect::default() };
-        let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+        let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
         let mut found = None;
-        with_context(|context| found = Some(inspect.probed(context, None, &seen)));
+        with_context(|context| found = Some(inspect.probed(context, None, &observations)));
         found.unwrap()
     };
     for good in [judged(true, "active", &[2379, 2380]), judged(true, "inactive", &[]), judged(false, "inactive", &[])] {
@@ -117,17 +120,17 @@ fn what_runs_beside_its_unit_could_not_be_stopped() {
 
 #[test]
 fn a_masked_unit_is_in_the_way_only_while_etcd_runs_in_it() {
-    let mut service = ServiceSeen {
+    let mut service = ServiceState {
         active: "active".to_owned(),
         main_pid: Some(41),
         masked: Some("etcd.service".to_owned()),
-        ..ServiceSeen::default()
+        ..ServiceState::default()
     };
     let inspect = ServiceInspect { by_unit: true, ..ServiceInspect::default() };
     with_context(|context| {
-        let probe = |service: &ServiceSeen| {
-            let seen = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
-            inspect.probed(context, None, &seen)
+        let probe = |service: &ServiceState| {
+            let observations = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
+            inspect.probed(context, None, &observations)
         };
         let Err(Undone::Conflict(why)) = probe(&service) else {
             panic!("it could be neither stopped nor fenced");
@@ -163,9 +166,9 @@ fn the_level_is_the_one_that_was_set_last_by_whichever_way() {
 /// A loopback URL can be left over from the first start, because `member update` does not change the settings.
 #[test]
 fn a_loopback_address_is_the_members_only_if_the_inventory_has_no_better_one() {
-    let unit = ServiceSeen {
+    let unit = ServiceState {
         settings: [set(&("initial-advertise-peer-urls", "http://127.0.0.1:2380"))].into(),
-        ..ServiceSeen::default()
+        ..ServiceState::default()
     };
     for (peer_url, member) in [
         (Some("http://10.0.0.1:2380"), "etcd-1=http://10.0.0.1:2380"),
@@ -181,10 +184,10 @@ fn a_loopback_address_is_the_members_only_if_the_inventory_has_no_better_one() {
 fn settings_that_are_not_understood_name_no_member() {
     let found = [("name", "container"), ("initial-advertise-peer-urls", "http://10.0.0.9:2380")];
     let doubts = vec![settings::Doubt::of_all("an `eval` may set anything")];
-    let unit = ServiceSeen {
+    let unit = ServiceState {
         settings: found.iter().map(set).collect(),
-        config: settings::ConfigSeen { doubts, ..settings::ConfigSeen::default() }.into(),
-        ..ServiceSeen::default()
+        config: settings::ConfigState { doubts, ..settings::ConfigState::default() }.into(),
+        ..ServiceState::default()
     };
     let host = Host { peer_url: Some("http://10.0.0.1:2380".to_owned()), ..Host::named("etcd-1") };
     with_context(|context| {

@@ -6,7 +6,7 @@ use super::*;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
+use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::host::settings::container::Container;
 use crate::op::host::search_log::{RecentLine, RecentLog};
 
@@ -32,23 +32,23 @@ fn member(number: u64) -> Member {
 struct Scene {
     cluster: ClusterConfig,
     observed: Observed,
-    service: ServiceSeen,
+    service: ServiceState,
     logs: BTreeMap<&'static str, RecentLog>,
 }
 
 impl Scene {
     fn new() -> Self {
-        let row = |number: u64| MemberSeen {
+        let row = |number: u64| MemberState {
             member: Some(member(number)),
             host: Some(format!("etcd-{number}")),
             standing: if number == 3 { Standing::Unhealthy } else { Standing::Healthy },
-            ..MemberSeen::without_answer(&format!("http://etcd-{number}:2379"))
+            ..MemberState::without_answer(&format!("http://etcd-{number}:2379"))
         };
         let members = (1..=3).map(row).collect();
         Self {
             cluster: ClusterEntry::empty("c").config,
             observed: Observed { quorum_proved: true, member_list_known: true, members, ..Observed::default() },
-            service: ServiceSeen { active: "active".to_owned(), main_pid: Some(7), age: Some(600), ..with_log(&[]) },
+            service: ServiceState { active: "active".to_owned(), main_pid: Some(7), age: Some(600), ..with_log(&[]) },
             logs: BTreeMap::new(),
         }
     }
@@ -189,7 +189,7 @@ fn a_member_that_has_committed_more_than_the_cluster_is_not_replaced() {
 #[test]
 fn the_network_is_not_blamed_while_a_container_starts() {
     let mut scene = Scene::new().logs("etcd-3", 1, &[TIMEOUT]);
-    scene.service.config = ConfigSeen { container: Some(Container::default()), ..ConfigSeen::default() }.into();
+    scene.service.config = ConfigState { container: Some(Container::default()), ..ConfigState::default() }.into();
     assert_eq!(scene.cause().unwrap().reason, Reason::LinkFails);
     (scene.service.main_pid, scene.service.age) = (None, None);
     let found = scene.cause().unwrap();

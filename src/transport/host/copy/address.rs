@@ -4,9 +4,9 @@ use std::net::IpAddr;
 
 use super::HostCall;
 use crate::cluster::inventory::address::{Address, parse_url};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::CallError;
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 use crate::op::host::read_copy;
 use crate::op::host::script::Script;
 
@@ -15,8 +15,8 @@ impl HostCall<'_> {
     /// inventory name another URL: behind a router a host does not know the address that others use.
     pub(super) async fn lost_address(
         &self,
-        copy: &CopySeen,
-        service: &ServiceSeen,
+        copy: &DataDirState,
+        service: &ServiceState,
     ) -> Result<Option<String>, CallError> {
         let Some(own) = copy.own() else { return Ok(None) };
         let setting = |name: &str| service.settings.get(name).map(|setting| urls(&setting.value));

@@ -6,7 +6,7 @@ use super::{HostCall, MemberFolder};
 use crate::etcd_files::judge::Judged;
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::summary::{self, ReadingDepth};
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::{CallError, Fault};
 use crate::transport::lock;
 
@@ -15,7 +15,7 @@ const PART: u64 = 16 << 20;
 
 impl HostCall<'_> {
     /// Downloads the database into a file without a name and verifies it. The result counts until the database changes.
-    pub(in super::super) async fn verify_database(&self, service: &ServiceSeen) -> Result<(), CallError> {
+    pub(in super::super) async fn verify_database(&self, service: &ServiceState) -> Result<(), CallError> {
         let Some(data) = &service.data_dir else { return Ok(()) };
         let member = format!("{data}/member");
         let log = service.wal_dir.clone().unwrap_or_else(|| format!("{member}/wal"));

@@ -17,8 +17,8 @@ use super::HostCall;
 use crate::etcd_files::judge::Judged;
 use crate::etcd_files::voters::Voters;
 use crate::etcd_files::wal::{self, Position, SegmentName, Snap};
-use crate::host::service::{ServiceSeen, manager};
-use crate::op::copy::CopySeen;
+use crate::host::service::{ServiceState, manager};
+use crate::op::copy::DataDirState;
 use crate::op::host::read_copy;
 use crate::op::host::script::Script;
 use crate::op::{CallError, Fault};
@@ -50,7 +50,7 @@ impl MemberFolder<'_> {
 impl HostCall<'_> {
     /// Reads the data directory. Damage is reported in the result. Fails if the directory cannot be determined or the
     /// host does not respond.
-    pub(super) async fn copy(&self, service: ServiceSeen) -> Result<CopySeen, CallError> {
+    pub(super) async fn copy(&self, service: ServiceState) -> Result<DataDirState, CallError> {
         if let Some((fault, why)) = service.why_data_unknown() {
             return Err(self.error(fault, why));
         }
@@ -97,7 +97,7 @@ impl HostCall<'_> {
     /// Reads one `member` directory, and adds the results to `data_dir`.
     async fn read<'a>(
         &self,
-        copy: &mut CopySeen,
+        copy: &mut DataDirState,
         (member, log): (&'a str, &'a str),
         listing: Listing,
     ) -> Result<MemberFolder<'a>, CallError> {
@@ -130,7 +130,7 @@ impl HostCall<'_> {
     }
 
     /// Finds out how far the WAL reaches back. etcd itself reads it only from the last raft snapshot on.
-    async fn read_whole_wal(&self, copy: &mut CopySeen, mut folder: MemberFolder<'_>) {
+    async fn read_whole_wal(&self, copy: &mut DataDirState, mut folder: MemberFolder<'_>) {
         folder.listing.database = None;
         // The cached result is that of the database.
         folder.listing.database_state.clear();
@@ -196,8 +196,8 @@ impl HostCall<'_> {
     }
 }
 
-fn beginning(service: &ServiceSeen) -> CopySeen {
-    CopySeen {
+fn beginning(service: &ServiceState) -> DataDirState {
+    DataDirState {
         data_dir: service.data_dir.clone(),
         wal_dir: service.wal_dir.clone(),
         there: service.data_dir_exists && !service.data_dir_empty,
@@ -205,6 +205,6 @@ fn beginning(service: &ServiceSeen) -> CopySeen {
         unit: service.exists,
         fenced: service.fenced,
         version: service.version,
-        ..CopySeen::default()
+        ..DataDirState::default()
     }
 }

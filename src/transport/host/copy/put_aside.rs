@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::HostCall;
 use crate::base::printable::one_line;
 use crate::cluster::inventory::address::parse_url;
-use crate::host::service::{ServiceSeen, titled};
+use crate::host::service::{ServiceState, titled};
 use crate::op::CallError;
-use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
+use crate::op::copy::{DataDirState, MemberRole, SetAsideData};
 use crate::op::host::read_copy;
 use crate::op::host::script::{OWNER, Script};
 use crate::transport::host::frame::Frame;
@@ -83,9 +83,9 @@ impl HostCall<'_> {
     /// separate directory, the data must fit that log, or one that was moved aside, too.
     pub(super) async fn put_aside(
         &self,
-        copy: &mut CopySeen,
+        copy: &mut DataDirState,
         data: &str,
-        service: &ServiceSeen,
+        service: &ServiceState,
     ) -> Result<(), CallError> {
         let separate = service.wal_dir.as_ref().filter(|_| service.log_inside().is_none());
         let log = separate.map_or("", String::as_str);
@@ -105,7 +105,7 @@ impl HostCall<'_> {
             };
             for log in logs {
                 let listing = self.listing(&member, &log).await?;
-                let mut other = CopySeen { there: true, ..CopySeen::default() };
+                let mut other = DataDirState { there: true, ..DataDirState::default() };
                 self.read(&mut other, (&member, &log), listing).await?;
                 // Only the revision of the database in use is compared: the log in use may not belong to it.
                 let older = other.cluster == copy.cluster && other.reaches() < copy.revision;
@@ -133,7 +133,7 @@ impl HostCall<'_> {
 }
 
 /// `logs`: the separate log that etcd uses, and the one that fits.
-fn found(old: &Old, copy: CopySeen, logs: Option<(&String, String)>) -> SetAsideData {
+fn found(old: &Old, copy: DataDirState, logs: Option<(&String, String)>) -> SetAsideData {
     let (with_log, log) = match logs {
         Some((own, fitting)) if *own == fitting => (true, None),
         Some((_, fitting)) => (false, Some(fitting)),
@@ -163,7 +163,7 @@ fn found(old: &Old, copy: CopySeen, logs: Option<(&String, String)>) -> SetAside
 }
 
 /// Whether the data belongs to the member of this host, known by its peer URL. Other members may run here, too, even of other clusters.
-fn is_of_this_host(copy: &CopySeen, service: &ServiceSeen) -> bool {
+fn is_of_this_host(copy: &DataDirState, service: &ServiceState) -> bool {
     let urls = service.settings.get("initial-advertise-peer-urls");
     let known = copy.own().map(|own| own.peer_urls.as_slice()).unwrap_or_default();
     urls.is_some_and(|urls| {

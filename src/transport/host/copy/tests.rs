@@ -39,17 +39,17 @@ fn sound() -> Judged {
     }
 }
 
-fn seen(judged: &Judged, snap: Option<Snap>) -> CopySeen {
+fn data_dir_state(judged: &Judged, snap: Option<Snap>) -> DataDirState {
     let folder =
         MemberFolder { member: "/d/member", log: "/d/member/wal", live: false, listing: Listing::default(), snap };
-    let mut copy = CopySeen { there: true, ..CopySeen::default() };
+    let mut copy = DataDirState { there: true, ..DataDirState::default() };
     fill(&mut copy, &folder, judged);
     copy
 }
 
 #[test]
 fn an_intact_copy_shows_its_last_entry_and_the_voters() {
-    let copy = seen(&sound(), None);
+    let copy = data_dir_state(&sound(), None);
     assert!(copy.intact() && copy.sound_database && copy.unread.is_none(), "{copy:?}");
     assert_eq!((copy.part, copy.committed(), copy.uncommitted()), (MemberRole::Voter, 9, 1));
     assert_eq!(copy.voters.len(), 3);
@@ -65,14 +65,14 @@ fn every_member_that_the_database_has_counts() {
     for id in [4, 5] {
         database.members.push(format!(r#"{{"id":{id},"peerURLs":["http://{id}:2380"]}}"#));
     }
-    assert_eq!(seen(&judged, None).voters.len(), 5);
+    assert_eq!(data_dir_state(&judged, None).voters.len(), 5);
 }
 
 #[test]
 fn a_log_that_ends_before_its_database_is_damaged_but_not_the_database() {
     let mut judged = sound();
     judged.log.last = Some(Position { term: 2, index: 6 });
-    let copy = seen(&judged, None);
+    let copy = data_dir_state(&judged, None);
     assert!(!copy.intact() && copy.sound_database, "{copy:?}");
     assert!(copy.damage[0].contains("the log ends at entry 6, and the database has entries up to 9"));
 }
@@ -81,10 +81,10 @@ fn a_log_that_ends_before_its_database_is_damaged_but_not_the_database() {
 fn a_database_behind_the_raft_snapshot_and_one_with_a_bad_page_are_damage() {
     let at = Position { term: 2, index: 9 };
     let snap = Snap { at: Position { term: 2, index: 10 }, members: Voters::default(), v2_keys: false };
-    assert_eq!(seen(&sound(), Some(Snap { at, ..snap.clone() })).damage, [""; 0]);
-    assert!(seen(&sound(), Some(snap)).damage[0].contains("before the raft snapshot at 10"));
+    assert_eq!(data_dir_state(&sound(), Some(Snap { at, ..snap.clone() })).damage, [""; 0]);
+    assert!(data_dir_state(&sound(), Some(snap)).damage[0].contains("before the raft snapshot at 10"));
     let judged = Judged { database: None, database_damage: Some("page 45: calls itself page 7".to_owned()), ..sound() };
-    let copy = seen(&judged, None);
+    let copy = data_dir_state(&judged, None);
     assert_eq!(copy.damage, ["database: page 45: calls itself page 7"]);
     assert_eq!((copy.sound_database, copy.voters.len()), (false, 3), "the log still says who votes");
 }

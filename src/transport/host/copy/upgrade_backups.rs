@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::HostCall;
 use crate::op::CallError;
-use crate::op::copy::CopySeen;
+use crate::op::copy::DataDirState;
 use crate::op::host::read_copy;
 use crate::op::host::script::{OWNER, Script};
 use crate::op::host::upgrade_backups::{self, UpgradeBackup};
@@ -34,7 +34,7 @@ impl HostCall<'_> {
         for (taken, path, member) in listed.into_iter().take(MOST) {
             let log = format!("{member}/wal");
             let listing = self.listing(&member, &log).await?;
-            let mut copy = CopySeen { there: true, ..CopySeen::default() };
+            let mut copy = DataDirState { there: true, ..DataDirState::default() };
             self.read(&mut copy, (&member, &log), listing).await?;
             let backup = UpgradeBackup { path, database: format!("{member}/snap/db"), taken, copy };
             let is_usable = backup.is_usable();

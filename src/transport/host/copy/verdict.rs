@@ -10,10 +10,10 @@ use crate::etcd_files::summary::Summary;
 use crate::etcd_files::voters::{AppliedMembers, Voters, added_members};
 use crate::etcd_files::wal::FIRST_TERM;
 use crate::etcd_files::wal::ReplayedLog;
-use crate::op::copy::{CopySeen, MemberRole, WalEnd};
+use crate::op::copy::{DataDirState, MemberRole, WalEnd};
 
 /// Adds everything that was read to `data_dir`.
-pub(super) fn fill(copy: &mut CopySeen, folder: &MemberFolder<'_>, judged: &Judged) {
+pub(super) fn fill(copy: &mut DataDirState, folder: &MemberFolder<'_>, judged: &Judged) {
     let log = &judged.log;
     copy.damage.extend(judged.log_damage.as_ref().map(|why| format!("log: {why}")));
     if let Some((member, cluster)) = log.identity {
@@ -56,7 +56,7 @@ pub(super) fn fill(copy: &mut CopySeen, folder: &MemberFolder<'_>, judged: &Judg
 }
 
 /// Adds what the whole WAL has, including the entries before the raft snapshot.
-pub(super) fn add_span(copy: &mut CopySeen, log: ReplayedLog) {
+pub(super) fn add_span(copy: &mut DataDirState, log: ReplayedLog) {
     let Some(span) = log.span else { return };
     if copy.sound_database {
         copy.unapplied = span.writes_after(copy.consistent_index);
@@ -73,7 +73,7 @@ pub(super) fn add_span(copy: &mut CopySeen, log: ReplayedLog) {
     }
 }
 
-fn database(copy: &mut CopySeen, folder: &MemberFolder<'_>, log: &ReplayedLog, summary: &Summary) {
+fn database(copy: &mut DataDirState, folder: &MemberFolder<'_>, log: &ReplayedLog, summary: &Summary) {
     copy.db_size = summary.size;
     copy.consistent_index = summary.applied_index;
     copy.revision = summary.revision;
@@ -109,7 +109,7 @@ fn database(copy: &mut CopySeen, folder: &MemberFolder<'_>, log: &ReplayedLog, s
 }
 
 /// Why log, raft snapshot and database do not match.
-fn between(copy: &CopySeen, folder: &MemberFolder<'_>, applied: u64) -> Option<String> {
+fn between(copy: &DataDirState, folder: &MemberFolder<'_>, applied: u64) -> Option<String> {
     let covered = folder.covered();
     if covered > applied && applied > 0 && !folder.listing.received.contains_key(&covered) {
         return Some(format!("the database ends at entry {applied}, before the raft snapshot at {covered}"));
@@ -127,7 +127,7 @@ fn between(copy: &CopySeen, folder: &MemberFolder<'_>, applied: u64) -> Option<S
 
 /// Finds the voters, and the role of this member.
 fn parts(
-    copy: &mut CopySeen,
+    copy: &mut DataDirState,
     folder: &MemberFolder<'_>,
     log: &ReplayedLog,
     applied: AppliedMembers<'_>,

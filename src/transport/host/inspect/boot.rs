@@ -3,9 +3,9 @@
 use super::super::frame::Frame;
 use crate::findings::{Check, Gap};
 use crate::host::service::boot::{BootFault, StorageFault};
-use crate::host::service::{ServiceSeen, titled};
+use crate::host::service::{ServiceState, titled};
 
-pub(super) fn read(service: &mut ServiceSeen, frame: &Frame) {
+pub(super) fn read(service: &mut ServiceState, frame: &Frame) {
     service.boot.extend(frame.filled("not_at_boot").map(BootFault::UnitDisabled));
     service.boot.extend(frame.yes("no_restart_policy").then_some(BootFault::NoRestartPolicy));
     // The data files of such a unit are reported as not checked.

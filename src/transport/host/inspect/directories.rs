@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::super::frame::Frame;
 use crate::cluster::host::{Host, ServiceKind};
-use crate::host::service::{Directories, DirectoryObstacle, NewDirectory, ServiceSeen, inside, titled};
+use crate::host::service::{Directories, DirectoryObstacle, NewDirectory, ServiceState, inside, titled};
 use crate::host::settings::ConfigKind;
 use crate::host::settings::unit_paths::UnitPaths;
 use crate::host::systemd::specifier::Specifiers;
@@ -16,7 +16,7 @@ const LEAST_BINARY: u64 = 1 << 20;
 const FOR_VOLUMES: [&str; 2] = ["/mnt", "/media"];
 
 /// The paths of the unit. `None`: etcd has no unit, or sees other paths than the host.
-fn unit_paths(host: &Host, service: &ServiceSeen, frame: &Frame) -> Option<UnitPaths> {
+fn unit_paths(host: &Host, service: &ServiceState, frame: &Frame) -> Option<UnitPaths> {
     let has_unit = matches!(service.kind, ServiceKind::Systemd | ServiceKind::Container) && service.exists;
     let machine = frame.text("hostname").unwrap_or_default();
     let specifiers = Specifiers { unit: host.service.unit.trim_end_matches(".service"), machine: machine.trim() };
@@ -24,7 +24,7 @@ fn unit_paths(host: &Host, service: &ServiceSeen, frame: &Frame) -> Option<UnitP
 }
 
 /// The directory against which etcd resolves relative paths, if it is certain.
-pub(super) fn working_directory(host: &Host, service: &ServiceSeen, frame: &Frame) -> Option<String> {
+pub(super) fn working_directory(host: &Host, service: &ServiceState, frame: &Frame) -> Option<String> {
     let config = &service.config;
     let scripts = config.files.iter().filter(|file| file.kind == ConfigKind::Script);
     let mut texts = scripts.filter_map(|file| file.text.as_deref()).chain(config.command.as_deref());
@@ -69,7 +69,7 @@ fn is_within(path: &str, directory: &str) -> bool {
 
 /// The directories that one stopped unit needs.
 struct Needed<'a> {
-    service: &'a ServiceSeen,
+    service: &'a ServiceState,
     frame: &'a Frame,
     unit: UnitPaths,
     /// The data directory as etcd is given it.
@@ -78,7 +78,7 @@ struct Needed<'a> {
 }
 
 impl<'a> Needed<'a> {
-    fn of(host: &Host, service: &'a ServiceSeen, frame: &'a Frame) -> Option<Self> {
+    fn of(host: &Host, service: &'a ServiceState, frame: &'a Frame) -> Option<Self> {
         let unit = unit_paths(host, service, frame).filter(|_| frame.yes("places_tested"))?;
         let data = service.data_dir_link.as_deref().or(service.data_dir.as_deref());
         Some(Self { service, frame, unit, data, is_instance: host.service.unit.contains('@') })
@@ -168,12 +168,12 @@ impl<'a> Needed<'a> {
     }
 }
 
-pub(super) fn read(host: &Host, service: &ServiceSeen, frame: &Frame) -> Directories {
+pub(super) fn read(host: &Host, service: &ServiceState, frame: &Frame) -> Directories {
     Needed::of(host, service, frame).map(|needed| needed.directories()).unwrap_or_default()
 }
 
 /// The paths of the unit that the script has not reported, as requests for a second round.
-pub(super) fn not_tested(host: &Host, service: &ServiceSeen, frame: &Frame) -> Vec<String> {
+pub(super) fn not_tested(host: &Host, service: &ServiceState, frame: &Frame) -> Vec<String> {
     let Some(needed) = Needed::of(host, service, frame) else { return Vec::new() };
     let tested = places(frame);
     let untested = needed.of_unit().filter(|path| !tested.contains_key(*path) && !path.contains('\n'));

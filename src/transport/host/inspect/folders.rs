@@ -8,7 +8,7 @@ use super::{directories, v2_log};
 use crate::cluster::host::Host;
 use crate::cluster::member::{Id, MemberIds};
 use crate::etcd_files::wal::{SegmentName, SegmentReader};
-use crate::host::service::{DiskSeen, ServiceSeen, titled};
+use crate::host::service::{DiskState, ServiceState, titled};
 use crate::host::settings::next_start::needs::Needs;
 use crate::host::settings::next_start::{Ground, ResolvedFolder};
 use crate::host::settings::unit_paths::resolve;
@@ -44,7 +44,7 @@ fn unset_data_dir(host: &Host, name: Option<&str>, working: Option<&str>) -> Opt
 }
 
 /// Reads where data and log are, and what is there.
-pub(super) fn read(host: &Host, service: &mut ServiceSeen, frame: &Frame) {
+pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
     let working = directories::working_directory(host, service, frame);
     let working = working.as_deref();
     let configured = |key: &str, known: &Option<String>| {
@@ -88,7 +88,7 @@ pub(super) fn read(host: &Host, service: &mut ServiceSeen, frame: &Frame) {
     service.ground = ground(host, service, frame, working);
 }
 
-fn member_ids(service: &ServiceSeen, frame: &Frame) -> Option<MemberIds> {
+fn member_ids(service: &ServiceState, frame: &Frame) -> Option<MemberIds> {
     let on_disk = || {
         let directory =
             service.wal_dir.clone().or_else(|| Some(format!("{}/member/wal", service.data_dir.as_ref()?)))?;
@@ -101,7 +101,7 @@ fn member_ids(service: &ServiceSeen, frame: &Frame) -> Option<MemberIds> {
 }
 
 /// What the next start will find: its directories for data and log, and those that are in use now.
-fn ground(host: &Host, service: &ServiceSeen, frame: &Frame, working: Option<&str>) -> Ground {
+fn ground(host: &Host, service: &ServiceState, frame: &Frame, working: Option<&str>) -> Ground {
     let (there, empty) = (frame.all("dir"), frame.all("dir_empty"));
     let folder = |key: &str, known: &Option<String>| {
         let set = service.config.value(key).map(without_slashes).filter(|path| !path.is_empty());
@@ -150,7 +150,7 @@ fn addresses(frame: &Frame) -> Option<Vec<IpAddr>> {
 }
 
 /// The size of etcd's files in the data directory and in a separate log directory.
-fn data_size(service: &ServiceSeen, frame: &Frame) -> Option<u64> {
+fn data_size(service: &ServiceState, frame: &Frame) -> Option<u64> {
     let sizes: BTreeMap<String, String> = titled(frame, "dir_size").into_iter().collect();
     let kibibytes = |path: &String| sizes.get(path)?.trim().parse::<u64>().ok();
     let data = service.data_dir.as_ref().and_then(kibibytes)?;
@@ -158,15 +158,15 @@ fn data_size(service: &ServiceSeen, frame: &Frame) -> Option<u64> {
 }
 
 /// The free and the whole space of a directory's file system: both in blocks, then the size of a block.
-fn disk(path: &str, frame: &Frame) -> Option<DiskSeen> {
+fn disk(path: &str, frame: &Frame) -> Option<DiskState> {
     let (_, found) = titled(frame, "dir_disk").into_iter().find(|(folder, _)| folder == path)?;
     let numbers: Option<Vec<u64>> = found.split_ascii_whitespace().map(|word| word.parse().ok()).collect();
     let [free, total, block, ..] = numbers?[..] else { return None };
-    Some(DiskSeen { free: free.saturating_mul(block), total: total.saturating_mul(block), device: None })
+    Some(DiskState { free: free.saturating_mul(block), total: total.saturating_mul(block), device: None })
 }
 
 /// What failed defragmentations have left in the data directory.
-fn defrag_left(service: &ServiceSeen, frame: &Frame) -> BTreeMap<String, u64> {
+fn defrag_left(service: &ServiceState, frame: &Frame) -> BTreeMap<String, u64> {
     let own = service.data_dir.as_ref().map(|data| format!("{data}/member/snap/"));
     let files = titled(frame, "defrag_left").into_iter();
     let files = files.filter(|(path, _)| own.as_ref().is_some_and(|own| path.starts_with(own)));
@@ -175,7 +175,7 @@ fn defrag_left(service: &ServiceSeen, frame: &Frame) -> BTreeMap<String, u64> {
 
 /// Why etcd could not start without its present data. It creates a missing data directory, but not the target of a link. It creates a
 /// new log next to the final place, and then renames it. `log`: its configured path.
-fn cannot_begin(service: &ServiceSeen, frame: &Frame, log: Option<&String>) -> Option<String> {
+fn cannot_begin(service: &ServiceState, frame: &Frame, log: Option<&String>) -> Option<String> {
     let user = service.user.as_deref().unwrap_or("root");
     let closed = |key: &str, path: &String| frame.all(key).contains(path);
     if let Some(link) = service.data_dir_link.as_ref().filter(|_| !service.data_dir_exists) {

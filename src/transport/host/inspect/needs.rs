@@ -7,7 +7,7 @@ use super::super::frame::Frame;
 use super::listener;
 use crate::cluster::host::ServiceKind;
 use crate::findings::{Check, Gap};
-use crate::host::service::{ServiceSeen, titled};
+use crate::host::service::{ServiceState, titled};
 use crate::host::settings::next_start::needs::{
     DataFiles, Needs, OpenFiles, OutsideProcess, PathFault, PemFile, Purpose, Sockets, StrayFile, UnitFault, Unusable,
 };
@@ -18,7 +18,7 @@ const LEAST_FREE: u64 = 1 << 20;
 
 const NEEDS_ROOT: &str = "needs root on the host";
 
-pub(super) fn read(unit: &str, service: &ServiceSeen, frame: &Frame) -> Needs {
+pub(super) fn read(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
     let mut needs = Needs { unit: unit_fault(unit, service, frame), ..Needs::default() };
     let files = data_files(service, frame);
     if frame.yes("wrapped") || frame.yes("private_paths") {
@@ -56,14 +56,14 @@ pub(super) fn read(unit: &str, service: &ServiceSeen, frame: &Frame) -> Needs {
 }
 
 /// TLS files that the script did not find in the settings, as needs for a second round.
-pub(super) fn not_tested(service: &ServiceSeen, frame: &Frame) -> Vec<String> {
+pub(super) fn not_tested(service: &ServiceState, frame: &Frame) -> Vec<String> {
     let Some(tested) = frame.text("needs") else { return Vec::new() };
     let paths = tls_files(&service.config).filter(|(_, path)| path.starts_with('/'));
     paths.map(|(_, path)| format!("t{path}")).filter(|need| !tested.lines().any(|line| line == need)).collect()
 }
 
 /// The flags of the next start that the running etcd does not have. Only the binary knows whether they exist.
-pub(in super::super) fn new_flags(service: &ServiceSeen, frame: &Frame) -> Vec<String> {
+pub(in super::super) fn new_flags(service: &ServiceState, frame: &Frame) -> Vec<String> {
     let flag = |word: &str| Some(format!("--{}", word.strip_prefix("--")?.split('=').next()?));
     let command = frame.text("cmdline").unwrap_or_default();
     if service.version.is_none() || frame.bytes("binary").is_none() || frame.yes("wrapped") || command.is_empty() {
@@ -74,7 +74,7 @@ pub(in super::super) fn new_flags(service: &ServiceSeen, frame: &Frame) -> Vec<S
     next.filter(|flag| flag.len() > 2 && !running.contains(flag) && !flag.contains(char::is_control)).collect()
 }
 
-fn unit_fault(unit: &str, service: &ServiceSeen, frame: &Frame) -> Option<UnitFault> {
+fn unit_fault(unit: &str, service: &ServiceState, frame: &Frame) -> Option<UnitFault> {
     if let Some(unit) = service.masked.clone().or_else(|| frame.text("unit_masked")) {
         return Some(UnitFault::Masked(unit));
     }
@@ -132,7 +132,7 @@ pub(super) fn pem_files(text: &str) -> BTreeMap<String, PemFile> {
     files
 }
 
-fn unchecked_certificates(service: &ServiceSeen, needs: &Needs) -> Option<Gap> {
+fn unchecked_certificates(service: &ServiceState, needs: &Needs) -> Option<Gap> {
     let reason = |(_, path): (&str, &str)| match needs.pem.get(path) {
         _ if needs.unusable.iter().any(|one| one.path == path) => None,
         None if !path.starts_with('/') => Some(format!("{path} is a relative path")),
@@ -154,7 +154,7 @@ fn sockets(frame: &Frame) -> Option<Sockets> {
 }
 
 /// The data or WAL directory, if its file system has no blocks or no inodes left. Root may use the reserved blocks.
-fn full(service: &ServiceSeen, frame: &Frame) -> Option<String> {
+fn full(service: &ServiceState, frame: &Frame) -> Option<String> {
     let own = [service.data_dir.as_ref(), service.wal_dir.as_ref()];
     let is_full = |found: &str| {
         let numbers: Vec<u64> = found.split_ascii_whitespace().filter_map(|word| word.parse().ok()).collect();
@@ -167,7 +167,7 @@ fn full(service: &ServiceSeen, frame: &Frame) -> Option<String> {
 }
 
 /// The member's files, or why they cannot be listed.
-fn data_files(service: &ServiceSeen, frame: &Frame) -> Result<DataFiles, &'static str> {
+fn data_files(service: &ServiceState, frame: &Frame) -> Result<DataFiles, &'static str> {
     let data = service.data_dir.as_deref().filter(|path| path.starts_with('/'));
     let data = data.ok_or("the data directory is unknown")?;
     let on_disk = frame.text("on_disk").filter(|_| service.process_unread.is_none()).ok_or(NEEDS_ROOT)?;

@@ -1,12 +1,12 @@
 //! The command line and environment of the running process.
 
 use super::super::frame::Frame;
-use crate::host::service::{Files, ServiceSeen};
-use crate::host::settings::{ConfigSeen, running};
+use crate::host::service::{Files, ServiceState};
+use crate::host::settings::{ConfigState, running};
 
 /// The settings in force: those of the running process, or else those of the unit. If the process cannot be read, that is reported, and
 /// the unit's settings are used.
-pub(super) fn read(service: &mut ServiceSeen, next: &ConfigSeen, frame: &Frame) {
+pub(super) fn read(service: &mut ServiceState, next: &ConfigState, frame: &Frame) {
     service.settings.clone_from(&next.settings);
     let Some(pid) = service.main_pid else {
         return;
@@ -41,12 +41,12 @@ mod tests {
     use crate::host::settings::{self, Setting, SettingFrom};
 
     /// A unit that sets the log level, with a process that has these records.
-    fn seen(records: &str) -> ServiceSeen {
+    fn service_state(records: &str) -> ServiceState {
         let frame = Frame::parse(format!("{records}end x 0\n").as_bytes(), "x").unwrap();
         let setting = Setting { value: "warn".to_owned(), from: SettingFrom::UnitEnvironment };
         let unit =
-            ConfigSeen { settings: BTreeMap::from([("log-level".to_owned(), setting)]), ..ConfigSeen::default() };
-        let mut service = ServiceSeen { main_pid: Some(41), ..ServiceSeen::default() };
+            ConfigState { settings: BTreeMap::from([("log-level".to_owned(), setting)]), ..ConfigState::default() };
+        let mut service = ServiceState { main_pid: Some(41), ..ServiceState::default() };
         read(&mut service, &unit, &frame);
         service.at_next_start = settings::changes(&service.settings, &unit.settings);
         service
@@ -54,12 +54,12 @@ mod tests {
 
     #[test]
     fn an_unreadable_process_does_not_count_as_up_to_date() {
-        let whole = seen("environ:21\nETCD_LOG_LEVEL=debug\0\ncmdline:5\netcd\0\n");
+        let whole = service_state("environ:21\nETCD_LOG_LEVEL=debug\0\ncmdline:5\netcd\0\n");
         assert_eq!(whole.settings["log-level"].value, "debug");
         assert_eq!((whole.process_unread.as_ref(), whole.outdated("log-level")), (None, Some(true)));
         for records in ["", "cmdline:5\netcd\0\n", "environ:21\nETCD_LOG_LEVEL=debug\0\n", "environ:0\n\ncmdline:0\n\n"]
         {
-            let unread = seen(records);
+            let unread = service_state(records);
             let why = unread.process_unread.clone().unwrap();
             assert!(why.contains("(process 41)") && why.contains("become: sudo"), "{why}");
             assert_eq!(unread.outdated("log-level"), None, "{records}");

@@ -2,7 +2,7 @@
 
 use super::super::frame::Frame;
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 /// A request in the log.
 #[derive(Debug, PartialEq, Eq)]
@@ -17,13 +17,13 @@ const TAKES_ITS_OWN: Version = Version::new(3, 6, 0);
 const TAKES_NONE: Version = Version::new(3, 7, 0);
 
 /// A request that keeps the installed version from starting.
-pub(super) fn refused(service: &ServiceSeen, frame: &Frame) -> Option<String> {
+pub(super) fn refused(service: &ServiceState, frame: &Frame) -> Option<String> {
     let version = service.version.filter(|version| *version >= TAKES_ITS_OWN)?;
     refused_by(version, service, frame)
 }
 
 /// A request with which the installed version starts, but the next stricter version would not.
-pub(super) fn before_upgrade(service: &ServiceSeen, frame: &Frame) -> Option<String> {
+pub(super) fn before_upgrade(service: &ServiceState, frame: &Frame) -> Option<String> {
     let next = match service.version? {
         version if version < TAKES_ITS_OWN => TAKES_ITS_OWN,
         version if version < TAKES_NONE => TAKES_NONE,
@@ -32,7 +32,7 @@ pub(super) fn before_upgrade(service: &ServiceSeen, frame: &Frame) -> Option<Str
     refused_by(next, service, frame)
 }
 
-fn refused_by(version: Version, service: &ServiceSeen, frame: &Frame) -> Option<String> {
+fn refused_by(version: Version, service: &ServiceState, frame: &Frame) -> Option<String> {
     let usual = format!("{}/member/wal", service.data_dir.as_ref()?);
     let log = service.wal_dir.as_ref().unwrap_or(&usual);
     let found = frame.every("v2_entries").iter().find_map(|bytes| {
@@ -120,7 +120,8 @@ mod tests {
         let text = [b"/d/member/wal\n0000000000000002-0000000000000010.snap\n".to_vec(), entries.concat()].concat();
         let records = format!("v2_entries!{}\nend x 0\n", encode_base64(&text));
         let frame = Frame::parse(records.as_bytes(), "x").unwrap();
-        let service = ServiceSeen { version: Some(version), data_dir: Some("/d".to_owned()), ..ServiceSeen::default() };
+        let service =
+            ServiceState { version: Some(version), data_dir: Some("/d".to_owned()), ..ServiceState::default() };
         [refused(&service, &frame), before_upgrade(&service, &frame)]
     }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::op;
-use crate::op::host::CertificatesSeen;
+use crate::op::host::CertificatesState;
 
 /// A certificate for these years, behind its own key, as one file.
 fn pem(years: std::ops::Range<i32>) -> (String, String) {
@@ -14,9 +14,9 @@ fn pem(years: std::ops::Range<i32>) -> (String, String) {
     (key.serialize_pem() + &certificate, certificate)
 }
 
-async fn seen(world: &World) -> CertificatesSeen {
+async fn query_certificates(world: &World) -> CertificatesState {
     match world.ask(op::Certificates.into()).await.unwrap() {
-        HostAnswer::Certificates(seen) => seen,
+        HostAnswer::Certificates(state) => state,
         other => panic!("{other:?}"),
     }
 }
@@ -25,7 +25,7 @@ async fn seen(world: &World) -> CertificatesSeen {
 async fn configured_certificates_are_reported_with_the_hosts_time() {
     let world = World::new();
     write(world.path("argv"), "/usr/bin/etcd\n--name=h\n");
-    assert_eq!(seen(&world).await.files, [], "no TLS at all");
+    assert_eq!(query_certificates(&world).await.files, [], "no TLS at all");
     let (peer, authorities) = (world.path("peer.pem"), world.path("ca.pem"));
     let argv = format!(
         "/usr/bin/etcd\n--peer-cert-file={peer}\n--peer-trusted-ca-file={authorities}\n--cert-file={}\n--trusted-ca-file={}\n",
@@ -36,7 +36,7 @@ async fn configured_certificates_are_reported_with_the_hosts_time() {
     write(&peer, &pem(2020..2021).0);
     write(&authorities, &(pem(2020..2021).1 + &pem(2020..2090).1));
     write(world.path("empty.pem"), "nothing\n");
-    let found = seen(&world).await;
+    let found = query_certificates(&world).await;
     let here = crate::base::clock::now();
     assert!((here.as_second() - found.now.as_second()).abs() < 60, "{found:?}");
     let told: Vec<String> = found
@@ -77,7 +77,7 @@ async fn the_other_certificates_of_etcds_ca_are_found_in_kubeadms_layout() {
     let (peer, trusted) = (world.path("pki/etcd/peer.crt"), world.path("pki/etcd/ca.crt"));
     write(world.path("argv"), format!("/usr/bin/etcd\n--peer-cert-file={peer}\n--peer-trusted-ca-file={trusted}\n"));
     write(world.path("pki/apiserver-etcd-client.crt"), issued().certificate);
-    let found = seen(&world).await;
+    let found = query_certificates(&world).await;
     let clients = found.files.iter().filter(|file| file.is_of_client());
     let clients: Vec<_> = clients.map(|file| (file.path.rsplit('/').next().unwrap(), file.key.is_some())).collect();
     assert_eq!(

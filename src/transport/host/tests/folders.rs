@@ -8,14 +8,14 @@ use super::super::inspect;
 use super::*;
 use crate::base::hash::sha256_hex;
 use crate::base::quote::quote;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op;
 
 /// The inspection of an etcd with these flags.
-async fn seen(world: &World, flags: &[String]) -> ServiceSeen {
+async fn inspect_service(world: &World, flags: &[String]) -> ServiceState {
     write(world.path("argv"), format!("sleep\n{}\n", flags.join("\n")));
     match world.ask(op::InspectService.into()).await.unwrap() {
-        HostAnswer::Service(seen) => *seen,
+        HostAnswer::Service(service) => *service,
         other => panic!("{other:?}"),
     }
 }
@@ -26,7 +26,7 @@ async fn a_trailing_slash_is_not_part_of_a_folders_name() {
     let (data, log) = (world.path("data"), world.path("log"));
     fs::create_dir_all(format!("{data}/member")).unwrap();
     fs::create_dir(&log).unwrap();
-    let found = seen(&world, &[format!("--data-dir={data}//"), format!("--wal-dir={log}/")]).await;
+    let found = inspect_service(&world, &[format!("--data-dir={data}//"), format!("--wal-dir={log}/")]).await;
     assert!(found.data_dir_exists && !found.data_dir_empty, "{found:?}");
     assert_eq!((found.data_dir, found.wal_dir), (Some(data), Some(log)));
 }
@@ -37,7 +37,7 @@ async fn a_log_configured_at_its_default_place_is_part_of_the_data() {
     let data = world.path("data");
     for (log, inside) in [("member/wal", None), ("wal", Some("wal"))] {
         let flags = [format!("--data-dir={data}"), format!("--wal-dir={data}/{log}")];
-        let found = seen(&world, &flags).await;
+        let found = inspect_service(&world, &flags).await;
         assert_eq!(found.log_inside(), inside);
         assert_eq!(found.wal_dir.is_some(), inside.is_some());
         // After a change the service is inspected again.
@@ -53,7 +53,7 @@ async fn what_a_failed_defragmentation_has_left_is_found_and_one_that_runs_is_no
     let (left, written) = (format!("{snap}/db.tmp.1"), format!("{snap}/db.tmp.2"));
     write(&left, "half a database");
     let open = fs::File::create(&written).unwrap();
-    let found = seen(&world, &[format!("--data-dir={}", world.path("data"))]).await;
+    let found = inspect_service(&world, &[format!("--data-dir={}", world.path("data"))]).await;
     assert_eq!(found.defrag_left, [(left, 15)].into());
     let disk = found.data_disk.unwrap();
     assert!(disk.free <= disk.total && disk.total > 1 << 20, "{disk:?}");
@@ -67,7 +67,7 @@ async fn a_link_to_the_data_is_followed_and_leads_to_a_folder_when_the_data_is_m
     fs::create_dir_all(format!("{data}/member")).unwrap();
     symlink(&data, &link).unwrap();
     let flags = [format!("--data-dir={link}/"), format!("--wal-dir={link}/wal")];
-    let found = seen(&world, &flags).await;
+    let found = inspect_service(&world, &flags).await;
     assert!(found.data_dir_exists && !found.data_dir_empty, "{found:?}");
     assert_eq!(found.log_inside(), Some("wal"));
     assert_eq!((found.data_dir.as_ref(), found.data_dir_link.as_ref()), (Some(&data), Some(&link)));
@@ -79,7 +79,7 @@ async fn a_link_to_the_data_is_followed_and_leads_to_a_folder_when_the_data_is_m
     assert_eq!(fs::read_dir(&link).unwrap().count(), 0, "etcd begins in what the link leads to");
 
     fs::remove_dir(&data).unwrap();
-    let why = seen(&world, &flags).await.cannot_begin.unwrap();
+    let why = inspect_service(&world, &flags).await.cannot_begin.unwrap();
     assert!(why.contains("which does not exist"), "{why}");
 }
 
@@ -89,7 +89,7 @@ async fn data_that_is_moved_aside_leaves_an_empty_folder_of_the_same_mode() {
     let world = World::new();
     let (data, to) = (world.path("data"), world.path("old"));
     fs::create_dir_all(format!("{data}/member")).unwrap();
-    assert!(seen(&world, &[format!("--data-dir={data}")]).await.data_dir_exists);
+    assert!(inspect_service(&world, &[format!("--data-dir={data}")]).await.data_dir_exists);
     fs::set_permissions(&data, fs::Permissions::from_mode(0o750)).unwrap();
     let aside = op::MoveAside { path: data.clone(), to: to.clone() };
     world.change(aside.into(), "aside").await.unwrap();
@@ -129,8 +129,8 @@ async fn the_log_is_searched_only_for_a_start_or_an_upgrade() {
         fs::create_dir_all(format!("{data}/member/wal")).unwrap();
         write(format!("{data}/member/wal/0-0.wal"), request);
         write(world.path("argv"), format!("{etcd}\n--data-dir={data}\n"));
-        let HostAnswer::Service(seen) = world.ask(query).await.unwrap() else { panic!("no service") };
-        assert_eq!([seen.ground.v2_request, seen.ground.v2_before_upgrade], expected, "{version}");
+        let HostAnswer::Service(service) = world.ask(query).await.unwrap() else { panic!("no service") };
+        assert_eq!([service.ground.v2_request, service.ground.v2_before_upgrade], expected, "{version}");
     }
 }
 
@@ -140,11 +140,11 @@ fn a_masked_unit_is_neither_missing_nor_without_data() {
     let shown = "LoadState=masked\nActiveState=inactive\nUnitFileState=masked\nNames=etcd.service\n";
     let records = format!("show:{}\n{shown}\nend x 0\n", shown.len());
     let frame = Frame::parse(records.as_bytes(), "x").unwrap();
-    let seen = inspect::read(&Host::named("h"), &frame);
-    assert!(!seen.exists);
-    let (fault, hidden) = seen.why_data_unknown().unwrap();
+    let service = inspect::read(&Host::named("h"), &frame);
+    assert!(!service.exists);
+    let (fault, hidden) = service.why_data_unknown().unwrap();
     assert_eq!(fault, Fault::Masked);
-    for why in [seen.lacks_unit().unwrap(), hidden] {
+    for why in [service.lacks_unit().unwrap(), hidden] {
         assert!(why.ends_with("systemctl unmask etcd.service"), "{why}");
     }
     // The inventory names its data directory, which does not exist.

@@ -63,7 +63,7 @@ async fn an_archive_creates_only_private_regular_files() {
         ..restore_into(&world, world.path(into))
     };
     world.change(restore("run.etcdops-1.new").into(), "unpack").await.unwrap();
-    let prompt = HostPrompt { host: &Host::named("h"), fence: "", seen: None };
+    let prompt = HostPrompt { host: &Host::named("h"), fence: "", service: None };
     let manual = HostOp::from(restore("manual")).by_hand(&prompt).unwrap();
     let ended = process::run(&["sh", "-ec", &manual[..2].join("\n")], &[], BOUND).await.unwrap();
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
@@ -149,10 +149,10 @@ async fn a_directory_of_another_user_is_neither_offered_nor_cleaned() {
     }
     write(world.path("argv"), format!("etcd\n--data-dir={data}\n"));
 
-    let HostAnswer::OldCopies(seen) = world.ask(op::OldCopies { whole: false }.into()).await.unwrap() else {
+    let HostAnswer::OldCopies(state) = world.ask(op::OldCopies { whole: false }.into()).await.unwrap() else {
         panic!("unexpected answer");
     };
-    assert_eq!(seen.copies.iter().map(|copy| &copy.path).collect::<Vec<_>>(), [&own]);
+    assert_eq!(state.copies.iter().map(|copy| &copy.path).collect::<Vec<_>>(), [&own]);
     world.ask(op::RemoveCopies { paths: vec![planted.clone()] }.into()).await.unwrap();
     assert!(fs::exists(&planted).unwrap());
 

@@ -74,8 +74,8 @@ async fn a_query_is_not_taken_for_a_running_etcd() {
         let world = fenced();
         let inspect = Box::pin(world.ask(op::InspectService.into()));
         let answer = reader.during(&world, &world.path("data/member/snap/db"), inspect).await;
-        let Ok(HostAnswer::Service(seen)) = answer else { panic!("{answer:?}") };
-        assert_eq!(seen.holders.len(), usize::from(reader.is_holder), "{reader:?}: {:?}", seen.holders);
+        let Ok(HostAnswer::Service(service)) = answer else { panic!("{answer:?}") };
+        assert_eq!(service.holders.len(), usize::from(reader.is_holder), "{reader:?}: {:?}", service.holders);
     }
 }
 

@@ -14,14 +14,14 @@ async fn a_key_is_matched_with_its_certificate_and_is_not_sent() {
     write(&empty, "");
     let flags = format!("--peer-cert-file={both}\n--peer-key-file={foreign}\n--peer-trusted-ca-file={empty}");
     write(world.path("argv"), format!("sleep\n{flags}\n"));
-    let HostAnswer::Service(seen) = world.ask(op::InspectService.into()).await.unwrap() else {
+    let HostAnswer::Service(service) = world.ask(op::InspectService.into()).await.unwrap() else {
         panic!("the reply is not a service");
     };
-    let files = &seen.ground.needs.pem;
+    let files = &service.ground.needs.pem;
     assert_eq!(files[&both].key_of, Some(vec![both.clone()]));
     assert_eq!(files[&foreign].key_of, Some(Vec::new()));
     assert_eq!(files[&both].certificates.replace('\n', ""), certificate.replace('\n', ""));
-    let causes: Vec<String> = op::host::certificates::unusable(&seen).into_iter().map(|(cause, _)| cause).collect();
+    let causes: Vec<String> = op::host::certificates::unusable(&service).into_iter().map(|(cause, _)| cause).collect();
     let [mismatch, no_ca] = &causes[..] else { panic!("{causes:?}") };
     assert!(mismatch.ends_with(&format!("is not the key of {both}")), "{mismatch}");
     assert!(no_ca.ends_with("holds no certificate"), "{no_ca}");

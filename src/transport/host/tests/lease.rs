@@ -12,7 +12,7 @@ use super::super::shell::Scripts;
 use super::*;
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::{Setting, SettingFrom};
 use crate::op;
 
@@ -43,7 +43,7 @@ fn lease_with(world: &World, version: Version, turn: u64, settings: &[(&str, &st
         let setting = Setting { value: value.to_owned(), from: SettingFrom::Process };
         (key.to_owned(), setting)
     };
-    let service = ServiceSeen {
+    let service = ServiceState {
         version: Some(version),
         programs: vec!["curl".to_owned()],
         settings: [("initial-advertise-peer-urls", "http://127.0.0.1:1")]
@@ -51,7 +51,7 @@ fn lease_with(world: &World, version: Version, turn: u64, settings: &[(&str, &st
             .chain(settings)
             .map(|(key, value)| own(key, value))
             .collect(),
-        ..ServiceSeen::default()
+        ..ServiceState::default()
     };
     let made = values(scripts, &service, "debug-log", (Span::seconds(turn), Span::seconds(30))).unwrap();
     String::from_utf8(decode_base64(made[2].1.as_bytes()).unwrap()).unwrap()
@@ -178,7 +178,7 @@ impl Server {
 }
 
 #[tokio::test]
-async fn without_an_authority_only_the_key_seen_before_is_accepted() {
+async fn only_the_pinned_key_is_accepted_without_a_ca() {
     let (world, server) = (World::new(), Server::start().await);
     // A host that would have to try again ends instead.
     programs(&world, &[("sleep", "kill $PPID")]);
@@ -211,11 +211,11 @@ fn the_longest_lease_script_fits_into_an_argument() {
     let scripts = Scripts { host: &cluster.hosts[0], cluster: "c" };
     let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Process };
     let urls = ["advertise-client-urls", "initial-advertise-peer-urls"];
-    let service = ServiceSeen {
+    let service = ServiceState {
         version: Some(Version::new(3, 6, 16)),
         programs: vec!["curl".to_owned()],
         settings: urls.map(|key| (key.to_owned(), setting("https://etcd-1.example.org:2379"))).into(),
-        ..ServiceSeen::default()
+        ..ServiceState::default()
     };
     let values = values(scripts, &service, "debug-log", (Span::seconds(1), Span::seconds(30))).unwrap();
     let script = decode_base64(values[2].1.as_bytes()).unwrap();

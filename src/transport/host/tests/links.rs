@@ -64,8 +64,8 @@ impl Planted {
 
     #[track_caller]
     fn untouched(&self) {
-        let seen = fs::metadata(&self.kept).unwrap();
-        assert_eq!((seen.uid(), seen.mode() & 0o777), (0, 0o644));
+        let observed = fs::metadata(&self.kept).unwrap();
+        assert_eq!((observed.uid(), observed.mode() & 0o777), (0, 0o644));
         assert_eq!(fs::read_to_string(&self.kept).unwrap(), "root's");
         let folder = fs::metadata(self.world.path("roots")).unwrap();
         assert_eq!((folder.uid(), folder.mode() & 0o777), (0, 0o755));

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::op;
-use crate::op::host::LogSeen;
+use crate::op::host::LogState;
 
 #[tokio::test]
 async fn a_truncated_log_reports_where_it_begins() {
@@ -14,7 +14,7 @@ async fn a_truncated_log_reports_where_it_begins() {
         "2026-11-20 12:00:02.000001 I | c",
     ];
     write(world.path("log"), lines.join("\n") + "\n");
-    let ask = async |lines: u32, contains: Option<&str>| -> LogSeen {
+    let ask = async |lines: u32, contains: Option<&str>| -> LogState {
         let op = op::Log { since: None, lines, contains: contains.map(ToOwned::to_owned) };
         match world.ask(op.into()).await.unwrap() {
             HostAnswer::Log(log) => log,
@@ -37,9 +37,9 @@ async fn long_lines_are_truncated_with_a_note() {
     let long = format!("2026-11-20 12:00:00.000001 I | {} end", "y".repeat(3_000_000));
     write(world.path("log"), format!("{long}\n{}\n", "z".repeat(65_536)));
     let op = op::Log { since: None, lines: 9, contains: None };
-    let HostAnswer::Log(seen) = world.ask(op.into()).await.unwrap() else { panic!("a log was asked for") };
-    assert_eq!(seen.lines.len(), 2);
+    let HostAnswer::Log(state) = world.ask(op.into()).await.unwrap() else { panic!("a log was asked for") };
+    assert_eq!(state.lines.len(), 2);
     let told = format!("[cut: the line has {} bytes]", long.len());
-    assert!(seen.lines[0].ends_with(&told) && seen.lines[0].len() < 70_000);
-    assert_eq!(seen.lines[1].len(), 65_536);
+    assert!(state.lines[0].ends_with(&told) && state.lines[0].len() < 70_000);
+    assert_eq!(state.lines[1].len(), 65_536);
 }

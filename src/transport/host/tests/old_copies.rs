@@ -4,13 +4,13 @@ use std::fs;
 
 use super::*;
 use crate::op;
-use crate::op::host::{OldCopiesSeen, OldCopy};
+use crate::op::host::{OldCopy, OldDataDirList};
 
 const RUN: &str = "2026-11-20-1304-k3f9";
 
-async fn seen(world: &World) -> OldCopiesSeen {
+async fn list_old_data_dirs(world: &World) -> OldDataDirList {
     match world.ask(op::OldCopies { whole: true }.into()).await.unwrap() {
-        HostAnswer::OldCopies(seen) => seen,
+        HostAnswer::OldCopies(state) => state,
         other => panic!("{other:?}"),
     }
 }
@@ -40,7 +40,7 @@ async fn old_copies_are_found_and_only_named_ones_are_removed() {
     fs::create_dir_all(world.path("state/archives")).unwrap();
     write(world.path("state/archives/1"), format!("{archive}\n"));
     write(world.path("state/archives/2"), "/nowhere/gone.tar\n");
-    let found = seen(&world).await;
+    let found = list_old_data_dirs(&world).await;
     let paths: Vec<&str> = found.copies.iter().map(|copy| copy.path.as_str()).collect();
     assert_eq!(paths, [&old, &old_log, &sent, &program, &replaced, &archive]);
     let programs: Vec<bool> = found.copies.iter().map(|copy| copy.program).collect();
@@ -49,13 +49,13 @@ async fn old_copies_are_found_and_only_named_ones_are_removed() {
     assert!(found.copies.iter().all(of_run), "{found:?}");
     assert!(found.copies.iter().all(|copy| !copy.dead_end));
     write(world.path(&format!("state/{RUN}/journal")), r#"{"plan":{"runbook":"recover-put-back","title":""}}"#);
-    assert!(seen(&world).await.copies.iter().all(|copy| copy.dead_end));
+    assert!(list_old_data_dirs(&world).await.copies.iter().all(|copy| copy.dead_end));
     assert!(found.copies[0].holds.as_ref().is_some_and(|held| !held.intact()));
     assert_eq!(found.copies[2].backup, Some(crate::base::hash::sha256_hex(b"backup")));
 
     let remove = |paths: &[&String]| op::RemoveCopies { paths: paths.iter().map(|path| (*path).clone()).collect() };
     world.ask(write_marker(&marker(RUN), false)).await.unwrap();
-    assert!(seen(&world).await.copies.iter().all(|copy| copy.in_use));
+    assert!(list_old_data_dirs(&world).await.copies.iter().all(|copy| copy.in_use));
     let refused = world.ask(remove(&[&old]).into()).await.unwrap_err();
     assert!(refused.message.contains("is not over"), "{refused}");
     fs::remove_file(world.path("state/c.run")).unwrap();
@@ -66,7 +66,7 @@ async fn old_copies_are_found_and_only_named_ones_are_removed() {
     drop(open);
     world.ask(remove(&[&old, &data, &world.path("data.mine")]).into()).await.unwrap();
     assert!(!fs::exists(&old).unwrap() && fs::exists(&data).unwrap() && fs::exists(world.path("data.mine")).unwrap());
-    assert_eq!(seen(&world).await.copies.len(), 5);
+    assert_eq!(list_old_data_dirs(&world).await.copies.len(), 5);
     world.ask(remove(&[&program, &replaced]).into()).await.unwrap();
     assert!(!fs::exists(&program).unwrap() && !fs::exists(&replaced).unwrap());
     world.ask(remove(&[&archive]).into()).await.unwrap();
@@ -82,7 +82,7 @@ async fn a_directory_that_only_has_the_name_of_a_copy_is_not_deleted() {
         fs::create_dir_all(directory).unwrap();
     }
     write(world.path("argv"), format!("etcd\n--data-dir={data}\n"));
-    assert!(seen(&world).await.copies.is_empty());
+    assert!(list_old_data_dirs(&world).await.copies.is_empty());
     world.ask(op::RemoveCopies { paths: paths.clone() }.into()).await.unwrap();
     assert!(paths.iter().all(|path| fs::exists(path).unwrap()));
 }

@@ -9,7 +9,7 @@ use crate::base::hash::sha256_hex;
 use crate::etcd_files::wal::Appendix;
 use crate::op;
 use crate::op::copy::WalEnd;
-use crate::op::host::OldDataSeen;
+use crate::op::host::OldDataState;
 use crate::transport::process;
 
 /// A world with a stopped member and a separate log.
@@ -37,10 +37,10 @@ impl Old {
         Self { world, data, log, kept }
     }
 
-    async fn seen(&self) -> OldDataSeen {
+    async fn query_old_data(&self) -> OldDataState {
         let op = op::OldData { data_dir: self.data.clone(), wal_dir: Some(self.log.clone()) };
         match self.world.ask(op.into()).await.unwrap() {
-            HostAnswer::OldData(seen) => seen,
+            HostAnswer::OldData(state) => state,
             other => panic!("{other:?}"),
         }
     }
@@ -98,9 +98,9 @@ fn refused(ended: Result<HostAnswer, CallError>, words: &str) {
 #[tokio::test]
 async fn old_data_is_complete_on_the_other_host_before_it_is_deleted() {
     let old = Old::new();
-    let seen = old.seen().await;
-    assert!(seen.holds && seen.refused.is_none(), "{seen:?}");
-    assert!(seen.packed > 5_000_003 && seen.data_used >= 5_000_000 && seen.log_used > 0, "{seen:?}");
+    let state = old.query_old_data().await;
+    assert!(state.holds && state.refused.is_none(), "{state:?}");
+    assert!(state.packed > 5_000_003 && state.data_used >= 5_000_000 && state.log_used > 0, "{state:?}");
 
     refused(old.send("unfenced").await, "not fenced");
     old.fence();
@@ -116,7 +116,7 @@ async fn old_data_is_complete_on_the_other_host_before_it_is_deleted() {
 
     assert_eq!(old.send("whole").await.unwrap(), HostAnswer::Done);
     let archive = fs::read(&old.kept).unwrap();
-    assert_eq!(archive.len() as u64, seen.packed);
+    assert_eq!(archive.len() as u64, state.packed);
     assert_eq!(fs::metadata(&old.kept).unwrap().permissions().mode() & 0o777, 0o600);
     assert!(!Path::new(&format!("{}.etcdops-part", old.kept)).exists());
     let sha256 = sha256_hex(&archive);
@@ -193,7 +193,7 @@ async fn deleted_data_can_be_restored_from_the_archive() {
         assert_eq!(fs::read_dir(&old.log).unwrap().count(), 0);
     }
     assert!(Path::new(&old.world.path("data/keep.etcdops-1.old/older")).exists());
-    assert!(!old.seen().await.holds);
+    assert!(!old.query_old_data().await.holds);
 
     let into = old.unpacked().await;
     assert!(fs::read(format!("{into}/member/snap/db")).unwrap() == database);
@@ -214,7 +214,7 @@ async fn an_interrupted_deletion_continues() {
     write(old.world.path(&format!("state/2026-11-20-1304-k3f9/old-data.{sha256}")), "");
     fs::remove_dir_all(old.world.path("data/member")).unwrap();
     old.delete(&sha256, "on").await.unwrap();
-    assert!(!old.seen().await.holds);
+    assert!(!old.query_old_data().await.holds);
     assert_eq!(fs::read_dir(&old.data).unwrap().count(), 1);
 }
 
@@ -239,10 +239,10 @@ async fn a_directory_that_may_not_be_etcds_is_left_alone() {
         (world.path("real"), Some(world.path("foreign")), "not etcd's"),
     ] {
         let query = op::OldData { data_dir: data_dir.clone(), wal_dir: wal_dir.clone() };
-        let HostAnswer::OldData(seen) = world.ask(query.into()).await.unwrap() else {
+        let HostAnswer::OldData(state) = world.ask(query.into()).await.unwrap() else {
             panic!("another answer");
         };
-        assert!(seen.refused.as_ref().is_some_and(|why| why.contains(words)), "{words}: {seen:?}");
+        assert!(state.refused.as_ref().is_some_and(|why| why.contains(words)), "{words}: {state:?}");
         let kept = world.path("archive");
         write(&kept, "");
         let delete =
@@ -258,7 +258,7 @@ async fn data_with_a_link_or_a_setuid_file_is_not_sent() {
     old.fence();
     let (link, setuid) = (old.world.path("data/member/snap/link"), format!("{}/shell", old.log));
     symlink("/nowhere", &link).unwrap();
-    assert!(old.seen().await.refused.is_some_and(|why| why.contains(&link)));
+    assert!(old.query_old_data().await.refused.is_some_and(|why| why.contains(&link)));
     refused(old.send("link").await, "cannot be archived");
     fs::remove_file(&link).unwrap();
     write(&setuid, "");

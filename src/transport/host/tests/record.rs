@@ -1,7 +1,7 @@
 //! Files on a host besides etcd's: the marker, the journal, the freeze, and leftovers.
 
 use super::*;
-use crate::host::service::DiskSeen;
+use crate::host::service::DiskState;
 use crate::op;
 
 #[tokio::test]
@@ -16,8 +16,8 @@ async fn exactly_one_of_two_operators_gets_the_marker() {
     assert!(refused.fault == Fault::Refused && refused.message.contains(winner.run.as_str()), "{refused}");
     let clear = |run: &Marker| op::ClearMarker { run: run.run.clone(), life: None };
     assert_eq!(world.ask(clear(loser).into()).await.unwrap(), HostAnswer::Done);
-    let seen = world.ask(op::ReadMarker.into()).await.unwrap();
-    assert_eq!(seen, HostAnswer::Marker(Some(winner.clone())), "only its own run clears it");
+    let observed = world.ask(op::ReadMarker.into()).await.unwrap();
+    assert_eq!(observed, HostAnswer::Marker(Some(winner.clone())), "only its own run clears it");
     assert_eq!(world.ask(write_marker(winner, true)).await.unwrap(), HostAnswer::Done);
     assert_eq!(world.ask(clear(winner).into()).await.unwrap(), HostAnswer::Done);
     assert_eq!(world.ask(clear(winner).into()).await.unwrap(), HostAnswer::Done);
@@ -97,7 +97,7 @@ async fn freeze_disk_clock_and_leftovers_are_reported() {
     // The commands in this inventory do not quote the directory's name, so they fail and report it.
     assert!(world.change(op::Freeze { at_most: None }.into(), "f").await.is_err());
     assert_eq!(world.ask(op::FreezeCheck.into()).await.unwrap(), HostAnswer::Frozen(false));
-    let HostAnswer::Disk(DiskSeen { free, total, device }) =
+    let HostAnswer::Disk(DiskState { free, total, device }) =
         world.ask(op::Disk { path: world.path("no/such") }.into()).await.unwrap()
     else {
         panic!("no disk");

@@ -26,7 +26,7 @@ async fn the_last_member_runs_while_another_one_is_connected() {
     let start = op::Start { enable: false, unfence: true };
     ask(start.into()).await;
     let runs = async || match ask(op::InspectService.into()).await {
-        HostAnswer::Service(seen) => seen.main_pid.is_some(),
+        HostAnswer::Service(service) => service.main_pid.is_some(),
         other => panic!("{other:?}"),
     };
 
@@ -47,20 +47,20 @@ async fn the_last_member_runs_while_another_one_is_connected() {
 async fn a_temporary_stop_ends_with_a_start_unless_a_permanent_one_follows() {
     let world = World::new();
     write(world.path("argv"), "sleep\n60\n");
-    let seen = async || match world.ask(op::InspectService.into()).await.unwrap() {
-        HostAnswer::Service(seen) => seen,
+    let service = async || match world.ask(op::InspectService.into()).await.unwrap() {
+        HostAnswer::Service(service) => service,
         other => panic!("{other:?}"),
     };
     let start = op::Start { enable: false, unfence: false };
     for ends_it in [stop(None), start.into()] {
         world.ask(stop(Some(3600))).await.unwrap();
-        assert!(seen().await.starts_again, "before {ends_it:?}");
+        assert!(service().await.starts_again, "before {ends_it:?}");
         world.ask(ends_it).await.unwrap();
-        assert!(!seen().await.starts_again);
+        assert!(!service().await.starts_again);
     }
     world.change(stop(Some(1)), "while").await.unwrap();
     let deadline = std::time::Instant::now() + BOUND;
-    while seen().await.main_pid.is_none() {
+    while service().await.main_pid.is_none() {
         assert!(std::time::Instant::now() < deadline, "the timer has not started it");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

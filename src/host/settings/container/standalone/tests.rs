@@ -6,7 +6,7 @@ use crate::host::settings::understood::Known;
 use crate::host::settings::writer::{WantedSettings, edits};
 
 /// A container of compose, with these values replaced.
-fn seen(changes: &[(&str, Value)], volume: Value) -> ConfigSeen {
+fn read_config(changes: &[(&str, Value)], volume: Value) -> ConfigState {
     let mut container = json!({
         "Path": "/usr/local/bin/etcd",
         "Args": ["--name", "etcd-1", "--listen-peer-urls=http://0.0.0.0:2380"],
@@ -43,19 +43,19 @@ fn local() -> Value {
 
 #[test]
 fn settings_have_the_paths_and_ports_of_the_host() {
-    let config = seen(&[], local());
+    let config = read_config(&[], local());
     assert_eq!((config.unreadable(), &config.blocked), (None, &None));
     assert_eq!(config.value("data-dir"), Some("/var/lib/docker/volumes/data/_data/etcd"));
     assert_eq!(config.value("listen-peer-urls"), Some("http://0.0.0.0:12380"));
-    let host_network = seen(&[("/HostConfig/NetworkMode", json!("host"))], local());
+    let host_network = read_config(&[("/HostConfig/NetworkMode", json!("host"))], local());
     assert_eq!(host_network.value("listen-peer-urls"), Some("http://0.0.0.0:2380"));
     let bound = json!({"Name": "data", "Driver": "local", "Options": {"o": "bind", "device": "/disk/"}});
-    assert_eq!(seen(&[("/Config/Env", json!([]))], bound).value("data-dir"), Some("/disk/etcd-1.etcd"));
+    assert_eq!(read_config(&[("/Config/Env", json!([]))], bound).value("data-dir"), Some("/disk/etcd-1.etcd"));
 }
 
 #[test]
 fn a_change_of_settings_is_refused_with_the_lines_and_the_compose_file() {
-    let config = seen(&[], local());
+    let config = read_config(&[], local());
     let wanted = |settings: &[(&str, &str)]| WantedSettings {
         set: settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
         ..WantedSettings::default()
@@ -76,11 +76,11 @@ fn a_change_of_settings_is_refused_with_the_lines_and_the_compose_file() {
 fn a_container_that_loses_its_data_when_it_stops_blocks_changes() {
     let nfs = json!({"Name": "data", "Driver": "local", "Options": {"type": "nfs", "device": ":/export"}});
     for config in [
-        seen(&[("/Mounts", json!([]))], local()),
-        seen(&[], nfs),
-        seen(&[], json!({"Name": "data", "Driver": "cloud"})),
-        seen(&[("/HostConfig/AutoRemove", json!(true))], local()),
-        seen(&[("/Config/Labels", json!({"com.docker.swarm.service.name": "etcd"}))], local()),
+        read_config(&[("/Mounts", json!([]))], local()),
+        read_config(&[], nfs),
+        read_config(&[], json!({"Name": "data", "Driver": "cloud"})),
+        read_config(&[("/HostConfig/AutoRemove", json!(true))], local()),
+        read_config(&[("/Config/Labels", json!({"com.docker.swarm.service.name": "etcd"}))], local()),
     ] {
         assert!(config.blocked.is_some(), "{config:#?}");
     }
@@ -88,5 +88,8 @@ fn a_container_that_loses_its_data_when_it_stops_blocks_changes() {
 
 #[test]
 fn the_settings_behind_an_entrypoint_script_are_not_understood() {
-    assert!(matches!(seen(&[("/Path", json!("/entrypoint.sh"))], local()).known("name"), Known::NotUnderstood(_)));
+    assert!(matches!(
+        read_config(&[("/Path", json!("/entrypoint.sh"))], local()).known("name"),
+        Known::NotUnderstood(_)
+    ));
 }

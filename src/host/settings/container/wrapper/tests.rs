@@ -4,7 +4,7 @@ use crate::host::settings::overriding::{OverridePath, draft};
 use crate::host::settings::reader::{self, Sources};
 use crate::host::settings::understood::Known;
 use crate::host::settings::writer::{Refused, WantedSettings, edits};
-use crate::host::settings::{ConfigKind, ConfigSeen, ConfigText};
+use crate::host::settings::{ConfigKind, ConfigState, ConfigText};
 
 const UNIT: &str = "/etc/systemd/system/etcd.service";
 const SCRIPT: &str = "/usr/local/bin/etcd";
@@ -25,7 +25,7 @@ impl Files {
         Self(pairs(&[(UNIT, &unit), (SCRIPT, &script), (ENV_FILE, variables), ("/etc/image.conf", "TAG=v3.5.9\n")]))
     }
 
-    fn seen(&self) -> ConfigSeen {
+    fn read_config(&self) -> ConfigState {
         let file = |path: &str, kind| ConfigText::new(path, kind, self.0.get(path).cloned());
         let parts = [file(UNIT, ConfigKind::Unit), file(&TO.drop_in(), ConfigKind::DropIn)];
         let parts = parts.into_iter().filter(|part| part.there).collect();
@@ -44,7 +44,7 @@ impl Files {
     /// Writes the settings, checks that etcd gets them, and returns the changed files.
     fn configure(&mut self, settings: &[(&str, &str)]) -> Result<Vec<String>, Refused> {
         let changes =
-            edits("etcd", &self.seen(), &WantedSettings { set: pairs(settings), ..WantedSettings::default() })?;
+            edits("etcd", &self.read_config(), &WantedSettings { set: pairs(settings), ..WantedSettings::default() })?;
         self.0.extend(changes.iter().map(|edit| (edit.path.clone(), edit.after.clone())));
         self.assert_reaches_etcd(settings);
         Ok(changes.into_iter().map(|edit| edit.path).collect())
@@ -52,7 +52,7 @@ impl Files {
 
     /// Writes an override, checks that etcd gets it, and returns the copy of the script.
     fn overridden(&mut self, settings: &[(&str, &str)]) -> Result<String, String> {
-        let drafted = draft(&self.seen(), TO, &pairs(settings))?;
+        let drafted = draft(&self.read_config(), TO, &pairs(settings))?;
         let (_, copy) = drafted.wrapper.clone().unwrap();
         self.0.extend([(TO.drop_in(), drafted.drop_in_text(TO)), (TO.wrapper_file(), copy.clone())]);
         self.assert_reaches_etcd(settings);
@@ -60,11 +60,11 @@ impl Files {
     }
 
     fn assert_reaches_etcd(&self, settings: &[(&str, &str)]) {
-        let seen = self.seen();
+        let config = self.read_config();
         for (key, value) in settings {
-            assert_eq!(seen.known(key), Known::Value(value), "{key}: {:#?}", self.0);
-            let is_flag = seen.arguments.iter().any(|word| word.starts_with(&format!("--{key}")));
-            let is_variable = seen.variables.contains_key(&crate::host::settings::variable_of(key));
+            assert_eq!(config.known(key), Known::Value(value), "{key}: {:#?}", self.0);
+            let is_flag = config.arguments.iter().any(|word| word.starts_with(&format!("--{key}")));
+            let is_variable = config.variables.contains_key(&crate::host::settings::variable_of(key));
             assert!(is_flag != is_variable, "etcd rejects {key} as both a flag and a variable");
         }
     }
@@ -97,10 +97,10 @@ fn etcd_gets_what_the_script_passes_on() {
         (with_whole_environment(""), "demo-1"),
         (with_whole_environment("/usr/libexec/sdnotify-proxy /run/notify "), "demo-1"),
     ] {
-        let seen = files.seen();
-        assert_eq!((seen.unreadable(), &seen.blocked), (None, &None));
-        assert_eq!((seen.known("name"), seen.value("data-dir")), (Known::Value(name), Some("/srv/etcd")));
-        assert_eq!(seen.container.unwrap().version().unwrap().to_string(), "3.5.35");
+        let config = files.read_config();
+        assert_eq!((config.unreadable(), &config.blocked), (None, &None));
+        assert_eq!((config.known("name"), config.value("data-dir")), (Known::Value(name), Some("/srv/etcd")));
+        assert_eq!(config.container.unwrap().version().unwrap().to_string(), "3.5.35");
     }
 }
 
@@ -135,7 +135,7 @@ fn temporary_settings_reach_etcd_through_a_copy_of_the_script() {
     assert!(copy.contains("--restart=no quay.io"), "{copy}");
     let mut files = with_whole_environment("helper /run/socket ");
     assert!(files.overridden(&forced).unwrap().ends_with("\"$@\" --election-timeout=100\n"));
-    assert_eq!(files.seen().value("name"), Some("demo-1"));
+    assert_eq!(files.read_config().value("name"), Some("demo-1"));
     let mut redirected =
         Files::new("ExecStart=/bin/sh -e /usr/local/bin/etcd", "docker run etcd:3 --election-timeout=1 >>/log 2>&1");
     assert!(redirected.overridden(&forced).unwrap().ends_with("--election-timeout=100 >>/log 2>&1\n"));
@@ -150,9 +150,9 @@ fn variables_of_the_script_are_expanded() {
         ": \"${TAG:=v3.5.9}\"\nA=--env-file=/etc/etcd.env\nA+=' -v /srv/etcd:/data'\ndocker container run $A etcd:$TAG",
         "docker run --rm -v /srv:/s busybox chown 1 /s\nmain() {\n  docker run -v /srv/etcd:/data etcd:v3.5.9 etcd --data-dir /data \"$@\"\n}\nmain \"$@\"",
     ] {
-        let seen = Files::new("ExecStart=/usr/local/bin/etcd", script).seen();
-        assert_eq!((seen.unreadable(), seen.value("data-dir")), (None, Some("/srv/etcd")), "{script}");
-        assert_eq!(seen.container.unwrap().version().unwrap().to_string(), "3.5.9", "{script}");
+        let config = Files::new("ExecStart=/usr/local/bin/etcd", script).read_config();
+        assert_eq!((config.unreadable(), config.value("data-dir")), (None, Some("/srv/etcd")), "{script}");
+        assert_eq!(config.container.unwrap().version().unwrap().to_string(), "3.5.9", "{script}");
     }
 }
 
@@ -174,7 +174,7 @@ fn computed_settings_are_not_understood() {
         "docker compose run etcd",
     ] {
         let mut files = Files::new("Environment=ETCD_NAME=unit\nExecStart=/usr/local/bin/etcd x", script);
-        assert!(matches!(files.seen().known("name"), Known::NotUnderstood(_)), "{script}");
+        assert!(matches!(files.read_config().known("name"), Known::NotUnderstood(_)), "{script}");
         assert!(files.configure(&[("name", "new")]).is_err(), "{script}");
         assert!(files.overridden(&[("name", "new")]).is_err(), "{script}");
     }
@@ -188,7 +188,7 @@ fn a_container_that_cannot_be_found_or_kept_stopped_blocks_changes() {
         ("docker run --restart=always etcd:3", "--restart"),
         ("podman run --name etcd --restart=always etcd:3", "--restart"),
     ] {
-        let blocked = Files::new("ExecStart=/usr/local/bin/etcd", script).seen().blocked.unwrap();
+        let blocked = Files::new("ExecStart=/usr/local/bin/etcd", script).read_config().blocked.unwrap();
         assert!(blocked.says.contains(says) && blocked.remedy.contains(SCRIPT), "{blocked:?}");
     }
 }

@@ -15,8 +15,8 @@ impl SettingsDraft<'_> {
                 .change(&path, &says, |text| yaml::edit::comment_out(text, &yaml::edit::pointer(key.split('.'))));
         }
         let name = variable_of(key);
-        let from = self.seen.settings.get(key).map(|setting| setting.from.clone());
-        let container = self.seen.container.as_ref();
+        let from = self.config.settings.get(key).map(|setting| setting.from.clone());
+        let container = self.config.container.as_ref();
         if let Some(wrapper) = container.and_then(Container::wrapper) {
             wrapper.refuse_fixed(key)?;
         }
@@ -45,20 +45,21 @@ impl SettingsDraft<'_> {
             })?,
             _ => {}
         }
-        if self.seen.variables.contains_key(&name) {
+        if self.config.variables.contains_key(&name) {
             self.remove_variable(&says, &name)?;
         }
         Ok(())
     }
 
     fn remove_variable(&mut self, says: &str, name: &str) -> Result<(), String> {
-        let files = self.seen.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
+        let files = self.config.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
         let (shared, own): (Vec<String>, Vec<String>) =
             files.map(|file| file.path.clone()).partition(|path| self.is_shared(path));
         for path in own {
             self.change(&path, says, |text| env_file::comment_out(text, name))?;
         }
-        let is_set_in = |path: &&String| self.seen.text(path).is_some_and(|text| env_file::value(text, name).is_some());
+        let is_set_in =
+            |path: &&String| self.config.text(path).is_some_and(|text| env_file::value(text, name).is_some());
         if let Some(path) = shared.iter().rfind(is_set_in) {
             // etcd ignores empty variables.
             let path = self.unshared(path, name, says)?;

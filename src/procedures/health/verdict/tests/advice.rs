@@ -12,8 +12,8 @@ fn a_downgrade_that_was_stopped_is_finished_or_taken_back() {
 
 #[test]
 fn a_member_that_runs_and_does_not_answer_here_is_not_to_be_started() {
-    for (seen, part) in [(showing(Symptom::Silent, silent(3)), "etcdops restart h3"), (silent(3), "firewalls")] {
-        let mut evidence = evidence(true, vec![row(1), row(2), seen]);
+    for (state, part) in [(showing(Symptom::Silent, silent(3)), "etcdops restart h3"), (silent(3), "firewalls")] {
+        let mut evidence = evidence(true, vec![row(1), row(2), state]);
         assert!(hints(&judge(&evidence)).contains("etcdops start h3"));
         evidence.services.insert("h3".to_owned(), Ok(service("active", &[])));
         let reported = hints(&judge(&evidence));
@@ -54,8 +54,8 @@ fn members_that_run_and_do_not_find_each_other_are_not_given_up() {
 
 #[test]
 fn what_no_host_of_the_inventory_explains_has_a_command_as_well() {
-    let strange = MemberSeen { member: None, ..gone(3, CauseKind::Tls, "its certificate is for another name") };
-    let unknown = MemberSeen { host: None, ..row(4) };
+    let strange = MemberState { member: None, ..gone(3, CauseKind::Tls, "its certificate is for another name") };
+    let unknown = MemberState { host: None, ..row(4) };
     let nameless = gone(2, CauseKind::Dns, "no such host");
     let mut cluster = cluster();
     cluster.hosts.push(crate::cluster::host::Host::named("h1"));
@@ -71,8 +71,8 @@ fn without_a_member_list_a_host_that_had_no_member_is_not_a_voter() {
     let mut evidence = evidence(false, vec![refused(1), refused(2), refused(3), refused(4)]);
     evidence.observed.member_list_known = false;
     let members: Vec<Member> = (1..=3).filter_map(|number| row(number).member).collect();
-    for seen in &mut evidence.observed.members {
-        seen.member = None;
+    for state in &mut evidence.observed.members {
+        state.member = None;
     }
     let mut cluster = cluster();
     for number in 1..=4 {

@@ -43,7 +43,7 @@ fn a_start_that_systemd_ends_too_often_waits_for_the_other_members() {
         let mut host = crate::cluster::host::Host::named(&format!("h{number}"));
         host.peer_url = Some(format!("http://10.0.1.{number}:2380"));
         let ended = service("activating", &["etcd.service: start operation timed out. Terminating."]);
-        let between_two_starts = ServiceSeen { sub: "auto-restart".to_owned(), ..ended };
+        let between_two_starts = ServiceState { sub: "auto-restart".to_owned(), ..ended };
         evidence.services.insert(host.name.clone(), Ok(between_two_starts));
         cluster.hosts.push(host);
     }
@@ -60,7 +60,7 @@ fn ssh_that_leads_to_another_member_is_reported_with_the_line_to_correct() {
     let evidence = evidence(true, vec![row(1), refused(2), row(3)]);
     let url = Setting { value: "http://10.0.0.3:2380".to_owned(), from: SettingFrom::Flag };
     let settings = [("initial-advertise-peer-urls".to_owned(), url)].into();
-    let there = ServiceSeen { settings, ..service("active", &[]) };
+    let there = ServiceState { settings, ..service("active", &[]) };
     let problems =
         crate::procedures::health::next_start::problems(&cluster, &[("h2".to_owned(), there)], &evidence.observed);
     let found = problems.iter().find(|problem| problem.text.starts_with("ssh to h2"));
@@ -69,7 +69,7 @@ fn ssh_that_leads_to_another_member_is_reported_with_the_line_to_correct() {
 
 #[test]
 fn endpoints_whose_names_are_unknown_are_there_all_the_same() {
-    let nameless = |number| MemberSeen { member: None, ..gone(number, CauseKind::Dns, "no such host") };
+    let nameless = |number| MemberState { member: None, ..gone(number, CauseKind::Dns, "no such host") };
     let mut evidence = evidence(false, vec![nameless(1), nameless(2)]);
     evidence.observed.member_list_known = false;
     let elsewhere: Vec<Member> = (7..=8).filter_map(|number| row(number).member).collect();
@@ -81,7 +81,7 @@ fn endpoints_whose_names_are_unknown_are_there_all_the_same() {
 
 #[test]
 fn certificates_that_end_on_one_day_are_one_warning() {
-    let ending = |number, end: &str| MemberSeen { certificate_not_after: end.parse().ok(), ..row(number) };
+    let ending = |number, end: &str| MemberState { certificate_not_after: end.parse().ok(), ..row(number) };
     let same = "2026-12-01T12:00:00Z";
     let later = ending(3, "2026-12-05T12:00:00Z");
     let health = judge(&evidence(true, vec![ending(1, same), ending(2, same), later]));
@@ -97,7 +97,7 @@ fn certificates_that_end_on_one_day_are_one_warning() {
 
 #[test]
 fn one_trouble_of_several_members_is_reported_once() {
-    let denied = |number| MemberSeen {
+    let denied = |number| MemberState {
         standing: Standing::Healthy,
         ..gone(number, CauseKind::Auth, "etcdserver: user name is empty")
     };
@@ -127,7 +127,7 @@ fn a_version_whose_store_misleads_3_6_is_reported_with_a_remedy() {
 
 #[test]
 fn a_bad_certificate_of_a_member_is_not_sought_in_the_files_given_here() {
-    let hint = |seen| hints(&judge(&evidence(true, vec![row(1), row(2), seen])));
+    let hint = |state| hints(&judge(&evidence(true, vec![row(1), row(2), state])));
     let failed = || gone(3, CauseKind::Tls, "the handshake failed");
     for (symptom, part) in [
         (Symptom::CertificateExpired, "etcdops certs renew h3"),
@@ -142,9 +142,9 @@ fn a_bad_certificate_of_a_member_is_not_sought_in_the_files_given_here() {
 
 #[test]
 fn members_with_the_same_name_are_distinguished_by_host() {
-    let unnamed = |mut seen: MemberSeen| {
-        seen.member.as_mut().unwrap().name = "default".to_owned();
-        seen
+    let unnamed = |mut state: MemberState| {
+        state.member.as_mut().unwrap().name = "default".to_owned();
+        state
     };
     let health = judge(&evidence(true, vec![unnamed(row(1)), unnamed(row(2)), unnamed(silent(3))]));
     let said = hints(&health);
@@ -215,8 +215,8 @@ fn one_cause_of_two_members_has_the_commands_for_both() {
     assert_eq!(health.problems()[0].hint.to_string(), "etcdops replace-member e2\netcdops replace-member e3");
 
     // etcd 3.4 adds no member while another voter is down.
-    for seen in &mut two.observed.members {
-        seen.version = seen.version.and("3.4.23".parse().ok());
+    for state in &mut two.observed.members {
+        state.version = state.version.and("3.4.23".parse().ok());
     }
     let hint = judge(&two).problems()[0].hint.to_string();
     assert!(hint.starts_with("etcdops remove-member e2\netcdops remove-member e3\n"), "{hint}");
@@ -241,7 +241,7 @@ fn a_crash_loop_on_a_corrupt_page_is_a_lost_quorum() {
     let panic = "panic: freepages: failed to get all reachable pages (page 90: multiple references)";
     let mut crashing = ended(panic);
     for found in crashing.services.values_mut() {
-        *found = Ok(ServiceSeen { sub: "auto-restart".to_owned(), ..service("activating", &[panic]) });
+        *found = Ok(ServiceState { sub: "auto-restart".to_owned(), ..service("activating", &[panic]) });
     }
     let health = judge(&crashing);
     assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "{}", hints(&health));
@@ -263,7 +263,7 @@ fn certificates_that_have_all_expired_are_one_line() {
 
 #[test]
 fn hosts_that_the_inventory_lacks_are_one_line() {
-    let unknown = |number| MemberSeen { host: None, ..row(number) };
+    let unknown = |number| MemberState { host: None, ..row(number) };
     let mut cluster = cluster();
     cluster.hosts.push(crate::cluster::host::Host::named("h1"));
     let health = judge_in(&cluster, &evidence(true, vec![row(1), unknown(2), unknown(3)]));
@@ -273,7 +273,7 @@ fn hosts_that_the_inventory_lacks_are_one_line() {
 
 #[test]
 fn a_member_that_never_started_is_not_said_to_run_on_an_unknown_host() {
-    let mut unstarted = MemberSeen { host: None, standing: Standing::Unreachable, ..row(4) };
+    let mut unstarted = MemberState { host: None, standing: Standing::Unreachable, ..row(4) };
     let member = unstarted.member.as_mut().unwrap();
     (member.name, member.client_urls) = (String::new(), Vec::new());
     let mut cluster = cluster();
@@ -327,12 +327,12 @@ fn of_lost_data_the_backup_from_before_is_named() {
 #[test]
 fn a_client_url_at_which_a_member_does_not_answer_is_reported_with_the_right_one() {
     let seen = |number: u64, endpoint: &str, advertised: &[&str]| {
-        let mut seen = MemberSeen { endpoint: endpoint.to_owned(), ..row(number) };
+        let mut state = MemberState { endpoint: endpoint.to_owned(), ..row(number) };
         let urls = advertised.iter().map(ToString::to_string).collect();
-        seen.member.as_mut().unwrap().client_urls = urls;
-        seen
+        state.member.as_mut().unwrap().client_urls = urls;
+        state
     };
-    let said = |members: Vec<MemberSeen>| {
+    let said = |members: Vec<MemberState>| {
         let health = judge(&evidence(true, members));
         assert_eq!(health.verdict, ClusterVerdict::Healthy);
         let found = health.problems().into_iter().find(|problem| problem.text.contains("advertises"));
@@ -350,7 +350,7 @@ fn a_client_url_at_which_a_member_does_not_answer_is_reported_with_the_right_one
          On h2, set ETCD_ADVERTISE_CLIENT_URLS=\"https://e2:2379\" or the equivalent flag.\n\
          Then run: etcdops restart h1 h2"
     );
-    let others = |one: MemberSeen| said(vec![one, row(2), row(3)]);
+    let others = |one: MemberState| said(vec![one, row(2), row(3)]);
     let plain = others(seen(1, "http://e1:2379", &["https://e1:2379", "http://10.0.0.1:4001"])).unwrap();
     assert_contains(&plain, "a port without TLS");
     assert_contains(&plain, "=\"http://e1:2379,http://10.0.0.1:4001\"");
@@ -366,20 +366,20 @@ fn a_client_url_at_which_a_member_does_not_answer_is_reported_with_the_right_one
         assert_eq!(others(seen(1, endpoint, &[advertised])), None, "{endpoint} {advertised}");
     }
     // Nothing is concluded from a member that does not respond.
-    let silent = MemberSeen { raft_term: None, ..secure(1) };
+    let silent = MemberState { raft_term: None, ..secure(1) };
     assert_eq!(others(silent), None);
 }
 
 /// Planned by a colleague, whose record is on another machine.
 #[test]
 fn a_removed_member_is_a_warning_and_a_forced_start_is_critical() {
-    let after = |members: Vec<MemberSeen>| {
+    let after = |members: Vec<MemberState>| {
         let names = vec!["e4".to_owned()];
         let finding = UnexplainedLoss { lost: Lost::Members { names }, found: String::new(), away: Vec::new() };
         let record = LastKnown { members: (1..=4).filter_map(|at| row(at).member).collect(), ..LastKnown::default() };
-        let mut seen = evidence(true, members);
-        seen.lost = Some(LastKnown { findings: vec![finding], ..record });
-        let health = judge(&seen);
+        let mut observed = evidence(true, members);
+        observed.lost = Some(LastKnown { findings: vec![finding], ..record });
+        let health = judge(&observed);
         (health.problems()[0].severity, health.alert)
     };
     assert_eq!(after(vec![row(1), row(2), row(3)]), (Severity::Warning, None));

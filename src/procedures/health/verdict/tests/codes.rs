@@ -4,14 +4,14 @@ fn codes(evidence: &Evidence) -> Vec<Code> {
     judge(evidence).report.problems().map(|problem| problem.code).collect()
 }
 
-fn with_third(seen: MemberSeen) -> Evidence {
-    evidence(true, vec![row(1), row(2), seen])
+fn with_third(state: MemberState) -> Evidence {
+    evidence(true, vec![row(1), row(2), state])
 }
 
 #[test]
 fn the_code_of_a_member_follows_its_cause() {
     let failed = |kind| gone(3, kind, "failed");
-    for (seen, code) in [
+    for (state, code) in [
         (refused(3), Code::MemberUnreachable),
         (leaderless(3), Code::MemberUnhealthy),
         (failed(CauseKind::Dns), Code::NameNotResolved),
@@ -19,7 +19,7 @@ fn the_code_of_a_member_follows_its_cause() {
         (showing(Symptom::CertificateExpired, failed(CauseKind::Tls)), Code::CertificateExpired),
         (showing(Symptom::NotEtcd, failed(CauseKind::Etcd)), Code::NotEtcd),
     ] {
-        assert_eq!(codes(&with_third(seen)), [code]);
+        assert_eq!(codes(&with_third(state)), [code]);
     }
 }
 
@@ -59,7 +59,7 @@ fn a_command_for_one_host_is_repeated_for_each_member() {
         evidence.services.insert(host.to_owned(), Ok(service("failed", &log)));
     }
     // The members were added again, and their hosts still have the old data.
-    for member in evidence.observed.members[3..].iter_mut().filter_map(|seen| seen.member.as_mut()) {
+    for member in evidence.observed.members[3..].iter_mut().filter_map(|state| state.member.as_mut()) {
         member.name.clear();
         member.client_urls.clear();
     }

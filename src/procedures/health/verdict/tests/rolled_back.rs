@@ -1,16 +1,16 @@
 use super::*;
-use crate::op::StoreSeen;
+use crate::op::StoreState;
 use crate::op::comparison::Comparison;
 
 #[test]
 fn a_rolled_back_leader_needs_a_recovery_and_a_follower_only_a_replacement() {
     for (revisions, hint) in [([11, 21, 21], "etcdops recover"), ([21, 11, 21], "etcdops replace-member h2")] {
         let numbered = || (1..).zip(revisions);
-        let store = |revision| Ok(StoreSeen { keys: revision, revision, ..StoreSeen::default() });
+        let store = |revision| Ok(StoreState { keys: revision, revision, ..StoreState::default() });
         let stores = numbered().map(|(number, revision)| (format!("h{number}"), store(revision)));
         let observed = Observed {
             members: numbered()
-                .map(|(number, revision)| MemberSeen { revision: Some(revision), ..row(number) })
+                .map(|(number, revision)| MemberState { revision: Some(revision), ..row(number) })
                 .collect(),
             leader: Some(Id(1)),
             quorum_proved: true,

@@ -2,13 +2,13 @@
 
 use super::*;
 
-fn running(active: &str) -> ServiceSeen {
-    ServiceSeen { main_pid: Some(7), ..service(active, &[]) }
+fn running(active: &str) -> ServiceState {
+    ServiceState { main_pid: Some(7), ..service(active, &[]) }
 }
 
 #[test]
 fn a_member_that_ignores_clients_may_still_vote_and_its_cause_is_unknown() {
-    let mute = MemberSeen { standing: Standing::Unhealthy, ..gone(3, CauseKind::Etcd, "the client port is silent") };
+    let mute = MemberState { standing: Standing::Unhealthy, ..gone(3, CauseKind::Etcd, "the client port is silent") };
     let mut evidence = evidence(true, vec![row(1), row(2), mute]);
     evidence.mute = vec!["http://10.0.0.3:2379".to_owned()];
     evidence.services.insert("h3".to_owned(), Ok(running("active")));
@@ -25,7 +25,7 @@ fn members_that_run_with_another_scheme_are_not_called_off() {
     for host in ["h1", "h3"] {
         let urls = Setting { value: "https://0.0.0.0:2379".to_owned(), from: SettingFrom::Flag };
         let settings = [("listen-client-urls".to_owned(), urls)].into();
-        evidence.services.insert(host.to_owned(), Ok(ServiceSeen { settings, ..running("active") }));
+        evidence.services.insert(host.to_owned(), Ok(ServiceState { settings, ..running("active") }));
     }
     let said = hints(&judge(&evidence));
     assert_contains(&said, "e1 and e3 are unreachable: etcd is running and serves clients over https");

@@ -11,7 +11,7 @@ fn alarm(kind: &str, by: Option<u64>) -> Alarm {
 
 /// Three members that are well, with databases of this size of which so much is in use.
 fn sized(size: u64, in_use: u64) -> Evidence {
-    let members = [1, 2, 3].map(|number| MemberSeen {
+    let members = [1, 2, 3].map(|number| MemberState {
         db_size: Some(size),
         db_size_in_use: Some(in_use),
         db_quota: Some(QUOTA),
@@ -85,8 +85,8 @@ fn a_database_at_its_quota_refuses_the_next_write_also_before_there_is_an_alarm(
 #[test]
 fn a_version_that_reports_no_alarms_leaves_it_open() {
     let mut silent = sized(20_480, 16_384);
-    for seen in &mut silent.observed.members {
-        (seen.alarms, seen.db_quota, seen.version) = (None, None, "3.3.25".parse().ok());
+    for state in &mut silent.observed.members {
+        (state.alarms, state.db_quota, state.version) = (None, None, "3.3.25".parse().ok());
     }
     let health = judge(&silent);
     assert_eq!(health.verdict, ClusterVerdict::Healthy);

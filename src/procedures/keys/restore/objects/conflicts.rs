@@ -54,9 +54,9 @@ async fn any_live(
     loop {
         let mut keys = Vec::new();
         while keys.len() < MOST_AT_ONCE
-            && let Some(seen) = live.next().await?
+            && let Some(state) = live.next().await?
         {
-            keys.push(seen.key);
+            keys.push(state.key);
         }
         if keys.is_empty() {
             return Ok(false);
@@ -169,25 +169,25 @@ pub(super) async fn occupied(
     let selection = Selection { prefix: Some(REGISTRY.to_owned()), ..Selection::default() };
     let mut live = LiveKeys::new(member, &selection);
     let mut listed = list.next_difference()?;
-    while let Some(seen) = live.next().await? {
-        while listed.as_ref().is_some_and(|listed| listed.key < seen.key) {
+    while let Some(state) = live.next().await? {
+        while listed.as_ref().is_some_and(|listed| listed.key < state.key) {
             listed = list.next_difference()?;
         }
-        let is_deleted = listed.as_ref().is_some_and(|listed| listed.key == seen.key && listed.value.is_none());
-        let mut containers: Vec<Vec<u8>> = containers_of(&seen.key).into_iter().map(String::into_bytes).collect();
+        let is_deleted = listed.as_ref().is_some_and(|listed| listed.key == state.key && listed.value.is_none());
+        let mut containers: Vec<Vec<u8>> = containers_of(&state.key).into_iter().map(String::into_bytes).collect();
         containers.retain(|key| survey.deleted.contains(key) && !found.contains_key(key));
-        if is_deleted || containers.is_empty() || is_default(&seen.key) || is_derived(&seen.key, false) {
+        if is_deleted || containers.is_empty() || is_default(&state.key) || is_derived(&state.key, false) {
             continue;
         }
         let mut stays = false;
         member
-            .read(vec![seen.key.clone()], 0, |_, _, content| {
+            .read(vec![state.key.clone()], 0, |_, _, content| {
                 let object = Object::parse(content.value.expose());
                 stays = !content.leased && object.is_none_or(|object| object.metadata.owner_references.is_empty());
             })
             .await?;
         if stays {
-            found.extend(containers.into_iter().map(|container| (container, seen.key.clone())));
+            found.extend(containers.into_iter().map(|container| (container, state.key.clone())));
         }
     }
     Ok(found)

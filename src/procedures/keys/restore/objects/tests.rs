@@ -40,7 +40,8 @@ fn surveyed(objects: &[(String, Vec<u8>)]) -> (Survey, Vec<(Difference, Value)>)
         let key = format!("{REGISTRY}{key}").into_bytes();
         let is_deleted = value.is_empty();
         let revision = (!is_deleted).then_some((1, 0));
-        let difference = Difference { key, seen: u64::from(is_deleted), value: revision, ..Difference::default() };
+        let difference =
+            Difference { key, mod_revision: u64::from(is_deleted), value: revision, ..Difference::default() };
         let value = Value::parse(value);
         survey.add(&difference, &value);
         changes.push((difference, value));

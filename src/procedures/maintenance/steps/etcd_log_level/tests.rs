@@ -2,15 +2,17 @@ use super::*;
 use crate::cluster::host::Host;
 use crate::host::settings::{Setting, SettingFrom};
 use crate::op::Observation;
-use crate::op::host::{HostAnswer, LogSeen};
+use crate::op::host::{HostAnswer, LogState};
 use crate::step::membership::tests::{WithAnswers, with_context};
 
 #[test]
 fn the_level_is_set_on_the_member_of_the_host_and_not_on_one_of_this_machine() {
     let asked = |advertised: &str, client_url: Option<&str>| {
         let setting = Setting { value: advertised.to_owned(), from: SettingFrom::Process };
-        let service =
-            ServiceSeen { settings: [("advertise-client-urls".to_owned(), setting)].into(), ..ServiceSeen::default() };
+        let service = ServiceState {
+            settings: [("advertise-client-urls".to_owned(), setting)].into(),
+            ..ServiceState::default()
+        };
         let host = Host { client_url: client_url.map(str::to_owned), ..Host::named("etcd-1") };
         let mut found = None;
         with_context(|context| {
@@ -29,20 +31,20 @@ fn the_level_is_set_on_the_member_of_the_host_and_not_on_one_of_this_machine() {
 fn levels_have_the_names_that_the_old_logger_knows() {
     let asked = |level: &str, configured: &str, attempts| {
         let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Process };
-        let service = ServiceSeen {
+        let service = ServiceState {
             settings: [
                 ("log-level".to_owned(), setting(configured)),
                 ("advertise-client-urls".to_owned(), setting("http://10.0.0.1:2379")),
             ]
             .into(),
-            ..ServiceSeen::default()
+            ..ServiceState::default()
         };
         let action = EtcdLogLevel { level: level.to_owned(), lasts: None };
-        let seen = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+        let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
         let mut body = None;
         with_context(|context| {
             let now = StepContext { attempts, ..*context };
-            body = action.called(&now, &seen).map(|call| match call.to {
+            body = action.called(&now, &observations).map(|call| match call.to {
                 To::Http(request) => request.body.unwrap_or_default(),
                 other => format!("{other:?}"),
             });
@@ -57,8 +59,8 @@ fn levels_have_the_names_that_the_old_logger_knows() {
 }
 
 /// The result of a log search that began at this time.
-fn searched(from: &str, lines: &[&str]) -> LogSeen {
-    LogSeen {
+fn searched(from: &str, lines: &[&str]) -> LogState {
+    LogState {
         lines: lines.iter().map(|line| (*line).to_owned()).collect(),
         from: from.parse().ok(),
         cut: false,
@@ -66,13 +68,13 @@ fn searched(from: &str, lines: &[&str]) -> LogSeen {
     }
 }
 
-fn logged(lines: &[&str]) -> LogSeen {
+fn logged(lines: &[&str]) -> LogState {
     searched("2025-11-20T12:00:00Z", lines)
 }
 
 #[test]
 fn a_level_that_may_have_been_set_before_the_log_begins_is_not_known() {
-    let service = ServiceSeen { started_at: Some(1_763_640_000), ..ServiceSeen::default() };
+    let service = ServiceState { started_at: Some(1_763_640_000), ..ServiceState::default() };
     let level = |from: &str| current(&service, &searched(from, &[]));
     assert_eq!(level("2025-11-20T12:00:02Z"), Level::Known("INFO".to_owned()));
     let Level::Doubtful(why) = level("2025-11-20T12:17:00Z") else {
@@ -84,7 +86,7 @@ fn a_level_that_may_have_been_set_before_the_log_begins_is_not_known() {
 
 #[test]
 fn the_last_level_since_the_start_counts() {
-    let service = ServiceSeen { started_at: Some(1_763_640_000), ..ServiceSeen::default() };
+    let service = ServiceState { started_at: Some(1_763_640_000), ..ServiceState::default() };
     let set = |times: &[&str]| {
         let lines: Vec<String> = times
             .iter()
@@ -102,7 +104,7 @@ fn the_last_level_since_the_start_counts() {
     assert_eq!(set(&["12:00:01"]), "");
     assert_eq!(set(&[]), "INFO");
     let told = |process: u32, time: &str| {
-        let service = ServiceSeen { main_pid: Some(process), ..service.clone() };
+        let service = ServiceState { main_pid: Some(process), ..service.clone() };
         let line = format!("2025-11-20T{time}Z etcd[1]: globalLogLevel set to \"DEBUG\"");
         let before = json!({ "process": super::process(&service), "told": line });
         (service, before, logged(&[&line]))
@@ -114,7 +116,7 @@ fn the_last_level_since_the_start_counts() {
     assert_eq!(level_set_since(&service_then, Some(&before), &same), None, "it was there before");
     assert_eq!(level_set_since(&other, Some(&before), &later), None, "another process was asked");
     assert_eq!(level_set_since(&service_then, None, &later), None, "no member was asked");
-    let unread = ServiceSeen { process_unread: Some("cannot be read".to_owned()), ..service };
+    let unread = ServiceState { process_unread: Some("cannot be read".to_owned()), ..service };
     let doubtful = Level::Doubtful("cannot be read".to_owned());
     assert_eq!(current(&unread, &logged(&[])), doubtful);
 }

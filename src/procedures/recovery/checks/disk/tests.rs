@@ -7,7 +7,7 @@ use crate::step::condition::tests::WithAnswers;
 use crate::step::membership::tests::with_context;
 
 fn has(free: u64, device: Option<&str>) -> Observation {
-    Observation::Host(HostAnswer::Disk(DiskSeen { free, total: 1 << 40, device: device.map(str::to_owned) }))
+    Observation::Host(HostAnswer::Disk(DiskState { free, total: 1 << 40, device: device.map(str::to_owned) }))
 }
 
 fn needs(free: f64) -> DiskSpace {
@@ -50,8 +50,8 @@ fn this_machine_needs_room_for_backups() {
         let disk = DiskSpace { library: 5000.0, ..needs(1000.0) };
         assert_eq!(disk.asks(context).last(), Some(&Query::Library(LibraryOp::Room)));
         let judged = |room| {
-            let seen = [has(4096, None), has(4096, None), Observation::Library(LibraryAnswer::Room(room))];
-            disk.judged(context, &seen)
+            let observations = [has(4096, None), has(4096, None), Observation::Library(LibraryAnswer::Room(room))];
+            disk.judged(context, &observations)
         };
         assert!(judged(5000).is_ok());
         assert!(matches!(judged(4999), Err(Unmet::No { saw, .. }) if saw.contains("this machine")));
@@ -108,8 +108,9 @@ fn programs_need_room_where_they_are_installed() {
             ..needs(100.0)
         };
         let judge = |free: [u64; 3], devices: [&str; 3]| {
-            let seen: Vec<_> = free.iter().zip(devices).map(|(free, device)| has(*free, Some(device))).collect();
-            disk.judged(context, &seen)
+            let observations: Vec<_> =
+                free.iter().zip(devices).map(|(free, device)| has(*free, Some(device))).collect();
+            disk.judged(context, &observations)
         };
         assert!(judge([100, 200, 300], ["1", "2", "3"]).is_ok());
         let Err(Unmet::No { saw, .. }) = judge([100, 199, 300], ["1", "2", "3"]) else {
@@ -146,7 +147,12 @@ fn the_helper_needs_additional_room() {
 #[test]
 fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
     let old = |packed: u64, data_used: u64| {
-        Observation::Host(HostAnswer::OldData(OldDataSeen { holds: true, packed, data_used, ..OldDataSeen::default() }))
+        Observation::Host(HostAnswer::OldData(OldDataState {
+            holds: true,
+            packed,
+            data_used,
+            ..OldDataState::default()
+        }))
     };
     let found = |host: &str| HostPaths {
         host: host.to_owned(),

@@ -6,7 +6,7 @@ mod dead;
 use super::Newest;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
-use crate::op::copy::{CopySeen, MemberRole, SetAsideData};
+use crate::op::copy::{DataDirState, MemberRole, SetAsideData};
 use crate::op::host::{HostAnswer, RunOutput};
 use crate::op::{CallError, Fault, HttpAnswer, Observation, Query};
 use crate::procedures::recovery::assess::{Assessment, History};
@@ -18,7 +18,7 @@ use crate::step::condition::{Unmet, Verdict};
 use crate::step::membership::tests::{observed, three, with_context};
 
 /// The data directory of member `number` of five.
-fn copy(number: u64, commit: u64, last: (u64, u64), term: u64) -> CopySeen {
+fn copy(number: u64, commit: u64, last: (u64, u64), term: u64) -> DataDirState {
     let member = |number: u64| Member {
         id: Id(number),
         name: format!("etcd-{number}"),
@@ -26,7 +26,7 @@ fn copy(number: u64, commit: u64, last: (u64, u64), term: u64) -> CopySeen {
         client_urls: Vec::new(),
         learner: false,
     };
-    CopySeen {
+    DataDirState {
         data_dir: Some("/var/lib/etcd".to_owned()),
         there: true,
         unit: true,
@@ -39,7 +39,7 @@ fn copy(number: u64, commit: u64, last: (u64, u64), term: u64) -> CopySeen {
         part: MemberRole::Voter,
         voters: (1..=5).map(Id).collect(),
         members: (1..=5).map(member).collect(),
-        ..CopySeen::default()
+        ..DataDirState::default()
     }
 }
 
@@ -56,7 +56,7 @@ fn old(number: u64) -> SetAsideData {
     }
 }
 
-fn read(copy: CopySeen) -> Observation {
+fn read(copy: DataDirState) -> Observation {
     Observation::Host(HostAnswer::Copy(Box::new(copy)))
 }
 
@@ -106,10 +106,10 @@ fn newest(is: &str, dead: &[u64]) -> Newest {
 /// The verdict when the dead are silent.
 fn judge(context: &StepContext<'_>, condition: &Newest, copies: Vec<Observation>) -> Verdict {
     let wanted = condition.asks(context).len();
-    let mut seen = vec![no_members()];
-    seen.extend(copies);
-    seen.resize_with(wanted, || gone(Fault::Connect));
-    condition.judged(context, &seen)
+    let mut observations = vec![no_members()];
+    observations.extend(copies);
+    observations.resize_with(wanted, || gone(Fault::Connect));
+    condition.judged(context, &observations)
 }
 
 #[track_caller]
@@ -166,7 +166,7 @@ fn the_last_entry_settles_a_tie_and_the_database_counts_as_committed() {
         let copies = || vec![read(copy(1, 400, (5, 410), 9)), read(copy(2, 400, (6, 405), 6))];
         refused(judge(context, &newest("etcd-1", dead), copies()), "etcd-2 is newer");
         assert!(judge(context, &newest("etcd-2", dead), copies()).is_ok());
-        let ahead = CopySeen { consistent_index: 401, ..copy(1, 390, (5, 410), 9) };
+        let ahead = DataDirState { consistent_index: 401, ..copy(1, 390, (5, 410), 9) };
         let copies = vec![read(ahead), read(copy(2, 400, (6, 405), 6))];
         refused(judge(context, &newest("etcd-2", dead), copies), "etcd-1 is newer");
     });
@@ -180,12 +180,12 @@ fn enough_intact_voters_are_started_instead() {
         let verdict = judge(context, &newest("etcd-1", dead), copies(read(copy(3, 8, (2, 8), 2))));
         let text = refused(verdict, "recover --start");
         assert!(text.contains("3 of 5 voters"), "{text}");
-        let broken = CopySeen { damage: vec!["log: a record's checksum".to_owned()], ..copy(3, 8, (2, 8), 2) };
+        let broken = DataDirState { damage: vec!["log: a record's checksum".to_owned()], ..copy(3, 8, (2, 8), 2) };
         let Ok(saw) = judge(context, &newest("etcd-1", dead), copies(read(broken))) else {
             panic!("a damaged copy makes no quorum");
         };
         assert!(saw.contains("the data on etcd-3 is corrupt"), "{saw}");
-        let learner = CopySeen { part: MemberRole::Learner, ..copy(9, 8, (2, 8), 2) };
+        let learner = DataDirState { part: MemberRole::Learner, ..copy(9, 8, (2, 8), 2) };
         assert!(judge(context, &newest("etcd-1", dead), copies(read(learner))).is_ok());
     });
 }
@@ -194,12 +194,12 @@ fn enough_intact_voters_are_started_instead() {
 #[test]
 fn no_survivor_is_forced_while_others_have_a_unit_with_another_name() {
     on_five(|context| {
-        let unnamed = |number| read(CopySeen { unit: false, ..copy(number, 9, (2, 9), 2) });
+        let unnamed = |number| read(DataDirState { unit: false, ..copy(number, 9, (2, 9), 2) });
         let survivor = || read(copy(1, 9, (2, 9), 2));
         let wanted = newest("etcd-1", &[4, 5]);
         let verdict = judge(context, &wanted, vec![survivor(), unnamed(2), unnamed(3)]);
         refused(verdict, "unit that the inventory names does not exist on etcd-2 and etcd-3");
-        let verdict = judge(context, &wanted, vec![survivor(), unnamed(2), read(CopySeen::default())]);
+        let verdict = judge(context, &wanted, vec![survivor(), unnamed(2), read(DataDirState::default())]);
         refused(verdict, "service: {unit: …}");
     });
 }
@@ -211,7 +211,7 @@ fn an_unread_copy_may_be_newer() {
         let text = refused(judge(context, &newest("etcd-1", &[4, 5]), copies), "--dead etcd-3");
         assert!(text.contains("may be newer"), "{text}");
         // A host that was read and has no data any more cannot be newer.
-        let wiped = read(CopySeen { unit: true, ..CopySeen::default() });
+        let wiped = read(DataDirState { unit: true, ..DataDirState::default() });
         let copies = vec![read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), wiped];
         let Ok(saw) = judge(context, &newest("etcd-1", &[4, 5]), copies) else {
             panic!("it does not refuse the restore");
@@ -224,9 +224,9 @@ fn an_unread_copy_may_be_newer() {
 fn no_survivor_is_forced_while_a_member_knows_a_leader() {
     on_five(|context| {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
-        let mut seen = vec![Observation::Cluster(Box::new(observed(three())))];
-        seen.push(read(copy(1, 9, (2, 9), 2)));
-        refused(condition.judged(context, &seen), "knows a leader");
+        let mut observations = vec![Observation::Cluster(Box::new(observed(three())))];
+        observations.push(read(copy(1, 9, (2, 9), 2)));
+        refused(condition.judged(context, &observations), "knows a leader");
     });
 }
 
@@ -241,15 +241,15 @@ fn a_remembered_leader_is_waited_out() {
 #[test]
 fn a_forced_start_may_be_finished() {
     on_five(|context| {
-        let alone = || CopySeen { voters: vec![Id(1)], ..copy(1, 9, (2, 9), 2) };
+        let alone = || DataDirState { voters: vec![Id(1)], ..copy(1, 9, (2, 9), 2) };
         let serves = Observation::Cluster(Box::new(observed(three())));
         // It leads, and a learner is left to be removed; or its host was restarted, and it does not run.
         for cluster in [serves.clone(), no_members()] {
             let judged = |forced, copy| {
                 let condition = Newest { forced, ..newest("etcd-1", &[2, 3, 4, 5]) };
-                let mut seen = vec![cluster.clone(), read(copy)];
-                seen.resize_with(condition.asks(context).len(), || gone(Fault::Connect));
-                condition.judged(context, &seen)
+                let mut observations = vec![cluster.clone(), read(copy)];
+                observations.resize_with(condition.asks(context).len(), || gone(Fault::Connect));
+                condition.judged(context, &observations)
             };
             assert!(judged(true, alone()).is_ok());
             assert!(matches!(judged(false, alone()), Err(Unmet::No { .. })), "a cluster of one is not lost");
@@ -266,10 +266,10 @@ fn a_host_that_answers_any_other_host_is_not_dead() {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
         let queries = condition.asks(context);
         let with = |place: usize, observation: Observation| {
-            let mut seen = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
-            seen.resize_with(queries.len(), || gone(Fault::Connect));
-            seen[place] = observation;
-            condition.judged(context, &seen)
+            let mut observations = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
+            observations.resize_with(queries.len(), || gone(Fault::Connect));
+            observations[place] = observation;
+            condition.judged(context, &observations)
         };
         let place = |wanted: &dyn Fn(&Query) -> bool| queries.iter().position(wanted).unwrap();
         let shell = place(&|query| *query == Query::service("etcd-2"));
@@ -294,16 +294,16 @@ fn too_few_voters_are_not_started() {
     on_five(|context| {
         let condition = Startable { hosts: names(&[1, 2, 3]), seen: 0, of_cluster: None };
         let judge = |third: Observation| {
-            let seen = [read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), third];
-            condition.judged(context, &seen)
+            let observations = [read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), third];
+            condition.judged(context, &observations)
         };
         assert!(judge(read(copy(3, 1, (1, 1), 1))).is_ok());
-        let wiped = CopySeen { unit: true, ..CopySeen::default() };
+        let wiped = DataDirState { unit: true, ..DataDirState::default() };
         refused(judge(read(wiped)), "2 of 5 voters intact, 3 needed; etcd-3 has no data");
         // Its unit has another name: it may be one more, wherever its data is.
-        let unnamed = CopySeen { unit: false, ..copy(3, 9, (2, 9), 2) };
+        let unnamed = DataDirState { unit: false, ..copy(3, 9, (2, 9), 2) };
         refused(judge(read(unnamed)), "unit that the inventory names does not exist on etcd-3");
-        refused(judge(read(CopySeen::default())), "service: {unit: …}");
+        refused(judge(read(DataDirState::default())), "service: {unit: …}");
         refused(judge(gone(Fault::Timeout)), "etcd-3 cannot be read");
     });
 }
@@ -312,22 +312,22 @@ fn too_few_voters_are_not_started() {
 #[test]
 fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
     on_five(|context| {
-        let young = |number: u64| CopySeen { revision: 1, ..copy(number, 8, (2, 8), 2) };
-        let seen: Vec<Observation> = (1..=5).map(|number| read(young(number))).collect();
+        let young = |number: u64| DataDirState { revision: 1, ..copy(number, 8, (2, 8), 2) };
+        let observations: Vec<Observation> = (1..=5).map(|number| read(young(number))).collect();
         let start = |seen_at: u64, cluster: u64| {
             let of_cluster = Some(Id(cluster).to_string());
             let condition = Startable { hosts: names(&[1, 2, 3, 4, 5]), seen: seen_at, of_cluster };
-            condition.judged(context, &seen)
+            condition.judged(context, &observations)
         };
         refused(start(36, 0xc1), "at revision 1, but the cluster was last seen at revision 36");
         assert!(start(1, 0xc1).is_ok());
         assert!(start(36, 0xc2).is_ok(), "another cluster was seen last, such as one before a restore");
 
-        let with_old = |numbers: &[u64]| -> Vec<CopySeen> {
+        let with_old = |numbers: &[u64]| -> Vec<DataDirState> {
             let beside = |number: u64| if numbers.contains(&number) { vec![old(number)] } else { Vec::new() };
-            (1..=5).map(|number| CopySeen { beside: beside(number), running: true, ..young(number) }).collect()
+            (1..=5).map(|number| DataDirState { beside: beside(number), running: true, ..young(number) }).collect()
         };
-        let back = |copies: &[CopySeen]| {
+        let back = |copies: &[DataDirState]| {
             let hosts = names(&[1, 2, 3, 4, 5]);
             let read = hosts.iter().map(String::as_str).zip(copies.iter().map(Ok));
             let assessment = Assessment::of(context.cluster, read, History::default());
@@ -356,16 +356,16 @@ fn dead_hosts_are_checked_from_all_others() {
             let from = |query: &Query| matches!(query, Query::Host { host: from, .. } if from == host);
             queries.iter().position(from).unwrap()
         };
-        let mut seen = silent();
-        seen[asked("etcd-2")] = ran(0);
-        refused(condition.judged(context, &seen), "etcd-5 is not dead: its client port, asked from etcd-2");
-        let mut seen = silent();
-        seen[asked("etcd-5")] = gone(Fault::Sudo);
-        refused(condition.judged(context, &seen), "etcd-5 is not dead: its shell");
+        let mut observations = silent();
+        observations[asked("etcd-2")] = ran(0);
+        refused(condition.judged(context, &observations), "etcd-5 is not dead: its client port, asked from etcd-2");
+        let mut observations = silent();
+        observations[asked("etcd-5")] = gone(Fault::Sudo);
+        refused(condition.judged(context, &observations), "etcd-5 is not dead: its shell");
         // If another host cannot be asked, this says nothing about the dead one.
-        let mut seen = silent();
-        seen[asked("etcd-2")] = gone(Fault::Sudo);
-        assert!(condition.judged(context, &seen).is_ok());
+        let mut observations = silent();
+        observations[asked("etcd-2")] = gone(Fault::Sudo);
+        assert!(condition.judged(context, &observations).is_ok());
         let none = Dead { hosts: Vec::new(), ..condition };
         assert!(none.asks(context).is_empty());
         assert!(none.judged(context, &[]).is_ok());
@@ -376,7 +376,7 @@ fn dead_hosts_are_checked_from_all_others() {
 fn copies_of_several_clusters_are_refused() {
     on_five(|context| {
         // The leftovers of an earlier recovery have the higher index.
-        let old = CopySeen { cluster: Some(Id(0xc0)), ..copy(1, 900, (5, 900), 5) };
+        let old = DataDirState { cluster: Some(Id(0xc0)), ..copy(1, 900, (5, 900), 5) };
         let copies = || vec![read(old.clone()), read(copy(2, 400, (5, 400), 5))];
         let dead = &[3, 4, 5];
         for host in ["etcd-1", "etcd-2"] {

@@ -1,7 +1,7 @@
 //! The description of a recovery from a backup, and the reasons that exclude it.
 
 use super::*;
-use crate::cluster::observed::{MemberSeen, Observed};
+use crate::cluster::observed::{MemberState, Observed};
 
 /// The option to restore from a backup, for three hosts of which the given ones were read.
 fn from_backup(found: &Findings, backups: &[BackupFound]) -> Vec<Choice> {
@@ -49,8 +49,8 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
     }
 
     // No ssh, and yet its etcd responds: it is not dead.
-    let mut serving = found(&[Some(CopySeen::default()), None, None]);
-    let mut row = crate::cluster::observed::MemberSeen::without_answer("http://etcd-2:2379");
+    let mut serving = found(&[Some(DataDirState::default()), None, None]);
+    let mut row = crate::cluster::observed::MemberState::without_answer("http://etcd-2:2379");
     row.host = Some("etcd-2".to_owned());
     row.version = "3.5.35".parse().ok();
     serving.evidence.observed.members.push(row);
@@ -75,7 +75,7 @@ fn a_backup_is_not_recommended_next_to_unmanaged_members() {
     assert_eq!(choice.anyway, None, "two majorities cannot be accepted");
 
     // Only the backup contains them: another cluster's members may be restored on new hosts.
-    let new = Findings { copies: vec![("etcd-1".to_owned(), Ok(CopySeen::default()))], ..Findings::default() };
+    let new = Findings { copies: vec![("etcd-1".to_owned(), Ok(DataDirState::default()))], ..Findings::default() };
     let strange = BackupFound { members: copy(1, 1, 1).members, ..backup(1) };
     let choice = new.choices(&cluster, &[strange], None).all.remove(1);
     let anyway = "etcdops recover --from-backup b1 --accept strangers";
@@ -84,7 +84,7 @@ fn a_backup_is_not_recommended_next_to_unmanaged_members() {
 
 #[test]
 fn missing_data_and_doubts_about_a_snapshot_are_reported() {
-    let old = |v2_data| CopySeen { v2_data, ..CopySeen::default() };
+    let old = |v2_data| DataDirState { v2_data, ..DataDirState::default() };
     let held = found(&[Some(old(false)), Some(old(true)), Some(old(false))]);
     let v2 = BackupFound { name: "v2".to_owned(), v2: true, ..backup(1) };
     let choices = from_backup(&held, &[v2, backup(1)]);
@@ -127,7 +127,7 @@ fn a_backup_under_another_id_needs_acceptance_unless_it_is_in_the_lineage() {
     let shelf = Shelf { backups: vec![kept], broken: Vec::new() };
     let known = Remembered { cluster_id: Some(Id(0x2b)), ..Remembered::default() };
     let backups = BackupFound::of(&shelf, &cluster(), &known, Timestamp::UNIX_EPOCH);
-    let empty = found(&[Some(CopySeen::default()), Some(CopySeen::default()), Some(CopySeen::default())]);
+    let empty = found(&[Some(DataDirState::default()), Some(DataDirState::default()), Some(DataDirState::default())]);
     let choice = from_backup(&empty, &backups).remove(0);
     let refused = choice.refusal().unwrap();
     assert!(refused.contains("is of cluster 1a"), "{refused}");
@@ -166,11 +166,11 @@ fn the_backup_from_before_a_cluster_began_again_is_offered() {
     assert_eq!(best(3), "empty-2", "the operator has accepted the loss");
 
     let mut serving = gone;
-    let leader = MemberSeen {
+    let leader = MemberState {
         member: Some(member(1)),
         revision: Some(2),
         raft_index: Some(9),
-        ..MemberSeen::without_answer("http://etcd-1:2379")
+        ..MemberState::without_answer("http://etcd-1:2379")
     };
     serving.evidence.observed =
         Observed { quorum_proved: true, leader: Some(Id(1)), members: vec![leader], ..Observed::default() };

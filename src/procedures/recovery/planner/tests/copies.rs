@@ -1,8 +1,8 @@
 //! Tests recovery from data on which etcd cannot start as it is.
 
 use super::*;
-use crate::cluster::observed::{MemberSeen, Observed, Standing};
-use crate::host::service::ServiceSeen;
+use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::host::service::ServiceState;
 use crate::op::copy::SetAsideData;
 
 fn recommended(choices: &Choices) -> Option<(&str, &str, String)> {
@@ -26,7 +26,7 @@ fn old(number: u64, revision: u64) -> SetAsideData {
 #[test]
 fn a_damaged_copy_is_not_started_and_a_sound_database_is_restored() {
     let broken = |number, why: &str, sound_database| {
-        Some(CopySeen {
+        Some(DataDirState {
             damage: vec![why.to_owned()],
             sound_database,
             consistent_index: 1000,
@@ -52,7 +52,7 @@ fn a_damaged_copy_is_not_started_and_a_sound_database_is_restored() {
 #[test]
 fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
     let moved = |number: u64| {
-        Some(CopySeen {
+        Some(DataDirState {
             running: true,
             sound_database: true,
             consistent_index: 50,
@@ -71,20 +71,21 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
 
     // What only the logs have comes back as well, from the data directory that has most of it.
     let behind = |number: u64, last: u64| {
-        let behind = CopySeen { revision: 20, consistent_index: 20, unapplied: last - 20, ..copy(number, last, last) };
-        moved(number).map(|moved| CopySeen { sound_database: true, lost_address: moved.lost_address, ..behind })
+        let behind =
+            DataDirState { revision: 20, consistent_index: 20, unapplied: last - 20, ..copy(number, last, last) };
+        moved(number).map(|moved| DataDirState { sound_database: true, lost_address: moved.lost_address, ..behind })
     };
     let choices = found(&[behind(1, 40), behind(2, 50), behind(3, 50)]).choices(&cluster(), &[], None);
     assert_eq!(recommended(&choices), Some(("from-copy", "etcdops recover --from-copy etcd-2", "nothing".to_owned())));
 
     // The same before the first key was written: etcd itself calls that revision 1.
-    let unused = |number: u64| moved(number).map(|copy| CopySeen { revision: 0, ..copy });
+    let unused = |number: u64| moved(number).map(|copy| DataDirState { revision: 0, ..copy });
     let record = LastKnown { revision: Some(1), ..LastKnown::default() };
     let choices = found(&[unused(1), unused(2), unused(3)]).choices(&cluster(), &[], Some(&record));
     assert_eq!(recommended(&choices), Some(wanted));
 
     // Two that are at their old addresses are a quorum, and the third does not need a recovery.
-    let still = |number| Some(CopySeen { sound_database: true, consistent_index: 50, ..copy(number, 50, 50) });
+    let still = |number| Some(DataDirState { sound_database: true, consistent_index: 50, ..copy(number, 50, 50) });
     let choices = found(&[moved(1), still(2), still(3)]).choices(&cluster(), &[], None);
     assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
 }
@@ -93,7 +94,7 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
 #[test]
 fn old_data_that_fits_the_log_is_put_back() {
     let restored = |number: u64| {
-        Some(CopySeen {
+        Some(DataDirState {
             damage: vec!["no raft snapshot that can be read covers what came before".to_owned()],
             beside: vec![SetAsideData { commit: 600, with_log: true, ..old(number, 500) }],
             sound_database: true,
@@ -113,10 +114,10 @@ fn old_data_that_fits_the_log_is_put_back() {
 /// A lease grant creates no revision, and etcd 3.4 leaves it unapplied even after a clean stop.
 #[test]
 fn unapplied_requests_do_not_hide_the_loss_of_old_data() {
-    let loses = |seen: u64| {
+    let loses = |observed: u64| {
         let moved =
-            |number| Some(CopySeen { beside: vec![SetAsideData { unapplied: 1, ..old(number, 8) }], ..empty() });
-        let record = LastKnown { revision: Some(seen), ..LastKnown::default() };
+            |number| Some(DataDirState { beside: vec![SetAsideData { unapplied: 1, ..old(number, 8) }], ..empty() });
+        let record = LastKnown { revision: Some(observed), ..LastKnown::default() };
         let choices = found(&[moved(1), moved(2), moved(3)]).choices(&cluster(), &[], Some(&record));
         choices.all.iter().find(|choice| choice.method.name() == "put-back").unwrap().loses()
     };
@@ -154,7 +155,7 @@ fn members_that_never_started_are_counted_and_not_waited_for() {
 #[test]
 fn a_way_that_has_just_failed_is_not_recommended_again() {
     let mut findings = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), None]);
-    findings.services.insert("etcd-1".to_owned(), ServiceSeen { exists: true, ..ServiceSeen::default() });
+    findings.services.insert("etcd-1".to_owned(), ServiceState { exists: true, ..ServiceState::default() });
     let mut after_failure_on = |hosts: &[&str]| {
         findings.failed_attempts = vec![FailedAttempt {
             run: "2026-11-20-1304-k3f9".parse().unwrap(),
@@ -192,7 +193,7 @@ fn a_majority_that_has_forgotten_is_not_started() {
     assert_eq!(recommended(&choices), Some(wanted));
 
     // One that lags needs the vote of another one that has all.
-    let complete = CopySeen { unapplied: 16, ..copy(3, 90, 106) };
+    let complete = DataDirState { unapplied: 16, ..copy(3, 90, 106) };
     let choices = found(&[Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), Some(complete)]).choices(&cluster(), &[], None);
     assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
     let choices = found(&[Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), None]).choices(&cluster(), &[], None);
@@ -202,16 +203,17 @@ fn a_majority_that_has_forgotten_is_not_started() {
 /// The cluster serves, and knows less than it did.
 #[test]
 fn a_cluster_that_began_again_is_offered_its_old_data() {
-    let serving = |number: u64| MemberSeen {
+    let serving = |number: u64| MemberState {
         member: copy(1, 6, 6).members.into_iter().find(|member| member.id == Id(number)),
         host: Some(format!("etcd-{number}")),
         standing: Standing::Healthy,
         revision: Some(1),
         raft_index: Some(7),
-        ..MemberSeen::without_answer(&format!("http://etcd-{number}:2379"))
+        ..MemberState::without_answer(&format!("http://etcd-{number}:2379"))
     };
-    let begun_again = |old: Option<CopySeen>| {
-        let live = |number| Some(CopySeen { running: true, revision: 1, sound_database: true, ..copy(number, 6, 7) });
+    let begun_again = |old: Option<DataDirState>| {
+        let live =
+            |number| Some(DataDirState { running: true, revision: 1, sound_database: true, ..copy(number, 6, 7) });
         let mut all = found(&[old, live(2), live(3)]);
         all.evidence.observed = Observed {
             cluster_id: Some(Id(9)),
@@ -222,7 +224,7 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
         };
         all
     };
-    let old = CopySeen { sound_database: true, revision: 101, ..copy(1, 106, 106) };
+    let old = DataDirState { sound_database: true, revision: 101, ..copy(1, 106, 106) };
     let all = begun_again(Some(old));
     let fallen = all.revision_drop(&cluster(), None).unwrap();
     assert_eq!((fallen.now, fallen.highest), (1, 101));
@@ -250,15 +252,15 @@ fn followers_that_serve_the_old_data_are_offered_as_sources() {
     let list_sources = |revisions: [u64; 3]| {
         let members = || (1..).zip(revisions);
         let running = |(number, revision)| {
-            Some(CopySeen { running: true, revision, sound_database: true, ..copy(number, 29, 29) })
+            Some(DataDirState { running: true, revision, sound_database: true, ..copy(number, 29, 29) })
         };
-        let serving = |(number, revision)| MemberSeen {
+        let serving = |(number, revision)| MemberState {
             host: Some(format!("etcd-{number}")),
             standing: Standing::Healthy,
             revision: Some(revision),
             raft_index: Some(29),
             member: Some(member(number)),
-            ..MemberSeen::without_answer(&format!("http://etcd-{number}:2379"))
+            ..MemberState::without_answer(&format!("http://etcd-{number}:2379"))
         };
         let mut all = found(&members().map(running).collect::<Vec<_>>());
         all.evidence.observed.cluster_id = Some(Id(9));
@@ -280,7 +282,7 @@ fn followers_that_serve_the_old_data_are_offered_as_sources() {
 fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
     let restored = |number| {
         let beside = vec![old(number, 191)];
-        Some(CopySeen { cluster: Some(Id(8)), last_term: 1, beside, ..sound(number, 3, 151) })
+        Some(DataDirState { cluster: Some(Id(8)), last_term: 1, beside, ..sound(number, 3, 151) })
     };
     let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(191), ..LastKnown::default() };
     let choices = found(&[restored(1), restored(2), restored(3)]).choices(&cluster(), &[backup(151)], Some(&record));
@@ -288,7 +290,7 @@ fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
     assert_eq!(recommended(&choices), Some(wanted));
 
     // Without the old data only the restored data can be started, which is not done without a question.
-    let alone = |number| restored(number).map(|copy| CopySeen { beside: Vec::new(), ..copy });
+    let alone = |number| restored(number).map(|copy| DataDirState { beside: Vec::new(), ..copy });
     let choices = found(&[alone(1), alone(2), alone(3)]).choices(&cluster(), &[], Some(&record));
     assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
     assert_eq!(choices.without_loss(), None);
@@ -296,7 +298,7 @@ fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
 
 /// The reachable members were bootstrapped again, and the one with the data is unreachable.
 #[test]
-fn less_than_was_seen_is_not_started_while_a_copy_is_out_of_reach() {
+fn stale_data_is_not_started_while_a_host_is_unreachable() {
     let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(101), ..LastKnown::default() };
     let begun_again = |third| found(&[third, Some(copy(2, 7, 7)), Some(copy(3, 7, 7))]);
     let choices = begun_again(None).choices(&cluster(), &[], Some(&record));
@@ -311,8 +313,8 @@ fn less_than_was_seen_is_not_started_while_a_copy_is_out_of_reach() {
 }
 
 /// A fully verified database of member `number` at this revision.
-fn sound(number: u64, commit: u64, revision: u64) -> CopySeen {
-    CopySeen { sound_database: true, revision, ..copy(number, commit, commit) }
+fn sound(number: u64, commit: u64, revision: u64) -> DataDirState {
+    DataDirState { sound_database: true, revision, ..copy(number, commit, commit) }
 }
 
 fn ways(choices: &Choices) -> Vec<&str> {
@@ -322,7 +324,7 @@ fn ways(choices: &Choices) -> Vec<&str> {
 /// Its disk was not mounted when etcd started, another host is off, and a third was emptied.
 #[test]
 fn a_copy_without_a_key_is_no_data_if_the_cluster_had_some() {
-    let blank = CopySeen { running: true, cluster: Some(Id(8)), ..sound(1, 3, 0) };
+    let blank = DataDirState { running: true, cluster: Some(Id(8)), ..sound(1, 3, 0) };
     let record = LastKnown { members: copy(1, 1, 1).members, revision: Some(3411), ..LastKnown::default() };
     let off = found(&[Some(blank.clone()), None, Some(empty())]);
     for (backups, record) in [(vec![backup(3000)], None), (vec![backup(3000)], Some(&record))] {
@@ -356,7 +358,7 @@ fn nothing_is_lost_is_said_only_if_no_host_lost_its_data() {
 /// A backup without a host that is off loses two revisions, and old data on all others loses nearly everything.
 #[test]
 fn nothing_is_recommended_if_a_way_for_a_person_to_decide_loses_less() {
-    let aside = |number| Some(CopySeen { beside: vec![old(number, 5)], ..empty() });
+    let aside = |number| Some(DataDirState { beside: vec![old(number, 5)], ..empty() });
     let choices = found(&[aside(1), None, aside(3)]).choices(&cluster(), &[backup(998)], None);
     assert_eq!(ways(&choices), ["from-backup", "put-back"]);
     assert_eq!(choices.recommended, None);
@@ -367,7 +369,7 @@ fn nothing_is_recommended_if_a_way_for_a_person_to_decide_loses_less() {
 fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommended() {
     let before = |number| SetAsideData { cluster: Some(Id(8)), changed: 10, commit: 900, ..old(number, 50) };
     let after = |number| SetAsideData { path: "/srv/after".to_owned(), changed: 20, commit: 7, ..old(number, 41) };
-    let aside = |beside: Vec<SetAsideData>| Some(CopySeen { beside, ..empty() });
+    let aside = |beside: Vec<SetAsideData>| Some(DataDirState { beside, ..empty() });
     let record = |cluster, revision| LastKnown {
         cluster_id: Some(Id(cluster)),
         revision: Some(revision),
@@ -395,7 +397,7 @@ fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommende
 
 #[test]
 fn containers_without_a_unit_are_restored_from_the_survivor_instead_of_forced() {
-    let survivor = CopySeen { sound_database: true, consistent_index: 9, ..copy(2, 9, 9) };
+    let survivor = DataDirState { sound_database: true, consistent_index: 9, ..copy(2, 9, 9) };
     let all = Findings { has_fixed_settings: true, ..found(&[Some(empty()), Some(survivor), Some(empty())]) };
     let choices = all.choices(&cluster(), &[], None);
     let commands: Vec<&str> = choices.all[1..].iter().map(|choice| choice.command.as_str()).collect();

@@ -1,13 +1,14 @@
 //! Options on a kubeadm node.
 
 use super::*;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::op::host::upgrade_backups::UpgradeBackup;
 
 const PATH: &str = "/etc/kubernetes/tmp/kubeadm-backup-etcd-2026-03-01-10-00-00";
 
 fn with_upgrade_backup(findings: &Findings, known: &Remembered) -> Choices {
-    let (taken, copy) = ("2026-03-01T10:00:00Z".parse().unwrap(), CopySeen { sound_database: true, ..copy(1, 5, 5) });
+    let (taken, copy) =
+        ("2026-03-01T10:00:00Z".parse().unwrap(), DataDirState { sound_database: true, ..copy(1, 5, 5) });
     let backup = ("etcd-1".to_owned(), UpgradeBackup { path: PATH.to_owned(), database: String::new(), taken, copy });
     let mut choices = findings.choices(&cluster(), &[], None);
     let now = "2026-11-20T00:00:00Z".parse().unwrap();
@@ -17,7 +18,7 @@ fn with_upgrade_backup(findings: &Findings, known: &Remembered) -> Choices {
 
 #[test]
 fn the_backup_of_an_upgrade_is_offered_next_to_a_salvage_and_never_recommended() {
-    let damaged = |number| Some(CopySeen { damage: vec!["database: page 7".to_owned()], ..copy(number, 90, 90) });
+    let damaged = |number| Some(DataDirState { damage: vec!["database: page 7".to_owned()], ..copy(number, 90, 90) });
     let findings = found(&[damaged(1), damaged(2), damaged(3)]);
     let choices = with_upgrade_backup(&findings, &Remembered::default());
     let open: Vec<&Choice> = choices.possible().collect();
@@ -36,7 +37,7 @@ fn nothing_is_recommended_while_a_lost_address_prevents_the_start() {
     let mut findings = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), Some(copy(3, 9, 9))]);
     assert_eq!(findings.choices(&cluster(), &[backup(5)], None).recommended, Some(0));
     for host in ["etcd-1", "etcd-2"] {
-        findings.services.insert(host.to_owned(), ServiceSeen::default());
+        findings.services.insert(host.to_owned(), ServiceState::default());
         findings.refused_hosts.push(HostFault::new(host, Basis::StartCheck, "10.0.0.11 is gone", "Replace it"));
     }
     let choices = findings.choices(&cluster(), &[backup(5)], None);

@@ -1,27 +1,31 @@
 //! The recommendation, on every combination of what three hosts can have.
 
 use super::*;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 /// The data of this member in each state. The cluster has reached revision 30.
-fn list_copies(number: u64) -> Vec<Option<CopySeen>> {
-    let at = |revision: u64| CopySeen {
+fn list_copies(number: u64) -> Vec<Option<DataDirState>> {
+    let at = |revision: u64| DataDirState {
         sound_database: true,
         consistent_index: revision,
         recent_writes: (2..=revision).map(|revision| (revision, 0, 0)).collect(),
         ..copy(number, revision, revision)
     };
-    let without_wal =
-        |revision| CopySeen { damage: vec!["log: crc mismatch".to_owned()], commit: 0, last_index: 0, ..at(revision) };
-    let only_in_wal = CopySeen { commit: 30, last_index: 30, unapplied: 20, ..at(10) };
-    let uncommitted = CopySeen { last_index: 31, unapplied: 1, ..at(30) };
-    let destroyed = CopySeen { there: true, damage: vec!["database: page 7".to_owned()], ..empty() };
+    let without_wal = |revision| DataDirState {
+        damage: vec!["log: crc mismatch".to_owned()],
+        commit: 0,
+        last_index: 0,
+        ..at(revision)
+    };
+    let only_in_wal = DataDirState { commit: 30, last_index: 30, unapplied: 20, ..at(10) };
+    let uncommitted = DataDirState { last_index: 31, unapplied: 1, ..at(30) };
+    let destroyed = DataDirState { there: true, damage: vec!["database: page 7".to_owned()], ..empty() };
     let all = [at(30), at(20), at(10), only_in_wal, uncommitted, without_wal(30), without_wal(15), destroyed, empty()];
     all.into_iter().map(Some).chain([None]).collect()
 }
 
 /// `faulty`: a bit for each member's host on which etcd cannot run.
-fn check(copies: &[Option<CopySeen>], faulty: usize, backed_up: u64) {
+fn check(copies: &[Option<DataDirState>], faulty: usize, backed_up: u64) {
     let mut cluster = cluster();
     let spare = |name: &str| Host { peer_url: Some(format!("http://{name}:2380")), ..Host::named(name) };
     cluster.hosts.extend(["etcd-4", "etcd-5", "etcd-6"].map(spare));
@@ -32,7 +36,7 @@ fn check(copies: &[Option<CopySeen>], faulty: usize, backed_up: u64) {
             goal.dead.push(host.clone());
             continue;
         }
-        findings.services.insert(host.clone(), ServiceSeen { exists: true, ..ServiceSeen::default() });
+        findings.services.insert(host.clone(), ServiceState { exists: true, ..ServiceState::default() });
         findings
             .refused_hosts
             .extend((faulty >> at & 1 == 1).then(|| HostFault::new(host, Basis::Guard, "broken", "")));
@@ -58,7 +62,7 @@ fn check(copies: &[Option<CopySeen>], faulty: usize, backed_up: u64) {
     let best = choices.preferred().unwrap_or_else(|| panic!("{}", context()));
     assert!(choices.offered().all(|other| other.loss.size() >= best.loss.size()), "{}", context());
 
-    let newest = copies.iter().flatten().map(CopySeen::reaches).fold(backed_up, u64::max);
+    let newest = copies.iter().flatten().map(DataDirState::reaches).fold(backed_up, u64::max);
     let sequence = sequence.as_ref().unwrap_or_else(|_| panic!("{}", context()));
     let kept = sequence.source.as_ref().map_or(backed_up, |host| findings.copy_on(host).unwrap().reaches());
     assert_eq!((&best.method, kept, best.loss.revisions), (&Method::Full, newest, 30 - newest), "{}", context());

@@ -7,7 +7,7 @@ use proptest::sample::select;
 
 use super::{Basis, Gap, HostFault, Impasse, Method, Sequence};
 use crate::cluster::model::needed;
-use crate::procedures::recovery::planner::states::{Data, MemberState, Process, Reach, Role, Service, Situation};
+use crate::procedures::recovery::planner::states::{Data, MemberCondition, Process, Reach, Role, Service, Situation};
 use crate::procedures::recovery::source::RestoreSource;
 
 type State = (Reach, Process, Data, Role);
@@ -51,12 +51,12 @@ fn host(number: usize) -> String {
 /// `None`: no cluster can be in this state.
 fn situation(states: &[State], spares: usize) -> Option<Situation> {
     let member =
-        |(&(reach, process, data, role), number)| MemberState { name: host(number), reach, process, data, role };
-    let mut members: Vec<MemberState> = states.iter().zip(1..).map(member).collect();
+        |(&(reach, process, data, role), number)| MemberCondition { name: host(number), reach, process, data, role };
+    let mut members: Vec<MemberCondition> = states.iter().zip(1..).map(member).collect();
     members.sort_by_key(|member| member.data == Data::Stale);
     let voters = members.iter().filter(|member| member.votes()).count();
     let serving = || members.iter().filter(|member| member.process == Process::Serves);
-    let has_all = |member: &MemberState| member.reach == Reach::Unmanaged || member.data != Data::Stale;
+    let has_all = |member: &MemberCondition| member.reach == Reach::Unmanaged || member.data != Data::Stale;
     let service = match serving().filter(|member| member.votes()).count() {
         _ if serving().next().is_none() => Service::Down,
         count if count < needed(voters) => return None,
@@ -93,7 +93,7 @@ fn plan(situation: &Situation, backup: Option<bool>) -> Result<Sequence, Impasse
 }
 
 fn check(situation: &Situation, backup: Option<bool>) {
-    let any = |wanted: &dyn Fn(&MemberState) -> bool| situation.members.iter().any(wanted);
+    let any = |wanted: &dyn Fn(&MemberCondition) -> bool| situation.members.iter().any(wanted);
     match plan(situation, backup) {
         Ok(sequence) => {
             keeps_the_newest_data(situation, &sequence);
@@ -102,7 +102,7 @@ fn check(situation: &Situation, backup: Option<bool>) {
         }
         Err(Impasse::Unreachable(_)) => assert!(any(&|member| member.reach == Reach::Unreachable), "{situation:#?}"),
         Err(Impasse::Unmanaged(_)) => assert!(any(&|member| member.reach == Reach::Unmanaged), "{situation:#?}"),
-        Err(Impasse::NoData) => assert!(!any(&MemberState::can_survive) && backup.is_none(), "{situation:#?}"),
+        Err(Impasse::NoData) => assert!(!any(&MemberCondition::can_survive) && backup.is_none(), "{situation:#?}"),
         Err(Impasse::Faulty(_)) => assert!(any(&|member| member.reach == Reach::Faulty), "{situation:#?}"),
         Err(Impasse::NoHost) => {
             assert!(situation.spares.is_empty() && !any(&|member| member.reach == Reach::Reachable), "{situation:#?}");
@@ -115,7 +115,7 @@ fn check(situation: &Situation, backup: Option<bool>) {
     }
 }
 
-fn member<'s>(situation: &'s Situation, name: &str) -> Option<&'s MemberState> {
+fn member<'s>(situation: &'s Situation, name: &str) -> Option<&'s MemberCondition> {
     situation.members.iter().find(|member| member.name == name)
 }
 
@@ -127,7 +127,7 @@ fn keeps_the_newest_data(situation: &Situation, sequence: &Sequence) {
         Some(Method::Start) => {
             let voters = situation.members.iter().filter(|member| member.votes()).count();
             let stale = sequence.start.iter().filter(|host| data(host) == Data::Stale).count();
-            let amnesiac = |member: &MemberState| member.votes() && member.is_managed() && !member.is_intact();
+            let amnesiac = |member: &MemberCondition| member.votes() && member.is_managed() && !member.is_intact();
             data(sequence.source.as_ref().unwrap()) != Data::Stale
                 && stale < needed(voters)
                 && others().filter(|member| amnesiac(member)).all(|member| sequence.overrule.contains(&member.name))
@@ -138,11 +138,11 @@ fn keeps_the_newest_data(situation: &Situation, sequence: &Sequence) {
         Some(_) => situation.service != Service::Up,
     };
     assert!(holds, "{situation:#?}\n{sequence:#?}");
-    let abandons = |member: &&MemberState| match sequence.method {
+    let abandons = |member: &&MemberCondition| match sequence.method {
         None | Some(Method::Start) => sequence.remove.contains(&member.name),
         _ => member.role == Role::Voter,
     };
-    let is_decided = |member: &MemberState| match member.reach {
+    let is_decided = |member: &MemberCondition| match member.reach {
         Reach::Unreachable | Reach::Faulty => false,
         Reach::Unmanaged => member.role == Role::Unstarted,
         _ => true,
@@ -155,10 +155,10 @@ fn keeps_quorum(situation: &Situation, sequence: &Sequence) {
     if sequence.replaces_cluster() {
         return;
     }
-    let names = |wanted: &dyn Fn(&MemberState) -> bool| -> BTreeSet<&String> {
+    let names = |wanted: &dyn Fn(&MemberCondition) -> bool| -> BTreeSet<&String> {
         situation.members.iter().filter(|member| wanted(member)).map(|member| &member.name).collect()
     };
-    let (mut voters, mut learners) = (names(&MemberState::votes), names(&|member| member.role == Role::Learner));
+    let (mut voters, mut learners) = (names(&MemberCondition::votes), names(&|member| member.role == Role::Learner));
     let mut up = names(&|member| member.process == Process::Serves);
     assert!(sequence.start.iter().all(|host| member(situation, host).unwrap().can_start()), "{sequence:#?}");
     up.extend(&sequence.start);

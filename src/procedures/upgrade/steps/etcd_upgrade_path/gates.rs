@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use crate::cluster::member::Id;
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::next_start::{self, Ground, KnownCluster, StartOutcome, StartTrouble};
 use crate::host::settings::writer::{self, Edit, WantedSettings};
-use crate::host::settings::{self, ConfigSeen, renamed};
-use crate::op::CopySeen;
+use crate::host::settings::{self, ConfigState, renamed};
+use crate::op::DataDirState;
 
 const V3_4: Version = Version::new(3, 4, 0);
 const V3_5: Version = Version::new(3, 5, 0);
@@ -44,8 +44,8 @@ pub(super) struct VersionPath<'a> {
 /// A host with the settings that it will have when the plan reaches a step.
 struct PlannedHost<'a> {
     host: &'a str,
-    service: &'a ServiceSeen,
-    config: ConfigSeen,
+    service: &'a ServiceState,
+    config: ConfigState,
 }
 
 /// A path that etcd's known requirements allow.
@@ -60,7 +60,7 @@ pub(super) struct CheckedPath<'a> {
 /// The settings with which hosts will start a version.
 pub(super) struct PlannedSettings<'a> {
     pub(super) version: WantedVersion,
-    pub(super) hosts: BTreeMap<&'a str, ConfigSeen>,
+    pub(super) hosts: BTreeMap<&'a str, ConfigState>,
 }
 
 /// The changes of the settings for one step.
@@ -98,13 +98,13 @@ impl<'a> StepEdits<'a> {
 impl VersionPath<'_> {
     pub(super) fn check<'a>(
         &self,
-        units: &BTreeMap<&'a str, &'a ServiceSeen>,
-        copies: &[&CopySeen],
+        units: &BTreeMap<&'a str, &'a ServiceState>,
+        copies: &[&DataDirState],
     ) -> Result<CheckedPath<'a>, String> {
         self.check_data(copies)?;
         let mut hosts: Vec<PlannedHost<'a>> = units
             .iter()
-            .map(|(host, service)| PlannedHost { host, service, config: ConfigSeen::clone(&service.config) })
+            .map(|(host, service)| PlannedHost { host, service, config: ConfigState::clone(&service.config) })
             .collect();
         let (mut checked, mut troubles) = (CheckedPath::default(), Vec::new());
         let mut now = self.from;
@@ -173,7 +173,7 @@ impl VersionPath<'_> {
     }
 
     /// Checks the data for keys of the v2 API, wrongly removed members and authentication.
-    fn check_data(&self, copies: &[&CopySeen]) -> Result<(), String> {
+    fn check_data(&self, copies: &[&DataDirState]) -> Result<(), String> {
         let goal = self.steps.last().map_or(self.from, WantedVersion::version);
         let reaches = |version: Version| self.from < version && goal >= version;
         if reaches(V3_6) && self.v2_keys == V2Keys::Unknown {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::base::quote::quote;
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 
 /// etcd keeps the next file of its log ready, and makes it again at a start.
 const LOG_FILE: u64 = 64 << 20;
@@ -77,7 +77,7 @@ fn size_of(programs: &[LocalProgram], wanted: WantedVersion) -> u64 {
 /// All versions are uploaded before the first is installed. During an installation the old binaries exist twice: one
 /// set is in use, and one is kept for a rollback.
 pub(super) fn needed(
-    units: &BTreeMap<&str, &ServiceSeen>,
+    units: &BTreeMap<&str, &ServiceState>,
     steps: &[WantedVersion],
     sent: Option<&[LocalProgram]>,
 ) -> Value {
@@ -95,8 +95,8 @@ pub(super) fn needed(
 }
 
 /// The directories on each host in which the space is needed.
-pub(super) fn places(units: &BTreeMap<&str, &ServiceSeen>) -> Vec<Value> {
-    let place = |(host, unit): (&&str, &&ServiceSeen)| {
+pub(super) fn places(units: &BTreeMap<&str, &ServiceState>) -> Vec<Value> {
+    let place = |(host, unit): (&&str, &&ServiceState)| {
         let etcd = unit.installed.keys().find_map(|path| path.strip_suffix("/etcd"));
         json!({ "host": host, "data_dir": unit.data_dir, "wal_dir": unit.wal_dir, "program_dir": etcd })
     };
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn room_is_needed_for_all_that_is_sent_and_for_the_way_back() {
         let installed = BTreeMap::from([("/opt/bin/etcd".to_owned(), 28), ("/usr/bin/etcdctl".to_owned(), 12)]);
-        let unit = ServiceSeen { installed, data_dir: Some("/srv/data".to_owned()), ..ServiceSeen::default() };
+        let unit = ServiceState { installed, data_dir: Some("/srv/data".to_owned()), ..ServiceState::default() };
         let units = BTreeMap::from([("etcd-1", &unit)]);
         let steps: Vec<WantedVersion> = ["3.5.35", "3.6.16"].iter().map(|step| step.parse().unwrap()).collect();
         let needs = |steps: &[WantedVersion], sent: Option<&[LocalProgram]>| {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::gates::PlannedSettings;
 use crate::cluster::host::Install;
-use crate::host::service::ServiceSeen;
+use crate::host::service::ServiceState;
 use crate::host::settings::flag_check::{FlagReport, RequiredFlags};
 use crate::op::host::check_flags;
 use crate::op::{self, Observations};
@@ -13,8 +13,8 @@ use crate::procedures::upgrade::steps::etcd_send_programs::in_directory_of;
 
 pub(super) struct Validator<'a> {
     pub(super) source: Option<&'a Install>,
-    pub(super) units: &'a BTreeMap<&'a str, &'a ServiceSeen>,
-    pub(super) seen: &'a Observations,
+    pub(super) units: &'a BTreeMap<&'a str, &'a ServiceState>,
+    pub(super) observations: &'a Observations,
 }
 
 impl Validator<'_> {
@@ -43,11 +43,11 @@ impl Validator<'_> {
         let flags: BTreeSet<String> =
             step.hosts.values().flat_map(|config| RequiredFlags::of(config).arguments()).collect();
         let command = check_flags::local_command("./etcd", &Vec::from_iter(flags));
-        let target = self.seen.bastion(in_directory_of(directory, &version.to_string(), &command), true);
+        let target = self.observations.bastion(in_directory_of(directory, &version.to_string(), &command), true);
         let installed: BTreeMap<&str, _> = self
             .units
             .iter()
-            .map(|(host, unit)| (*host, self.seen.ask(host, op::CheckFlags::installed(&unit.config))))
+            .map(|(host, unit)| (*host, self.observations.ask(host, op::CheckFlags::installed(&unit.config))))
             .collect();
         let target = match FlagReport::parse(&target?.stdout) {
             Ok(report) if version.is(report.version) => report,

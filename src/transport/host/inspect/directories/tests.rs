@@ -4,7 +4,7 @@ use super::*;
 const UNIT: &str = "/etc/systemd/system/etcd.service";
 
 /// A stopped unit with these lines, on a host that reports these further records.
-fn seen_on(host: &Host, lines: &str, records: &[(&str, &str)]) -> (ServiceSeen, Frame) {
+fn service_state_on(host: &Host, lines: &str, records: &[(&str, &str)]) -> (ServiceState, Frame) {
     let user = lines.lines().find(|line| line.starts_with("User=")).unwrap_or_default();
     let show = format!("LoadState=loaded\nActiveState=inactive\nFragmentPath={UNIT}\n{user}");
     let part = format!("{UNIT}\n[Service]\n{lines}\n");
@@ -24,8 +24,8 @@ fn seen_on(host: &Host, lines: &str, records: &[(&str, &str)]) -> (ServiceSeen, 
     (inspect(host, &frame), frame)
 }
 
-fn seen(lines: &str, records: &[(&str, &str)]) -> ServiceSeen {
-    seen_on(&Host::named("h"), lines, records).0
+fn service_state(lines: &str, records: &[(&str, &str)]) -> ServiceState {
+    service_state_on(&Host::named("h"), lines, records).0
 }
 
 /// The record of a path on the root file system.
@@ -33,7 +33,7 @@ fn place(path: &str, existing: &str) -> String {
     format!("{path}\n{path}\n{existing}\n/\n")
 }
 
-fn created(service: &ServiceSeen) -> Vec<(&str, bool)> {
+fn created(service: &ServiceState) -> Vec<(&str, bool)> {
     service.directories.to_create().iter().map(|one| (one.path.as_str(), one.is_private)).collect()
 }
 
@@ -47,12 +47,12 @@ fn the_default_data_directory_is_in_the_working_directory() {
         ("WorkingDirectory=/srv/e\nExecStart=/usr/bin/etcd --name %m", None),
         ("WorkingDirectory=/srv/e\nExecStart=/bin/sh -c 'cd /data; exec /usr/bin/etcd'", None),
     ] {
-        let service = seen(lines, &[]);
+        let service = service_state(lines, &[]);
         assert_eq!(service.data_dir.as_deref(), data, "{lines}");
         assert_eq!(service.ground.data.map(|next| next.path).as_deref(), data, "{lines}");
     }
     let host = Host { data_dir: Some("/listed".to_owned()), ..Host::named("h") };
-    assert_eq!(seen_on(&host, "ExecStart=/usr/bin/etcd", &[]).0.data_dir.as_deref(), Some("/listed"));
+    assert_eq!(service_state_on(&host, "ExecStart=/usr/bin/etcd", &[]).0.data_dir.as_deref(), Some("/listed"));
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn a_directory_is_created_only_if_the_unit_cannot_start_without_it() {
         ("User=etcd\nStateDirectory=etcd\nWorkingDirectory=/var/lib/etcd", false),
     ] {
         let records = if lines == "User=etcd" { &closed[..] } else { &closed[..1] };
-        let service = seen(&format!("{start}\n{lines}"), records);
+        let service = service_state(&format!("{start}\n{lines}"), records);
         assert_eq!(created(&service), Vec::from_iter(is_created.then_some(("/var/lib/etcd", true))), "{lines}");
         assert_eq!(service.cannot_begin, None, "{lines}");
     }
@@ -84,8 +84,10 @@ fn only_the_directories_of_etcd_belong_to_its_user() {
         ("closed", "/fast/a/wal"),
         ("closed_around", "/fast/a/wal"),
     ];
-    let service =
-        seen("User=etcd\nExecStart=/usr/bin/etcd --data-dir /data/etcd/default --wal-dir /fast/a/wal", &records);
+    let service = service_state(
+        "User=etcd\nExecStart=/usr/bin/etcd --data-dir /data/etcd/default --wal-dir /fast/a/wal",
+        &records,
+    );
     let expected =
         [("/data", false), ("/data/etcd", true), ("/data/etcd/default", true), ("/fast", false), ("/fast/a", true)];
     assert_eq!(created(&service), expected);
@@ -103,12 +105,12 @@ fn nothing_is_created_in_place_of_a_volume() {
         ("/mnt/disk/etcd", &[("place", &*usual)][..], "-o etcd /mnt/disk/etcd"),
         ("/data/etcd", &[("place", linked)][..], "-o etcd /disk`"),
     ] {
-        let service = seen(&unit(path), records);
+        let service = service_state(&unit(path), records);
         assert_eq!(created(&service), []);
         let remedy = service.directories.obstacle.unwrap().remedy("etcd");
         assert!(remedy.contains(words), "{remedy}");
     }
-    let unrelated = seen(&unit("/data/etcd"), &[("place", &declared), ("unmounted", "/etc/fstab\n/dat")]);
+    let unrelated = service_state(&unit("/data/etcd"), &[("place", &declared), ("unmounted", "/etc/fstab\n/dat")]);
     assert_eq!(created(&unrelated), [("/data/etcd", true)]);
 }
 
@@ -116,8 +118,8 @@ fn nothing_is_created_in_place_of_a_volume() {
 fn other_paths_of_the_unit_are_requested_and_a_file_is_not_created() {
     let lines = "ReadWritePaths=/var/log/etcd.log -/opt/x\nExecStart=/usr/bin/etcd --data-dir /data";
     let host = Host::named("h");
-    let (service, frame) = seen_on(&host, lines, &[]);
+    let (service, frame) = service_state_on(&host, lines, &[]);
     assert_eq!(not_tested(&host, &service, &frame), ["m/var/log/etcd.log"]);
-    let service = seen(lines, &[("place", &place("/var/log/etcd.log", "/var/log"))]);
+    let service = service_state(lines, &[("place", &place("/var/log/etcd.log", "/var/log"))]);
     assert!(matches!(service.directories.obstacle, Some(DirectoryObstacle::UnknownKind { .. })));
 }

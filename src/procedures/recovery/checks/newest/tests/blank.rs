@@ -7,8 +7,8 @@ use crate::procedures::recovery::checks::old_copies::OldCopiesUsable;
 #[test]
 fn a_copy_without_a_key_is_neither_a_survivor_nor_started() {
     on_five(|context| {
-        let blank = |number| read(CopySeen { sound_database: true, ..copy(number, 3, (1, 3), 1) });
-        let full = |number| read(CopySeen { sound_database: true, revision: 90, ..copy(number, 99, (2, 99), 2) });
+        let blank = |number| read(DataDirState { sound_database: true, ..copy(number, 3, (1, 3), 1) });
+        let full = |number| read(DataDirState { sound_database: true, revision: 90, ..copy(number, 99, (2, 99), 2) });
         let began_again = "restarted with an empty data directory";
         let dead = &[3, 4, 5];
         refused(judge(context, &Newest { seen: 90, ..newest("etcd-1", dead) }, vec![blank(1), blank(2)]), began_again);
@@ -16,8 +16,8 @@ fn a_copy_without_a_key_is_neither_a_survivor_nor_started() {
         assert!(judge(context, &newest("etcd-2", dead), vec![blank(1), full(2)]).is_ok());
         assert!(judge(context, &newest("etcd-1", dead), vec![blank(1), blank(2)]).is_ok(), "it never had any key");
 
-        let start = |seen, copies: &[Observation]| {
-            Startable { hosts: names(&[1, 2, 3]), seen, of_cluster: None }.judged(context, copies)
+        let start = |observed, copies: &[Observation]| {
+            Startable { hosts: names(&[1, 2, 3]), seen: observed, of_cluster: None }.judged(context, copies)
         };
         refused(start(0, &[blank(1), full(2), full(3)]), "2 of 5 voters intact, 3 needed; etcd on etcd-1 restarted");
         refused(start(90, &[blank(1), blank(2), blank(3)]), "to start it as it is: etcdops start etcd-1 etcd-2 etcd-3");
@@ -28,9 +28,9 @@ fn a_copy_without_a_key_is_neither_a_survivor_nor_started() {
 #[test]
 fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
     on_five(|context| {
-        let aside = |number| read(CopySeen { unit: true, beside: vec![old(number)], ..CopySeen::default() });
-        let blank = |running| read(CopySeen { sound_database: true, running, ..copy(3, 3, (1, 3), 1) });
-        let full = || read(CopySeen { revision: 36, ..copy(3, 40, (1, 40), 1) });
+        let aside = |number| read(DataDirState { unit: true, beside: vec![old(number)], ..DataDirState::default() });
+        let blank = |running| read(DataDirState { sound_database: true, running, ..copy(3, 3, (1, 3), 1) });
+        let full = || read(DataDirState { revision: 36, ..copy(3, 40, (1, 40), 1) });
         let judged = |on: &[u64], third: Observation| {
             let condition = OldCopiesUsable { on: names(on), among: names(&[1, 2, 3]), ..OldCopiesUsable::default() };
             condition.judged(context, &[aside(1), aside(2), third])
@@ -68,18 +68,18 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
         let (before, after) = (of("/srv/before", 0xc0, 10, 900), of("/srv/after", 0xc1, 20, 7));
         let copied_by_hand = of("/srv/before", 0xc0, 30, 900);
         let judged =
-            |beside: [Vec<SetAsideData>; 3], of_cluster: Option<&str>, last: Option<&str>, in_use: CopySeen| {
-                let aside = |beside| read(CopySeen { unit: true, beside, ..CopySeen::default() });
+            |beside: [Vec<SetAsideData>; 3], of_cluster: Option<&str>, last: Option<&str>, in_use: DataDirState| {
+                let aside = |beside| read(DataDirState { unit: true, beside, ..DataDirState::default() });
                 let condition = OldCopiesUsable {
                     on: names(&[1, 2, 3]),
                     among: names(&[1, 2, 3, 4]),
                     of_cluster: of_cluster.map(str::to_owned),
                     last_cluster: last.map(str::to_owned),
                 };
-                let seen: Vec<Observation> = beside.into_iter().map(aside).chain([read(in_use)]).collect();
-                condition.judged(context, &seen)
+                let observations: Vec<Observation> = beside.into_iter().map(aside).chain([read(in_use)]).collect();
+                condition.judged(context, &observations)
             };
-        let nothing = CopySeen::default;
+        let nothing = DataDirState::default;
         let found = |verdict: Verdict| verdict.unwrap_or_else(|unmet| panic!("{unmet:?}"));
 
         let both = || [1, 2, 3].map(|number| vec![after(number), before(number)]);
@@ -93,9 +93,9 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
         let only_before = || [1, 2, 3].map(|number| vec![before(number)]);
         let saw = refused(judged(only_before(), None, Some("c1"), nothing()), "cluster c1 may have newer data");
         assert!(saw.contains("--set of_cluster=c0 --set hosts=etcd-1,etcd-2,etcd-3"), "{saw}");
-        let damaged = CopySeen { damage: vec!["database: page 7".to_owned()], ..copy(4, 9, (2, 9), 2) };
+        let damaged = DataDirState { damage: vec!["database: page 7".to_owned()], ..copy(4, 9, (2, 9), 2) };
         refused(judged(only_before(), None, None, damaged), "cluster c1 may have newer data");
-        let restored = CopySeen { damage: vec!["log: page 7".to_owned()], ..copy(4, 5, (1, 5), 1) };
+        let restored = DataDirState { damage: vec!["log: page 7".to_owned()], ..copy(4, 5, (1, 5), 1) };
         assert!(judged(only_before(), None, None, restored).is_ok(), "it has never served");
 
         let rest_of_newer = [vec![after(1), before(1)], vec![before(2)], vec![before(3)]];

@@ -21,10 +21,10 @@ fn dead_hosts_are_tried_at_the_urls_of_their_members() {
                 let command = |command: &Command| matches!(command, Command::Argv(words) if words.ends_with(&["etcd-2".to_owned(), port.to_owned()]));
                 matches!(query, Query::Host { host, op: HostOp::RunQuery(op::RunQuery { command: asked, .. }) } if host == "etcd-1" && command(asked))
             };
-            let mut seen = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
-            seen.resize_with(queries.len(), || gone(Fault::Connect));
-            seen[queries.iter().position(knocks).unwrap()] = observation;
-            condition.judged(context, &seen)
+            let mut observations = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
+            observations.resize_with(queries.len(), || gone(Fault::Connect));
+            observations[queries.iter().position(knocks).unwrap()] = observation;
+            condition.judged(context, &observations)
         };
         let told = refused(with("2380", ran(0)), "etcd-2 is not dead: its peer port, asked from etcd-1");
         assert!(told.contains(&format!("etcdops runs abandon {}, then", context.run)), "{told}");

@@ -12,11 +12,11 @@ use crate::findings::Check;
 use crate::findings::problem::Code;
 use crate::host::settings::next_start::{self, Ground, KnownCluster, NextStart, Start, StartOutcome, StartTrouble};
 use crate::host::settings::understood::Known;
-use crate::host::settings::{ConfigSeen, Setting};
+use crate::host::settings::{ConfigState, Setting};
 
 /// The state of the unit and its process.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct ServiceSeen {
+pub struct ServiceState {
     pub kind: ServiceKind,
     /// The unit was found, and is not masked.
     pub exists: bool,
@@ -46,7 +46,7 @@ pub struct ServiceSeen {
     /// the running process, or from the unit if etcd is not running.
     pub settings: BTreeMap<String, Setting>,
     /// The configuration for the next start.
-    pub config: Arc<ConfigSeen>,
+    pub config: Arc<ConfigState>,
     /// The host state, apart from the configuration, that the next start depends on.
     pub ground: Ground,
     /// Problems that would appear after a reboot.
@@ -68,9 +68,9 @@ pub struct ServiceSeen {
     /// The size of the member's files in bytes, including the WAL.
     pub data_size: Option<u64>,
     /// The file system of the data directory.
-    pub data_disk: Option<DiskSeen>,
+    pub data_disk: Option<DiskState>,
     /// The file system of a separate WAL directory.
-    pub wal_disk: Option<DiskSeen>,
+    pub wal_disk: Option<DiskState>,
     /// The files of failed defragmentations next to the database, with their sizes in bytes. No process has them open.
     pub defrag_left: BTreeMap<String, u64>,
     /// The WAL directory, unless it is the default one.
@@ -129,14 +129,14 @@ pub struct ServiceSeen {
     /// The `--etcd-servers` of a Kubernetes API server that is a static pod on this host.
     pub api_server_endpoints: Vec<String>,
     /// New connections from this host to other members. Only `InspectWithLinks` tests them.
-    pub peer_links: Vec<super::PeerLinkSeen>,
+    pub peer_links: Vec<super::PeerLinkState>,
     /// What runs have left on the host, or why that cannot be read. Only `InspectWithLinks` reads it, on request.
-    pub leftovers: Option<Result<Arc<super::LeftoversSeen>, String>>,
+    pub leftovers: Option<Result<Arc<super::LeftoversState>, String>>,
 }
 
 /// The space on a file system.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DiskSeen {
+pub struct DiskState {
     pub free: u64,
     pub total: u64,
     /// The ID of the file system: paths with the same one share its space.
@@ -147,7 +147,7 @@ pub struct DiskSeen {
 pub const NO_UNIT: &str =
     "the host has no such unit: install etcd there, or name the unit that it has in the inventory (service: {unit: …})";
 
-impl ServiceSeen {
+impl ServiceState {
     /// The effective value of a setting.
     pub fn setting(&self, key: &str) -> Option<&str> {
         Some(self.settings.get(key)?.value.as_str())
