@@ -13,7 +13,7 @@ use crate::cluster::url_policy::{Guarded, UrlPolicy};
 use crate::observe::services;
 use crate::op::host::RunOutput;
 use crate::op::{self, Call, CallError, Fault, HostAnswer, HostOp, Reply, THIS_MACHINE, Tag, To, Watch};
-use crate::procedures::backup::store::{Library, Plain};
+use crate::procedures::backup::store::{BackupStore, Plain};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::transport::dial::Dialer;
 use crate::transport::etcd::{Credentials, Etcd};
@@ -35,7 +35,7 @@ pub struct RealTransport {
     etcd: Etcd,
     http: Http,
     hosts: Option<Arc<Hosts>>,
-    library: Option<Library>,
+    backup_store: Option<BackupStore>,
     cluster: Box<ClusterConfig>,
     records: Option<PathBuf>,
     /// In tests, the simulated cluster that answers all calls.
@@ -78,7 +78,7 @@ impl RealTransport {
             http: Http::new(dialer.clone(), world),
             dialer,
             hosts,
-            library: Library::of(cluster),
+            backup_store: BackupStore::of(cluster),
             cluster: Box::new(cluster.clone()),
             records: None,
             simulation: None,
@@ -98,23 +98,23 @@ impl RealTransport {
     }
 
     /// The backup store of the cluster.
-    pub fn library(&self) -> Option<&Library> {
-        self.library.as_ref()
+    pub fn backup_store(&self) -> Option<&BackupStore> {
+        self.backup_store.as_ref()
     }
 
     /// The operation with what the backup store adds to it: the archive of a restore without etcd's tools, or the decrypted file of an upload,
     /// which exists as long as the second value.
     fn sendable(&self, op: &HostOp) -> Result<Option<(HostOp, Option<Plain>)>, CallError> {
-        let Some(library) = &self.library else { return Ok(None) };
+        let Some(backup_store) = &self.backup_store else { return Ok(None) };
         match op {
             HostOp::PutFile(put) => {
-                let plain = tokio::task::block_in_place(|| library.plain_at(&put.local))?;
+                let plain = tokio::task::block_in_place(|| backup_store.plain_at(&put.local))?;
                 let decrypted =
                     |plain: &Plain| op::PutFile { local: plain.path().display().to_string(), ..put.clone() };
                 Ok(plain.map(|plain| (decrypted(&plain).into(), Some(plain))))
             }
             HostOp::Restore(restore @ op::Restore { build: Some(build), .. }) => {
-                let restore = tokio::task::block_in_place(|| library.with_archive(restore, &build.backup))?;
+                let restore = tokio::task::block_in_place(|| backup_store.with_archive(restore, &build.backup))?;
                 Ok(Some((restore.into(), None)))
             }
             _ => Ok(None),
@@ -128,14 +128,14 @@ impl RealTransport {
         match &call.to {
             To::Etcd { endpoint, op } => self.etcd.perform(endpoint, op, bound, watch).await.map(Reply::Etcd),
             To::Http(request) => Box::pin(self.http.perform(request, bound)).await.map(Reply::Http),
-            To::Library(op) => match &self.library {
-                Some(library) => {
+            To::BackupStore(op) => match &self.backup_store {
+                Some(backup_store) => {
                     let hosts = self.hosts.as_deref();
-                    let done = match Box::pin(KeyRestorer(library).perform(op, &self.etcd, bound, watch)).await {
+                    let done = match Box::pin(KeyRestorer(backup_store).perform(op, &self.etcd, bound, watch)).await {
                         Some(done) => done,
-                        None => Box::pin(library.perform(op, &self.etcd, hosts, bound, watch)).await,
+                        None => Box::pin(backup_store.perform(op, &self.etcd, hosts, bound, watch)).await,
                     };
-                    done.map(Reply::Library)
+                    done.map(Reply::BackupStore)
                 }
                 None => {
                     let why = "the cluster has no backup store: set one with `backups: {store: …}`";
@@ -226,7 +226,7 @@ impl Transport for RealTransport {
             To::Host { host, .. } => host,
             To::Etcd { endpoint, .. } => self.dialer.ssh_host_for(endpoint)?,
             To::Http(request) => self.dialer.ssh_host_for(&request.url)?,
-            To::Library(_) | To::Bastion { .. } => return None,
+            To::BackupStore(_) | To::Bastion { .. } => return None,
         };
         let host = host.to_owned();
         Some(Box::pin(async move { hosts.await_proxied_login(&host, bound).await }))

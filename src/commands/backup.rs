@@ -55,7 +55,7 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
     if args.act.only_shows() {
         return Ok(Exit::Done);
     }
-    let stored = backups::shelf_of(&settings.cluster).unwrap_or_default().backups;
+    let stored = backups::backup_list_of(&settings.cluster).unwrap_or_default().backups;
     warn_without_key(context, &stored, &transport);
     if let [only] = stored.as_slice()
         && only.manifest.client_data().kubernetes
@@ -103,7 +103,7 @@ async fn choose_host(
 
 /// Only after the first backup to these keys: a machine that takes backups need not have the private key.
 fn warn_without_key(context: &Context, stored: &[StoredBackup], transport: &RealTransport) {
-    let Some(library) = transport.library() else { return };
+    let Some(backup_store) = transport.backup_store() else { return };
     let to = |kept: &StoredBackup| kept.manifest.encrypted.as_ref().map(|encrypted| encrypted.to.clone());
     let Some((newest, older)) = stored.split_first() else {
         return;
@@ -111,7 +111,7 @@ fn warn_without_key(context: &Context, stored: &[StoredBackup], transport: &Real
     if to(newest).is_none() || older.iter().any(|kept| to(kept) == to(newest)) {
         return;
     }
-    if let Err(error) = library.can_decrypt(newest) {
+    if let Err(error) = backup_store.can_decrypt(newest) {
         let ui = &context.ui;
         ui.warn(&format!("this machine cannot decrypt the backup: {}", error.message));
         ui.hint("test the private key before a recovery needs it: etcdops backups verify --identity FILE");

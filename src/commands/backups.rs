@@ -18,10 +18,10 @@ use crate::base::duration::Span;
 use crate::base::nearest::nearest;
 use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::connect::RealTransport;
-use crate::etcd_files::{Shelf, StoredBackup};
-use crate::op::{CallError, LibraryAnswer, LibraryOp};
+use crate::etcd_files::{BackupList, StoredBackup};
+use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
 use crate::procedures::backup::store::list;
-use crate::session::calls::{self, library};
+use crate::session::calls::{self, call_backup_store};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, other_stores};
 use crate::ui::{Ui, backups_view};
@@ -167,21 +167,21 @@ pub struct AddBackupArgs {
 }
 
 /// All backups in the backup store of a cluster; none if it has no backup store.
-pub(super) fn shelf_of(cluster: &ClusterConfig) -> Result<Shelf, Failure> {
-    let found = cluster.library().map_or_else(|| Ok(Shelf::default()), |folder| list(&folder));
+pub(super) fn backup_list_of(cluster: &ClusterConfig) -> Result<BackupList, Failure> {
+    let found = cluster.backup_store_dir().map_or_else(|| Ok(BackupList::default()), |folder| list(&folder));
     found.map_err(|error| Failure::of(Exit::Refused, &error))
 }
 
 /// The backup with this name, or with this unique beginning.
-pub(super) fn find<'s>(cluster: &str, library: &'s Shelf, name: &str) -> Result<&'s StoredBackup, Failure> {
-    let mut begin = library.backups.iter().filter(|kept| kept.manifest.name.starts_with(name));
+pub(super) fn find<'s>(cluster: &str, backup_store: &'s BackupList, name: &str) -> Result<&'s StoredBackup, Failure> {
+    let mut begin = backup_store.backups.iter().filter(|kept| kept.manifest.name.starts_with(name));
     let only = begin.next().filter(|_| begin.next().is_none());
-    library.find(name).or(only).ok_or_else(|| no_such_backup(cluster, library, name))
+    backup_store.find(name).or(only).ok_or_else(|| no_such_backup(cluster, backup_store, name))
 }
 
-fn no_such_backup(cluster: &str, library: &Shelf, name: &str) -> Failure {
+fn no_such_backup(cluster: &str, backup_store: &BackupList, name: &str) -> Failure {
     let failure = Failure::usage(format!("backup `{name}` not found in cluster {cluster}"));
-    match nearest(name, library.backups.iter().map(|kept| kept.manifest.name.as_str())) {
+    match nearest(name, backup_store.backups.iter().map(|kept| kept.manifest.name.as_str())) {
         Some(close) => failure.hint(format!("did you mean `{close}`?")),
         None => failure.hint("etcdops backups list"),
     }
@@ -191,12 +191,12 @@ fn no_such_backup(cluster: &str, library: &Shelf, name: &str) -> Failure {
 fn newest_or_named<'s>(
     ui: &Ui,
     cluster: &str,
-    library: &'s Shelf,
+    backup_store: &'s BackupList,
     name: Option<&str>,
 ) -> Result<&'s StoredBackup, Failure> {
     let kept = match name {
-        Some(name) => find(cluster, library, name)?,
-        None => library.regular().next().or(library.backups.first()).ok_or_else(|| no_backups(cluster))?,
+        Some(name) => find(cluster, backup_store, name)?,
+        None => backup_store.regular().next().or(backup_store.backups.first()).ok_or_else(|| no_backups(cluster))?,
     };
     if let Some(warning) = kept.manifest.suspicion() {
         ui.warn(&warning);
@@ -253,22 +253,22 @@ impl<'a> BackupCommands<'a> {
         Ok(Self { context, settings, transport })
     }
 
-    async fn perform(&self, op: LibraryOp) -> Result<LibraryAnswer, CallError> {
-        library(&self.transport, op, BOUND).await
+    async fn perform(&self, op: BackupStoreOp) -> Result<BackupStoreResponse, CallError> {
+        call_backup_store(&self.transport, op, BOUND).await
     }
 
-    async fn shelf(&self) -> Result<Shelf, Failure> {
-        calls::shelf(&self.transport, BOUND).await.map_err(|error| Failure::of(Exit::Refused, &error))
+    async fn list_backups(&self) -> Result<BackupList, Failure> {
+        calls::fetch_backup_list(&self.transport, BOUND).await.map_err(|error| Failure::of(Exit::Refused, &error))
     }
 
     /// The named backup; the newest if none is named.
-    fn find<'s>(&self, library: &'s Shelf, name: Option<&str>) -> Result<&'s StoredBackup, Failure> {
-        newest_or_named(&self.context.ui, &self.settings.cluster.name, library, name)
+    fn find<'s>(&self, backup_store: &'s BackupList, name: Option<&str>) -> Result<&'s StoredBackup, Failure> {
+        newest_or_named(&self.context.ui, &self.settings.cluster.name, backup_store, name)
     }
 
     async fn list(&self) -> Result<Exit, Failure> {
         other_stores::warn_of_newer(self.context, &self.settings).await;
-        let (found, copies) = (self.shelf().await?, self.copies().await?);
+        let (found, copies) = (self.list_backups().await?, self.copies().await?);
         let ui = &self.context.ui;
         let cluster = &self.settings.cluster;
         if ui.is_json() {
@@ -291,7 +291,7 @@ impl<'a> BackupCommands<'a> {
         if name.is_none() {
             other_stores::warn_of_newer(self.context, &self.settings).await;
         }
-        let found = self.shelf().await?;
+        let found = self.list_backups().await?;
         let kept = self.find(&found, name)?;
         let ui = &self.context.ui;
         if ui.is_json() {
@@ -303,9 +303,9 @@ impl<'a> BackupCommands<'a> {
     }
 
     async fn copy(&self, name: &str, folder: &Path) -> Result<Exit, Failure> {
-        let found = self.shelf().await?;
+        let found = self.list_backups().await?;
         let kept = self.find(&found, Some(name))?;
-        let op = LibraryOp::Copy { name: kept.manifest.name.clone(), to: folder.display().to_string() };
+        let op = BackupStoreOp::Copy { name: kept.manifest.name.clone(), to: folder.display().to_string() };
         self.perform(op).await.map_err(|error| Failure::of(Exit::Refused, &error))?;
         let copy = folder.join(&kept.manifest.name);
         self.context.ui.say(&format!("Copied to {} (SHA-256 verified).", copy.display()));

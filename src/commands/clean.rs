@@ -17,7 +17,7 @@ use crate::engine::run::consent::{Question, QuestionKind};
 use crate::observe::{Depth, observe};
 use crate::op::{self, Unwatched};
 use crate::procedures::maintenance::old_copies::{CopyDecision, ask, decide, find_put_back, mark_other_histories};
-use crate::session::calls::{on_host, shelf};
+use crate::session::calls::{fetch_backup_list, on_host};
 use crate::session::confirm::confirm;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, misplaced};
@@ -170,14 +170,14 @@ async fn examine(
     let (mut found, observed, listed, units) = tokio::join!(
         ask(&all, transport, QUERY_TIMEOUT, true),
         observe(cluster, transport, settings.query_timeout(), Depth::Thorough),
-        shelf(transport, QUERY_TIMEOUT),
+        fetch_backup_list(transport, QUERY_TIMEOUT),
         misplaced::units(settings, &cluster.hosts, transport)
     );
     // If two names lead to one host, its only data directory would count as two.
     if let Some(found) = misplaced::among(settings, &cluster.hosts, &observed, &units).first() {
         return Err(misplaced::failure(&cluster.name, found));
     }
-    let shelf = listed.map_err(|error| Failure::of(Exit::Refused, &error))?;
+    let backup_list = listed.map_err(|error| Failure::of(Exit::Refused, &error))?;
     for (host, error) in found.iter().filter_map(|(host, state)| Some((host, state.as_ref().err()?))) {
         if aloud {
             context.ui.warn(&format!("cannot check {host}: {}", error.message));
@@ -187,7 +187,7 @@ async fn examine(
         return Err(Failure::new(Exit::Unknown, "cannot check any host for old data").hint("etcdops config check"));
     }
     mark_other_histories(&mut found, &observed, transport, QUERY_TIMEOUT).await;
-    let mut fates = decide(&found, &observed, &shelf);
+    let mut fates = decide(&found, &observed, &backup_list);
     fates.retain(|fate| hosts.iter().any(|host| host.name == fate.host));
     find_put_back(&mut fates, &observed, transport, QUERY_TIMEOUT).await;
     Ok(fates)

@@ -143,7 +143,7 @@ fn advice(context: &Context, settings: &Settings, evidence: &Evidence, health: &
     let first = (rounds.is_first_check && evidence.observed.quorum_proved).then(|| notes::first_check(cluster));
     let single = notes::single_member(cluster, &evidence.observed, health, &unfenced::dead_hosts(&rounds.runs));
     let backup =
-        rounds.library.found.as_ref().and_then(|backups| notes::no_backup(cluster, health, backups, &rounds.runs));
+        rounds.backup_store.found.as_ref().and_then(|backups| notes::no_backup(cluster, health, backups, &rounds.runs));
     events.chain(first).chain(single).chain(backup).collect()
 }
 

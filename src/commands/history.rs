@@ -12,14 +12,14 @@ use crate::base::printable::key_text;
 use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::connect::RealTransport;
 use crate::etcd_files::keys::{DatabasePart, Selection};
-use crate::etcd_files::{Agreement, How, Shelf, StoredBackup};
+use crate::etcd_files::{Agreement, BackupList, How, StoredBackup};
 use crate::observe::losses::UnexplainedLoss;
 use crate::observe::{Depth, observe};
-use crate::op::library::TakeSnapshot;
-use crate::op::{Fault, LibraryOp};
+use crate::op::backup_store::TakeSnapshot;
+use crate::op::{BackupStoreOp, Fault};
 use crate::procedures::keys::history::{HistoryQuery, Listing, search};
 use crate::procedures::keys::lookup::{Among, Found, find};
-use crate::session::calls::library;
+use crate::session::calls::call_backup_store;
 use crate::session::remembered::last_record;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
@@ -68,7 +68,7 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
     let taken = (matches!(manifest.how, How::Live | How::History) && !manifest.is_altered()).then_some(manifest.taken);
     let history = search(&source, &query, listing, taken).map_err(damaged)?;
     ui.status(None);
-    let older = older_backup(&reader.shelf, &kept, *query.revisions.start());
+    let older = older_backup(&reader.backup_list, &kept, *query.revisions.start());
     let similar = similar.as_deref();
     HistoryView { backup: &manifest.name, query: &query, history: &history, similar, older, now: context.now() }
         .show(ui);
@@ -91,8 +91,8 @@ fn select(ui: &Ui, args: &HistoryArgs, source: &DatabasePart, backup: &str) -> R
 }
 
 /// The newest backup of the same cluster whose history begins before `oldest`.
-fn older_backup<'s>(shelf: &'s Shelf, kept: &StoredBackup, oldest: u64) -> Option<&'s str> {
-    let mut manifests = shelf.backups.iter().map(|other| &other.manifest);
+fn older_backup<'s>(backup_list: &'s BackupList, kept: &StoredBackup, oldest: u64) -> Option<&'s str> {
+    let mut manifests = backup_list.backups.iter().map(|other| &other.manifest);
     let older = manifests.find(|other| {
         let is_same = other.source.cluster_id == kept.manifest.source.cluster_id && other.name != kept.manifest.name;
         is_same && other.is_good() && !other.is_altered() && *other.revisions().start() < oldest
@@ -103,7 +103,7 @@ fn older_backup<'s>(shelf: &'s Shelf, kept: &StoredBackup, oldest: u64) -> Optio
 /// Saves a history snapshot in the backup store, and returns its name. It needs no quorum, and runs no retention rules.
 pub(super) async fn save(context: &Context, settings: &Settings, transport: &RealTransport) -> Result<String, Failure> {
     let (ui, cluster) = (&context.ui, &settings.cluster);
-    if cluster.library().is_none() {
+    if cluster.backup_store_dir().is_none() {
         return Err(Failure::usage(format!("{} has no backup store", cluster.name))
             .hint("set one in the inventory: backups: {store: DIR}"));
     }
@@ -120,7 +120,7 @@ pub(super) async fn save(context: &Context, settings: &Settings, transport: &Rea
             run: None,
             step: None,
         };
-        match library(transport, LibraryOp::SaveHistory(take), cluster.call_timeout).await {
+        match call_backup_store(transport, BackupStoreOp::SaveHistory(take), cluster.call_timeout).await {
             Ok(_) => {
                 ui.status(None);
                 ui.say(&format!("Saved a snapshot, so compaction cannot remove this history.\nBackup: {name}\n\n"));

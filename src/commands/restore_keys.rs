@@ -15,7 +15,7 @@ use crate::engine::plan::types::Plan;
 use crate::engine::run::begin::begin;
 use crate::etcd_files::StoredBackup;
 use crate::op::CallError;
-use crate::procedures::backup::store::{Library, is_path};
+use crate::procedures::backup::store::{BackupStore, is_path};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::session::act::{Answer, carry_out, given, make_plan, show};
 use crate::session::act_options::{ActOptions, Parameters};
@@ -66,16 +66,16 @@ pub struct RestoreKeysArgs {
 pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Failure> {
     let ui = &context.ui;
     let settings = context.settings().await?;
-    let Some(library) = Library::of(&settings.cluster) else {
+    let Some(backup_store) = BackupStore::of(&settings.cluster) else {
         return Err(Failure::usage(format!("{} has no backup store", settings.cluster.name))
             .hint("set one in the inventory: backups: {store: DIR}"));
     };
-    let restorer = KeyRestorer(&library);
+    let restorer = KeyRestorer(&backup_store);
     let take_backup = ("take_backup", json!(args.no_backup.then_some(false)));
     if args.undo.is_none() {
         check_selection(&settings.cluster, args)?;
     }
-    let record = args.undo.as_deref().map(|run| undo_record(&library, run)).transpose()?;
+    let record = args.undo.as_deref().map(|run| undo_record(&backup_store, run)).transpose()?;
     let transport = context.connect(&settings).await?;
     let (source, runbook, parameters) = match record {
         Some(record) => {
@@ -88,7 +88,8 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
                 None => history::save(context, &settings, &transport).await?,
             };
             // The transport keeps an unpacked file for the run.
-            let (name, source) = backup(transport.library().unwrap_or(&library), &settings.cluster, &name, args)?;
+            let (name, source) =
+                backup(transport.backup_store().unwrap_or(&backup_store), &settings.cluster, &name, args)?;
             // The plan warns about a backup of the store.
             if let Some(warning) = source.as_ref().filter(|_| is_path(&name)).and_then(|file| file.manifest.suspicion())
             {
@@ -126,21 +127,21 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
 
 /// The name or absolute path of the backup to restore from. The plan reports a backup that is not in the store.
 fn backup(
-    library: &Library,
+    backup_store: &BackupStore,
     cluster: &ClusterConfig,
     name: &str,
     args: &RestoreKeysArgs,
 ) -> Result<(String, Option<StoredBackup>), Failure> {
-    let shelf = backups::shelf_of(cluster)?;
-    let found = match path_of(&shelf, name) {
+    let backup_list = backups::backup_list_of(cluster)?;
+    let found = match path_of(&backup_list, name) {
         Some(path) => {
             let path = std::path::absolute(&path).map_or(path, |whole| whole.display().to_string());
-            Some(block_in_place(|| library.open_file(&path)).map_err(|error| unusable(name, &error))?)
+            Some(block_in_place(|| backup_store.open_file(&path)).map_err(|error| unusable(name, &error))?)
         }
-        None => shelf.find(name).cloned(),
+        None => backup_list.find(name).cloned(),
     };
     if let Some((kept, wanted)) = found.as_ref().zip(args.revision) {
-        revision::check(&shelf, kept, wanted, "--from")?;
+        revision::check(&backup_list, kept, wanted, "--from")?;
     }
     Ok((found.as_ref().map_or(name, |kept| &kept.manifest.name).to_owned(), found))
 }
@@ -149,10 +150,10 @@ fn check_selection(cluster: &ClusterConfig, args: &RestoreKeysArgs) -> Result<()
     if args.change.is_some() || args.key.is_some() || args.keys.prefix.is_some() || args.keys.namespace.is_some() {
         return Ok(());
     }
-    let shelf = backups::shelf_of(cluster)?;
+    let backup_list = backups::backup_list_of(cluster)?;
     let hint = match &args.from {
         None => "list the recent deletions: etcdops history".to_owned(),
-        Some(name) if shelf.find(name).is_some() || path_of(&shelf, name).is_some() => {
+        Some(name) if backup_list.find(name).is_some() || path_of(&backup_list, name).is_some() => {
             format!("list the keys in the backup: {}", etcdops("backups keys").arg(name))
         }
         Some(name) => format!("backup {name} was not found: etcdops backups list"),
@@ -161,8 +162,8 @@ fn check_selection(cluster: &ClusterConfig, args: &RestoreKeysArgs) -> Result<()
 }
 
 /// `run` may be abbreviated, as for `runs show`.
-fn undo_record(library: &Library, run: &str) -> Result<StoredBackup, Failure> {
-    let records = library.undoable();
+fn undo_record(backup_store: &BackupStore, run: &str) -> Result<StoredBackup, Failure> {
+    let records = backup_store.undoable();
     let runs: Vec<RunId> = records.iter().filter_map(|record| record.manifest.name.parse().ok()).collect();
     let name = match resolve(run, &runs) {
         Err(error @ RunIdError::Ambiguous { .. }) => return Err(Failure::of(Exit::Usage, &error)),

@@ -89,7 +89,7 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
 /// uses the backup store.
 async fn snapshot(context: &Context, settings: &Settings) -> Result<FolderDraft, Failure> {
     let transport = context.connect(settings).await?;
-    let near = settings.cluster.library().filter(|folder| folder.is_dir());
+    let near = settings.cluster.backup_store_dir().filter(|folder| folder.is_dir());
     let near = near.unwrap_or_else(std::env::temp_dir);
     draft::sweep(&near);
     let folder = FolderDraft::begin(&near, &format!("top-{}", RunId::new(context.now())));

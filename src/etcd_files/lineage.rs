@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use super::backup_list::BackupList;
 use super::manifest::{How, Manifest};
-use super::shelf::Shelf;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::Remembered;
@@ -38,7 +38,7 @@ pub struct Lineage {
 impl Lineage {
     /// Collects the IDs under which the cluster was seen, under which it was backed up, and from which it was restored. The last two are in
     /// the backup store, so a machine without a record knows them too.
-    pub fn of(store: &Shelf, cluster: &ClusterConfig, known: &Remembered) -> Self {
+    pub fn of(store: &BackupList, cluster: &ClusterConfig, known: &Remembered) -> Self {
         let mut lineage = Self {
             present: known.cluster_id,
             clusters: known.earlier.clusters.iter().copied().chain(known.cluster_id).collect(),
@@ -108,7 +108,7 @@ mod tests {
     /// The cluster now has ID 9 and runs on the host `here`.
     fn lineage(backups: Vec<StoredBackup>) -> Lineage {
         let known = Remembered { cluster_id: Some(Id(9)), members: vec![member(90, "here")], ..Remembered::default() };
-        Lineage::of(&Shelf { backups, broken: Vec::new() }, &ClusterEntry::empty("c").config, &known)
+        Lineage::of(&BackupList { backups, broken: Vec::new() }, &ClusterEntry::empty("c").config, &known)
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Readers for etcd's snapshots, databases and logs, and the manifest next to each backup. The files are untrusted and never written to.
 
 pub mod archive;
+pub(crate) mod backup_list;
 pub mod bolt;
 pub mod client_data;
 pub mod content;
@@ -28,13 +29,13 @@ pub mod restore;
 pub mod revocation;
 mod rewound;
 pub mod salvage;
-pub(crate) mod shelf;
 pub mod source;
 pub mod summary;
 pub(crate) mod suspect;
 pub mod voters;
 pub mod wal;
 
+pub use backup_list::{BackupList, StoredBackup};
 pub use client_data::ClientData;
 pub use damage::Damage;
 pub use digests::WantedDigests;
@@ -44,5 +45,4 @@ pub use manifest::{
     BackupContent, BackupSource, Compared, Encrypted, Extracted, Forced, Form, How, Manifest, Proof, Verified,
 };
 pub use rewound::Rewound;
-pub use shelf::{Shelf, StoredBackup};
 pub use suspect::Agreement;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::shelf::{Shelf, StoredBackup};
+use super::backup_list::{BackupList, StoredBackup};
 
 /// Format of the record of copies.
 pub const SENT_SCHEMA: &str = "etcdops/copies/v1";
@@ -56,7 +56,7 @@ impl SentTo {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OffSiteCopies {
     pub to: String,
-    pub found: Result<Shelf, String>,
+    pub found: Result<BackupList, String>,
     /// The names of uploads of etcdops that were interrupted long enough ago to be deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub abandoned: Vec<String>,

@@ -299,7 +299,7 @@ pub fn see<'a>(
             Query::RootRole { endpoint } => To::Etcd { endpoint: endpoint.clone(), op: EtcdOp::CheckRootRole },
             Query::Http(request) => To::Http(request.clone()),
             Query::Bastion { command, .. } => To::Bastion { command: command.clone(), change: false },
-            Query::Library(op) => To::Library(op.clone()),
+            Query::BackupStore(op) => To::BackupStore(op.clone()),
         };
         let timeout = match query {
             Query::Host { op: HostOp::ReadCopy(_), .. } => READING_BOUND,

@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use super::Reply;
+use super::backup_store::{BackupStoreResponse, LocalTool};
 use super::comparison::Comparison;
 use super::copy::DataDirState;
 use super::error::{CallError, Fault};
@@ -14,13 +15,12 @@ use super::host::{
 };
 use super::http::HttpAnswer;
 use super::keys::KeysCompared;
-use super::library::{LibraryAnswer, LocalTool};
 use super::query::{Observation, StoreStates};
 use crate::cluster::observed::Observed;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{OffSiteCopies, Sent};
 use crate::etcd_files::summary::WriteDigest;
-use crate::etcd_files::{Shelf, StoredBackup};
+use crate::etcd_files::{BackupList, StoredBackup};
 use crate::findings::Report;
 use crate::host::service::{DiskState, ServiceState};
 use crate::host::settings::ConfigState;
@@ -51,7 +51,7 @@ impl From<Result<Reply, CallError>> for Observation {
         match reply {
             Ok(Reply::Host(answer)) => Self::Host(answer),
             Ok(Reply::Http(answer)) => Self::Http(answer),
-            Ok(Reply::Library(answer)) => Self::Library(answer),
+            Ok(Reply::BackupStore(answer)) => Self::BackupStore(answer),
             Ok(Reply::Ran(ran)) => Self::Ran(ran),
             Ok(Reply::Etcd(answer)) => Self::Etcd(Box::new(answer)),
             Err(error) => Self::Failed(error),
@@ -110,15 +110,15 @@ answers! {
     StoreStates: Observation::Hashes(state) => state,
     Comparison: Observation::Comparison(observed) => observed,
     Report: Observation::Health(observed) => observed,
-    Shelf: Observation::Library(LibraryAnswer::Shelf(observed)) => observed,
-    Sent: Observation::Library(LibraryAnswer::Sent(observed)) => observed,
-    Vec<OffSiteCopies>: Observation::Library(LibraryAnswer::Copies(observed)) => observed,
-    Option<Box<StoredBackup>>: Observation::Library(LibraryAnswer::Found(observed)) => observed,
-    Option<LocalTool>: Observation::Library(LibraryAnswer::Tool(observed)) => observed,
-    KeysCompared: Observation::Library(LibraryAnswer::KeysCompared(observed)) => observed,
-    Leased: Observation::Library(LibraryAnswer::Leased(observed)) => observed,
-    Vec<WriteDigest>: Observation::Library(LibraryAnswer::RecentWrites(observed)) => observed,
-    u64: Observation::Library(LibraryAnswer::Room(observed)) => observed,
+    BackupList: Observation::BackupStore(BackupStoreResponse::BackupList(observed)) => observed,
+    Sent: Observation::BackupStore(BackupStoreResponse::Sent(observed)) => observed,
+    Vec<OffSiteCopies>: Observation::BackupStore(BackupStoreResponse::Copies(observed)) => observed,
+    Option<Box<StoredBackup>>: Observation::BackupStore(BackupStoreResponse::Found(observed)) => observed,
+    Option<LocalTool>: Observation::BackupStore(BackupStoreResponse::Tool(observed)) => observed,
+    KeysCompared: Observation::BackupStore(BackupStoreResponse::KeysCompared(observed)) => observed,
+    Leased: Observation::BackupStore(BackupStoreResponse::Leased(observed)) => observed,
+    Vec<WriteDigest>: Observation::BackupStore(BackupStoreResponse::RecentWrites(observed)) => observed,
+    u64: Observation::BackupStore(BackupStoreResponse::Room(observed)) => observed,
 }
 
 host_answers! {

@@ -2,6 +2,7 @@
 //! each [`Call`].
 
 pub mod answer;
+pub mod backup_store;
 pub mod comparison;
 pub mod copy;
 pub mod error;
@@ -9,18 +10,17 @@ pub mod etcd;
 pub mod host;
 pub mod http;
 pub mod keys;
-pub mod library;
 mod observations;
 pub mod query;
 
 pub use answer::{Answer, answer_in};
+pub use backup_store::{BackupStoreOp, BackupStoreResponse};
 pub use copy::{DataDirState, MemberRole};
 pub use error::{ALLOW_FORWARDING, CallError, FIND_OUT, Fault, THIS_MACHINE};
 pub use etcd::{EtcdAnswer, EtcdOp};
 pub use host::all::*;
 pub use host::{HostAnswer, HostOp, HostQuery, Op, Tag};
 pub use http::{HttpAnswer, HttpRequest};
-pub use library::{LibraryAnswer, LibraryOp};
 pub use observations::{Answered, Observations};
 pub use query::{Observation, Query, StoreState, StoreStates};
 
@@ -43,7 +43,7 @@ pub enum To {
     /// One HTTP request from the bastion.
     Http(HttpRequest),
     /// The cluster's backup store on the bastion.
-    Library(LibraryOp),
+    BackupStore(BackupStoreOp),
     /// A shell command of the inventory, on the bastion.
     Bastion { command: String, change: bool },
 }
@@ -55,7 +55,7 @@ impl To {
             Self::Host { op, .. } => op.is_change(),
             Self::Etcd { op, .. } => op.is_change(),
             Self::Http(request) => request.change,
-            Self::Library(op) => op.is_change(),
+            Self::BackupStore(op) => op.is_change(),
             Self::Bastion { change, .. } => *change,
         }
     }
@@ -66,7 +66,7 @@ pub enum Reply {
     Host(HostAnswer),
     Etcd(EtcdAnswer),
     Http(HttpAnswer),
-    Library(LibraryAnswer),
+    BackupStore(BackupStoreResponse),
     Ran(host::RunOutput),
 }
 

@@ -7,15 +7,15 @@
 use std::cell::{Cell, RefCell};
 use std::sync::LazyLock;
 
+use super::backup_store::LocalTool;
 use super::host::{PathState, RunOutput};
-use super::library::LocalTool;
 use super::{
-    Answer, CallError, Fault, HostQuery, HttpAnswer, HttpRequest, InspectService, LibraryOp, Observation, Query, Stat,
-    StoreStates, THIS_MACHINE,
+    Answer, BackupStoreOp, CallError, Fault, HostQuery, HttpAnswer, HttpRequest, InspectService, Observation, Query,
+    Stat, StoreStates, THIS_MACHINE,
 };
 use crate::cluster::observed::Observed;
 use crate::etcd_files::leased::Leased;
-use crate::etcd_files::{Shelf, StoredBackup};
+use crate::etcd_files::{BackupList, StoredBackup};
 use crate::host::service::ServiceState;
 
 /// A borrowed response or error.
@@ -82,27 +82,27 @@ impl Observations {
     }
 
     /// All backups in the store.
-    pub fn library(&self) -> Answered<'_, Shelf> {
-        self.read(&Query::Library(LibraryOp::List))
+    pub fn backup_list(&self) -> Answered<'_, BackupList> {
+        self.read(&Query::BackupStore(BackupStoreOp::List))
     }
 
     /// The named backup, or `None` if it does not exist.
     pub fn backup(&self, name: &str) -> Result<Option<&StoredBackup>, &CallError> {
-        self.stored(LibraryOp::Find { name: name.to_owned() })
+        self.stored(BackupStoreOp::Find { name: name.to_owned() })
     }
 
     /// Like [`Self::backup`], but also verifies the file's digest.
     pub fn checked_backup(&self, name: &str) -> Result<Option<&StoredBackup>, &CallError> {
-        self.stored(LibraryOp::Check { name: name.to_owned() })
+        self.stored(BackupStoreOp::Check { name: name.to_owned() })
     }
 
     /// The leased keys in the file of a backup.
     pub fn leased_keys(&self, kept: &StoredBackup) -> Answered<'_, Leased> {
-        self.read(&Query::Library(LibraryOp::LeasedKeys(Box::new(kept.clone()))))
+        self.read(&Query::BackupStore(BackupStoreOp::LeasedKeys(Box::new(kept.clone()))))
     }
 
-    fn stored(&self, op: LibraryOp) -> Result<Option<&StoredBackup>, &CallError> {
-        self.read::<Option<Box<StoredBackup>>>(&Query::Library(op)).map(Option::as_deref)
+    fn stored(&self, op: BackupStoreOp) -> Result<Option<&StoredBackup>, &CallError> {
+        self.read::<Option<Box<StoredBackup>>>(&Query::BackupStore(op)).map(Option::as_deref)
     }
 
     /// The named etcd binary, or `None` if this machine lacks it.

@@ -1,12 +1,12 @@
 //! Read-only queries made by probes, conditions and facts. The `observe` module executes each with one or more calls.
 
 use super::HostQuery;
+use super::backup_store::{BackupStoreOp, BackupStoreResponse};
 use super::comparison::Comparison;
 use super::error::CallError;
 use super::etcd::EtcdAnswer;
 use super::host::{HostAnswer, HostOp, RunOutput};
 use super::http::{HttpAnswer, HttpRequest};
-use super::library::{LibraryAnswer, LibraryOp};
 use crate::base::duration::Span;
 use crate::cluster::observed::Observed;
 use crate::findings::Report;
@@ -42,7 +42,7 @@ pub enum Query {
         hosts: Vec<String>,
     },
     /// A read-only operation on the backup store.
-    Library(LibraryOp),
+    BackupStore(BackupStoreOp),
 }
 
 /// The result of a query.
@@ -56,7 +56,7 @@ pub enum Observation {
     Hashes(StoreStates),
     Comparison(Comparison),
     Health(Report),
-    Library(LibraryAnswer),
+    BackupStore(BackupStoreResponse),
     Ran(RunOutput),
     Failed(CallError),
 }
@@ -74,7 +74,7 @@ impl Query {
 
     /// Finds an etcd binary on this machine.
     pub fn tool(name: &str) -> Self {
-        Self::Library(LibraryOp::Tool { name: name.to_owned() })
+        Self::BackupStore(BackupStoreOp::Tool { name: name.to_owned() })
     }
 
     pub fn stat(host: &str, path: &str) -> Self {

@@ -9,7 +9,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::observe::explained::is_accepted;
 use crate::observe::losses::{CurrentState, Lost};
 use crate::observe::record::LastKnown;
-use crate::procedures::backup::store::{Library, STORE_TIMEOUT};
+use crate::procedures::backup::store::{BackupStore, STORE_TIMEOUT};
 
 /// `health` waits no longer than this for the accepted state.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
@@ -35,12 +35,12 @@ impl<'a> Intended<'a> {
     }
 }
 
-fn shared_store(cluster: &ClusterConfig) -> Option<Library> {
-    cluster.backups.group.as_ref().and_then(|_| Library::of(cluster))
+fn shared_store(cluster: &ClusterConfig) -> Option<BackupStore> {
+    cluster.backups.group.as_ref().and_then(|_| BackupStore::of(cluster))
 }
 
 fn read(cluster: &ClusterConfig) -> Option<LastKnown> {
-    LastKnown::parse(&shared_store(cluster)?.unless_hung(READ_TIMEOUT, Library::accepted_state).ok()??)
+    LastKnown::parse(&shared_store(cluster)?.unless_hung(READ_TIMEOUT, BackupStore::accepted_state).ok()??)
 }
 
 /// Publishes the record to other accounts, if the backup store is shared.

@@ -35,7 +35,7 @@ use crate::engine::run::present::Present;
 use crate::engine::run::state::State;
 use crate::engine::runbook::catalogue::Catalogue;
 use crate::engine::runbook::check::check;
-use crate::procedures::backup::store::Library;
+use crate::procedures::backup::store::BackupStore;
 use crate::procedures::health::notes::backup_elsewhere;
 use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
 use crate::transport::Transport;
@@ -374,7 +374,7 @@ pub(crate) async fn carry_out(
 /// Refuses a plan that takes a backup if this account cannot add one to the backup store.
 fn check_store(plan: &Plan) -> Result<(), Failure> {
     let takes_backup = plan.calls().any(|(_, call)| matches!(call.action.name.as_str(), "backup.take" | "backup.copy"));
-    let Some(store) = Library::of(&plan.cluster).filter(|_| takes_backup) else { return Ok(()) };
+    let Some(store) = BackupStore::of(&plan.cluster).filter(|_| takes_backup) else { return Ok(()) };
     store.check_access().map_err(|denied| Failure::refused(denied.why).cause("nothing was changed").hint(denied.hint))
 }
 

@@ -1,8 +1,8 @@
 //! Calls that commands make themselves, outside of a run.
 
 use crate::base::duration::Span;
-use crate::etcd_files::Shelf;
-use crate::op::{Call, CallError, HostOp, LibraryAnswer, LibraryOp, Reply, To, Unwatched, Watch};
+use crate::etcd_files::BackupList;
+use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallError, HostOp, Reply, To, Unwatched, Watch};
 use crate::transport::Transport;
 
 /// Builds a host call that is not detached, so it stops when this process exits.
@@ -11,30 +11,30 @@ pub(crate) fn on_host(host: &str, op: impl Into<HostOp>, timeout: Span) -> Call 
     Call { to, timeout }
 }
 
-pub(crate) async fn shelf(transport: &dyn Transport, timeout: Span) -> Result<Shelf, CallError> {
-    match library(transport, LibraryOp::List, timeout).await? {
-        LibraryAnswer::Shelf(found) => Ok(found),
-        _ => Ok(Shelf::default()),
+pub(crate) async fn fetch_backup_list(transport: &dyn Transport, timeout: Span) -> Result<BackupList, CallError> {
+    match call_backup_store(transport, BackupStoreOp::List, timeout).await? {
+        BackupStoreResponse::BackupList(found) => Ok(found),
+        _ => Ok(BackupList::default()),
     }
 }
 
-pub(crate) async fn library(
+pub(crate) async fn call_backup_store(
     transport: &dyn Transport,
-    op: LibraryOp,
+    op: BackupStoreOp,
     timeout: Span,
-) -> Result<LibraryAnswer, CallError> {
-    watched_library(transport, op, timeout, &Unwatched).await
+) -> Result<BackupStoreResponse, CallError> {
+    call_backup_store_with_progress(transport, op, timeout, &Unwatched).await
 }
 
-pub(crate) async fn watched_library(
+pub(crate) async fn call_backup_store_with_progress(
     transport: &dyn Transport,
-    op: LibraryOp,
+    op: BackupStoreOp,
     timeout: Span,
     watch: &dyn Watch,
-) -> Result<LibraryAnswer, CallError> {
-    let call = Call { to: To::Library(op), timeout };
+) -> Result<BackupStoreResponse, CallError> {
+    let call = Call { to: To::BackupStore(op), timeout };
     match transport.perform(&call, watch).await? {
-        Reply::Library(answer) => Ok(answer),
-        _ => Ok(LibraryAnswer::Done),
+        Reply::BackupStore(answer) => Ok(answer),
+        _ => Ok(BackupStoreResponse::Done),
     }
 }

@@ -9,9 +9,9 @@ use crate::base::clock::rfc3339;
 use crate::base::quote::quote;
 use crate::cluster::host::{Backups, ClusterConfig};
 use crate::etcd_files::off_site::newest_first;
-use crate::etcd_files::{Shelf, StoredBackup};
+use crate::etcd_files::{BackupList, StoredBackup};
 use crate::procedures::backup::other_stores::{KnownBackups, find_newer, is_same_cluster};
-use crate::procedures::backup::store::{Library, STORE_TIMEOUT, list};
+use crate::procedures::backup::store::{BackupStore, STORE_TIMEOUT, list};
 
 /// A cluster entry with a store or bucket that the selected entry does not have.
 struct OtherStore {
@@ -39,7 +39,7 @@ fn find_stores(surroundings: &Surroundings, settings: &Settings) -> (Vec<OtherSt
         }
     }
     stores.push(OtherStore { inventory: None, cluster: ClusterConfig { backups: Backups::default(), ..own.clone() } });
-    let locate = |cluster: &ClusterConfig| std::path::absolute(cluster.library()?).ok();
+    let locate = |cluster: &ClusterConfig| std::path::absolute(cluster.backup_store_dir()?).ok();
     stores.retain_mut(|OtherStore { cluster, .. }| {
         // The credentials of unrelated clusters are not used.
         let (has_same_name, is_same) = (own.name == cluster.name, is_same_cluster(own, cluster));
@@ -65,10 +65,10 @@ pub(super) fn warn_of_hidden_inventory(context: &Context, settings: &Settings) {
 }
 
 /// The local and off-site backups of an entry, and the errors of the locations that cannot be listed.
-async fn list_backups(cluster: &ClusterConfig) -> (Shelf, Vec<String>) {
-    let (mut all, mut errors) = (Shelf::default(), Vec::new());
-    let Some(store) = Library::of(cluster) else { return (all, errors) };
-    let read = |store: &Library| list(store.directory()).map_err(|error| error.to_string());
+async fn list_backups(cluster: &ClusterConfig) -> (BackupList, Vec<String>) {
+    let (mut all, mut errors) = (BackupList::default(), Vec::new());
+    let Some(store) = BackupStore::of(cluster) else { return (all, errors) };
+    let read = |store: &BackupStore| list(store.directory()).map_err(|error| error.to_string());
     let local = match store.clone().unless_hung(STORE_TIMEOUT, read) {
         Ok(local) => local,
         Err(hung) => return (all, vec![hung]),
@@ -96,22 +96,22 @@ async fn find_hidden(context: &Context, settings: &Settings) -> Option<(OtherSto
     }
     let mut listed = Vec::new();
     for other in stores {
-        let (shelf, errors) = list_backups(&other.cluster).await;
+        let (backup_list, errors) = list_backups(&other.cluster).await;
         let is_related = other.cluster.name == cluster.name || is_same_cluster(cluster, &other.cluster);
         for why in errors.iter().filter(|_| is_related && other.inventory.is_some()) {
             warn(why);
         }
-        if !shelf.backups.is_empty() {
-            listed.push((other, shelf));
+        if !backup_list.backups.is_empty() {
+            listed.push((other, backup_list));
         }
     }
     if listed.is_empty() {
         return None;
     }
     let (own, known) = (list_backups(cluster).await.0, last_known(&cluster.name));
-    let newer = listed.into_iter().filter_map(|(other, shelf)| {
-        let theirs = KnownBackups { cluster: &other.cluster, shelf: &shelf };
-        let backup = find_newer(KnownBackups { cluster, shelf: &own }, theirs, &known, context.now())?.clone();
+    let newer = listed.into_iter().filter_map(|(other, backup_list)| {
+        let theirs = KnownBackups { cluster: &other.cluster, backup_list: &backup_list };
+        let backup = find_newer(KnownBackups { cluster, backup_list: &own }, theirs, &known, context.now())?.clone();
         Some((other, backup))
     });
     newer.min_by_key(|(_, backup)| std::cmp::Reverse(backup.manifest.taken))

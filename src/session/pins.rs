@@ -12,18 +12,18 @@ use crate::cluster::host::ClusterConfig;
 use crate::engine::event::RunOutcome;
 use crate::engine::plan::types::Plan;
 use crate::op::CallError;
-use crate::procedures::backup::store::{Library, Pin, STORE_TIMEOUT};
+use crate::procedures::backup::store::{BackupStore, Pin, STORE_TIMEOUT};
 
 /// The store, if the plan takes or reads a backup. A simulated cluster has no store on disk.
-fn store_of(context: &Context, plan: &Plan) -> Option<Library> {
+fn store_of(context: &Context, plan: &Plan) -> Option<BackupStore> {
     let mut actions = plan.calls().map(|(_, call)| &call.action);
     let uses_store = actions.any(|action| action.name.starts_with("backup.") || !action.with["backup"].is_null());
-    Library::of(&plan.cluster).filter(|_| uses_store && context.simulation.is_none())
+    BackupStore::of(&plan.cluster).filter(|_| uses_store && context.simulation.is_none())
 }
 
 fn in_store<T: Send + 'static>(
-    store: &Library,
-    work: impl FnOnce(&Library) -> Result<T, CallError> + Send + 'static,
+    store: &BackupStore,
+    work: impl FnOnce(&BackupStore) -> Result<T, CallError> + Send + 'static,
 ) -> Result<T, String> {
     store.clone().unless_hung(STORE_TIMEOUT, work)?.map_err(|error| error.to_string())
 }
@@ -66,8 +66,8 @@ pub(crate) async fn remove_ended(context: &Context, plan: &Plan) {
 }
 
 /// The pin of a run, from the backup store or an off-site location.
-pub(crate) async fn find(cluster: &ClusterConfig, run: &RunId) -> Option<(Library, Pin)> {
-    let store = Library::of(cluster)?;
+pub(crate) async fn find(cluster: &ClusterConfig, run: &RunId) -> Option<(BackupStore, Pin)> {
+    let store = BackupStore::of(cluster)?;
     let local = in_store(&store, |store| Ok(store.pins())).unwrap_or_default();
     let pin = match local.into_iter().find(|pin| pin.run == *run) {
         Some(pin) => pin,
@@ -87,7 +87,7 @@ pub(crate) async fn release(context: &Context, plan: &Plan) {
 }
 
 /// Returns whether the pin is gone everywhere.
-pub(crate) async fn remove(context: &Context, store: &Library, pin: &Pin) -> bool {
+pub(crate) async fn remove(context: &Context, store: &BackupStore, pin: &Pin) -> bool {
     let run = pin.run.clone();
     let off_site = if pin.backups.is_empty() { Ok(()) } else { Box::pin(store.remove_pin_off_site(&run)).await };
     let removed = in_store(store, move |store| store.remove_pin(&run)).and(off_site.map_err(|error| error.to_string()));

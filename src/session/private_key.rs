@@ -31,10 +31,10 @@ impl Context {
         transport: &RealTransport,
         kept: Option<&StoredBackup>,
     ) -> Result<(), Failure> {
-        let (Some(library), Some(kept)) = (transport.library(), kept) else {
+        let (Some(backup_store), Some(kept)) = (transport.backup_store(), kept) else {
             return Ok(());
         };
-        let missing = || match block_in_place(|| library.can_decrypt(kept)) {
+        let missing = || match block_in_place(|| backup_store.can_decrypt(kept)) {
             Err(error) if error.fault == Fault::Auth => Some(error.message),
             _ => None,
         };
@@ -56,7 +56,7 @@ impl Context {
             .flat_map(|step| &step.calls)
             .filter(|call| matches!(call.action.name.as_str(), "file.put" | "keys.restore"));
         let names: BTreeSet<&str> = sent.filter_map(|call| call.action.with.get("backup")?.as_str()).collect();
-        let folder = settings.cluster.library().filter(|_| !names.is_empty());
+        let folder = settings.cluster.backup_store_dir().filter(|_| !names.is_empty());
         let found = folder.and_then(|folder| list(&folder).ok()).unwrap_or_default();
         for name in names {
             self.ensure_key(settings, transport, found.find(name)).await?;

@@ -9,7 +9,7 @@ use crate::cluster::observed::{Observed, Remembered};
 use crate::cluster::runs::summary::{Effect, RunSummary};
 use crate::engine::plan::types::{Plan, PlannedCall};
 use crate::engine::run::summary;
-use crate::etcd_files::{Lineage, Manifest, Shelf};
+use crate::etcd_files::{BackupList, Lineage, Manifest};
 use crate::observe::compare::compare_voters;
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::losses::CurrentState;
@@ -115,7 +115,7 @@ pub(super) async fn after_run(context: &Context, plan: &Plan, observed: &Observe
 /// Links the backup that the run has restored to the new cluster ID, and returns its manifest.
 fn note_restore(context: &Context, plan: &Plan, observed: &Observed) -> Option<Manifest> {
     let name = plan.parameters.get("backup")?.as_str()?;
-    let noted = store::note_restore(&plan.cluster.library()?, name, observed.cluster_id?);
+    let noted = store::note_restore(&plan.cluster.backup_store_dir()?, name, observed.cluster_id?);
     noted.inspect_err(|error| context.ui.detail(&format!("failed to record the restore: {error}"))).ok()?
 }
 
@@ -136,7 +136,7 @@ pub(crate) fn last_known(cluster: &str) -> Remembered {
 }
 
 /// The IDs under which the backups of this cluster were taken.
-pub(crate) fn lineage(store: &Shelf, cluster: &ClusterConfig) -> Lineage {
+pub(crate) fn lineage(store: &BackupList, cluster: &ClusterConfig) -> Lineage {
     Lineage::of(store, cluster, &last_known(&cluster.name))
 }
 

@@ -7,7 +7,7 @@ use crate::base::printable::shown_bytes;
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::keys::Selection;
 use crate::op::keys::{DeletedAgain, KeysRestored};
-use crate::procedures::backup::store::Library;
+use crate::procedures::backup::store::BackupStore;
 use crate::procedures::keys::command::{for_key, source_flags, with_arguments};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::step::Named;
@@ -20,9 +20,9 @@ pub(crate) fn write_action(plan: &Plan) -> Option<&Named> {
 /// Deletes a finished run's list of differences. Returns an error if keys were skipped, or deleted again by Kubernetes.
 pub(super) fn skipped_keys(plan: &Plan) -> Option<Failure> {
     let action = write_action(plan)?;
-    let library = Library::of(&plan.cluster)?;
-    let restored = KeyRestorer(&library).restored(&plan.run);
-    KeyRestorer(&library).forget_list(&plan.run);
+    let backup_store = BackupStore::of(&plan.cluster)?;
+    let restored = KeyRestorer(&backup_store).restored(&plan.run);
+    KeyRestorer(&backup_store).forget_list(&plan.run);
     let backup = action.with["backup"].as_str().unwrap_or("BACKUP");
     let revision = action.with["revision"].as_u64();
     let change = plan.parameters.get("change").and_then(serde_json::Value::as_u64);
@@ -40,7 +40,7 @@ pub(super) fn skipped_keys(plan: &Plan) -> Option<Failure> {
     } else {
         return None;
     };
-    if library.undoable().iter().any(|record| record.manifest.name == plan.run.as_str()) {
+    if backup_store.undoable().iter().any(|record| record.manifest.name == plan.run.as_str()) {
         hints.push(format!("to undo this run: etcdops restore-keys --undo {}", plan.run));
     }
     Some(failure.hint(hints.join("\n")))

@@ -15,7 +15,7 @@ pub struct ActionKind {
     /// Allowed under `hold:`.
     pub holds: bool,
     /// Changes only the backup store.
-    pub in_library: bool,
+    pub backup_store_only: bool,
     /// It starts an existing member: its data and settings are checked before, and the member list afterwards.
     pub starts_member: bool,
     /// The kind of change, which health findings can block. Actions that take a member down count as `Change::Stop`
@@ -34,7 +34,7 @@ impl ActionKind {
             name,
             on_hosts: false,
             holds: false,
-            in_library: false,
+            backup_store_only: false,
             starts_member: false,
             change: None,
             schema: || schema_for!(T),
@@ -62,8 +62,8 @@ impl ActionKind {
 
     /// Marks it as changing neither the cluster nor a host.
     #[must_use]
-    pub const fn in_library(self) -> Self {
-        Self { in_library: true, ..self }
+    pub const fn backup_store_only(self) -> Self {
+        Self { backup_store_only: true, ..self }
     }
 
     /// Marks it as starting an existing member.

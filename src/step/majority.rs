@@ -10,7 +10,7 @@ use crate::cluster::doubt::KnownLoss;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberState, Observed};
-use crate::etcd_files::{Agreement, Shelf};
+use crate::etcd_files::{Agreement, BackupList};
 use crate::op::comparison::{CORRUPT, Comparison, place_of, votes};
 use crate::op::{Observations, Query};
 
@@ -77,8 +77,11 @@ impl Majority {
             agreement: agreement(&comparison, place),
         });
         let voters = voters.collect();
-        let unsaved =
-            observed.doubt.loss.as_ref().map(|loss| unsaved(observed, &comparison, loss, observations.library().ok()));
+        let unsaved = observed
+            .doubt
+            .loss
+            .as_ref()
+            .map(|loss| unsaved(observed, &comparison, loss, observations.backup_list().ok()));
         let majority = Self { voters, comparison, has_alarm: has_alarm(observed), unsaved };
         (majority.has_alarm || majority.is_disputed()).then_some(majority)
     }
@@ -245,7 +248,7 @@ impl Majority {
 }
 
 /// The sides without a backup. A cluster with one side needs none.
-fn unsaved(observed: &Observed, comparison: &Comparison, loss: &KnownLoss, store: Option<&Shelf>) -> Vec<Side> {
+fn unsaved(observed: &Observed, comparison: &Comparison, loss: &KnownLoss, store: Option<&BackupList>) -> Vec<Side> {
     let mut sides = Side::all(observed, comparison, loss);
     let is_split = sides.len() > 1;
     sides.retain(|side| is_split && store.is_none_or(|store| side.backup(store, loss).is_none()));

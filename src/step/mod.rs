@@ -27,7 +27,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
-use crate::etcd_files::shelf::Upcoming;
+use crate::etcd_files::backup_list::Upcoming;
 use crate::host::service::ServiceState;
 use crate::op::{Call, CallError, Observations, Reply, To};
 

@@ -5,7 +5,7 @@ use jiff::SignedDuration;
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberState, Observed, Standing};
-use crate::etcd_files::{Agreement, Manifest, Shelf, StoredBackup};
+use crate::etcd_files::{Agreement, BackupList, Manifest, StoredBackup};
 use crate::op::comparison::{Comparison, place_of};
 
 /// An offline backup is dated by the clock of its host.
@@ -57,7 +57,7 @@ impl Side {
     }
 
     /// The newest verified backup of this side from after the loss.
-    pub fn backup<'a>(&self, store: &'a Shelf, loss: &KnownLoss) -> Option<&'a StoredBackup> {
+    pub fn backup<'a>(&self, store: &'a BackupList, loss: &KnownLoss) -> Option<&'a StoredBackup> {
         let saves = |manifest: &Manifest| {
             let source = &manifest.source;
             let skew = if source.agreement == Some(Agreement::Disputed) { CLOCK_SKEW } else { SignedDuration::ZERO };

@@ -21,7 +21,7 @@ pub(crate) fn answer(answer: &mut Result<Reply, CallError>) {
         }
         Ok(Reply::Host(HostAnswer::RecentLog(log))) => log.lines.iter_mut().for_each(|line| hide(&mut line.text)),
         Ok(Reply::Http(answer)) => hide(&mut answer.body),
-        Ok(Reply::Host(_) | Reply::Etcd(_) | Reply::Library(_)) => {}
+        Ok(Reply::Host(_) | Reply::Etcd(_) | Reply::BackupStore(_)) => {}
     }
 }
 

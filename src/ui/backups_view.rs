@@ -9,7 +9,7 @@ use crate::base::clock::rfc3339;
 use crate::base::counted::counted;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::off_site::OffSiteCopies;
-use crate::etcd_files::{Form, How, Manifest, Proof, Shelf, StoredBackup};
+use crate::etcd_files::{BackupList, Form, How, Manifest, Proof, StoredBackup};
 use crate::procedures::backup::retention::BackupDecision;
 
 /// Names the form of `backups list -o json`.
@@ -204,13 +204,13 @@ pub fn proved(kept: &StoredBackup) -> String {
 }
 
 /// `copies`: the off-site copies, by place.
-pub fn list_json(cluster: &ClusterConfig, shelf: &Shelf, copies: &[OffSiteCopies]) -> Value {
-    let broken: Vec<Value> = shelf.broken.iter().map(|(name, why)| json!({ "name": name, "why": why })).collect();
+pub fn list_json(cluster: &ClusterConfig, backup_list: &BackupList, copies: &[OffSiteCopies]) -> Value {
+    let broken: Vec<Value> = backup_list.broken.iter().map(|(name, why)| json!({ "name": name, "why": why })).collect();
     json!({
         "schema": LIST,
         "cluster": cluster.name,
-        "folder": cluster.library(),
-        "backups": shelf.backups,
+        "folder": cluster.backup_store_dir(),
+        "backups": backup_list.backups,
         "broken": broken,
         "copies": copies.iter().map(copies_json).collect::<Vec<_>>(),
     })
@@ -218,7 +218,7 @@ pub fn list_json(cluster: &ClusterConfig, shelf: &Shelf, copies: &[OffSiteCopies
 
 fn copies_json(place: &OffSiteCopies) -> Value {
     let found = place.found.as_ref();
-    json!({ "to": place.to, "backups": found.map_or(&[][..], |shelf| &shelf.backups), "error": found.err() })
+    json!({ "to": place.to, "backups": found.map_or(&[][..], |backup_list| &backup_list.backups), "error": found.err() })
 }
 
 /// The kept and removed backups, with the reasons.

@@ -41,7 +41,7 @@ impl Screen {
     pub fn detect(color: ColorWhen) -> Self {
         let columns = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
         let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-        apply_to_libraries(color);
+        apply_to_backup_stores(color);
         let (out, err) = (std::io::stdout(), std::io::stderr());
         Self {
             data_columns: columns.or_else(|| Some(size_of(&out)?.0)).map(|width| width.max(NARROWEST)),
@@ -94,7 +94,7 @@ fn colored(when: ColorWhen, stream: &impl anstream::stream::RawStream) -> bool {
     }
 }
 
-fn apply_to_libraries(when: ColorWhen) {
+fn apply_to_backup_stores(when: ColorWhen) {
     let choice = match when {
         ColorWhen::Auto => return,
         ColorWhen::Always => anstream::ColorChoice::Always,

@@ -62,7 +62,7 @@ impl World {
         entries(&self.storage.copies("c"))
     }
 
-    fn lose_library(&self) {
+    fn lose_backup_store(&self) {
         fs::remove_dir_all(self.cli.work().join("library")).unwrap();
     }
 
@@ -95,7 +95,7 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
     assert_eq!(world.complaint(), None);
     let _ = cli.run(["backups", "list"]).code(0).shows(&["has copies of 1 of 1 backup"]);
 
-    world.lose_library();
+    world.lose_backup_store();
     let _ = cli.run(["backups", "list"]).code(0).shows(&["Only in s3://etcd-backups/etcd:", &name]);
     let listed: Value = serde_json::from_str(&cli.run(["backups", "list", "-o", "json"]).code(0).stdout).unwrap();
     assert_eq!(listed["copies"][0]["backups"][0]["name"], name.as_str(), "{listed:#}");
@@ -113,7 +113,7 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
     assert!(fs::read(&here).unwrap() == whole);
 
     // One byte less or another one is noticed, and nothing of it stays.
-    world.lose_library();
+    world.lose_backup_store();
     let file = folder.join("snapshot.db.zst.age");
     let mut bytes = fs::read(&file).unwrap();
     let last = bytes.len() - 1;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
-use etcdops::etcd_files::Shelf;
+use etcdops::etcd_files::BackupList;
 use etcdops::observe::known_runs::KnownRuns;
 use etcdops::observe::{Depth, Evidence};
 use etcdops::procedures::health::events::Events;
@@ -138,7 +138,7 @@ fn a_single_member_without_a_backup_has_notes_and_no_problems() {
     assert_eq!(single(&["etcd-2".to_owned()]), None, "a dead host is not a spare");
     let notes = [
         single(&[]).unwrap(),
-        notes::no_backup(&prod.cluster, &health, &Shelf::default(), &KnownRuns::default()).unwrap(),
+        notes::no_backup(&prod.cluster, &health, &BackupList::default(), &KnownRuns::default()).unwrap(),
     ];
     screen("notes", &format!("{}{}", prod.health(), health_view::notes_text(&prod.ui, &notes)));
 }

@@ -2,7 +2,7 @@
 
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
-use etcdops::etcd_files::Shelf;
+use etcdops::etcd_files::BackupList;
 use etcdops::procedures::health::summary::predicate;
 use etcdops::procedures::health::verdict::{Circumstances, ClusterVerdict, verdict};
 use etcdops::procedures::recovery::planner::{self, BackupFound, Goal, Planner};
@@ -38,7 +38,7 @@ fn screen(world: &World, cluster: &ClusterConfig, listing: Listing) -> String {
         lines.push(recover_view::nothing_to_recover(&cluster.name, state));
         return lines.join("\n");
     }
-    let mut store = Shelf::default();
+    let mut store = BackupList::default();
     world.change_backups(|all| store.backups = all.clone());
     store.backups[0].manifest.taken = taken;
     let backups = BackupFound::of(&store, cluster, &found.known(None), now);

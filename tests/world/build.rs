@@ -183,7 +183,7 @@ impl Builder {
             next_pid: 1000,
             alarms: BTreeSet::new(),
             backups: Shared::default(),
-            library_room: super::library::ROOM,
+            backup_store_free_space: super::library::ROOM,
             sent: Sent::default(),
             compacted: 0,
             history: 0,

@@ -9,7 +9,7 @@ use super::upgrade::programs;
 use super::{World, milliseconds};
 use etcdops::base::id::RunId;
 use etcdops::op::host::{DetachedState, HostAnswer, HostOp, Marker, RunOutput};
-use etcdops::op::{Call, CallError, Fault, LibraryOp, Reply, To};
+use etcdops::op::{BackupStoreOp, Call, CallError, Fault, Reply, To};
 
 /// Before or after the change has had its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,7 +147,7 @@ impl State {
     /// The reply that the change would get. Only the host's record of its success remains.
     fn pretend(&mut self, call: &Call) -> Result<Reply, CallError> {
         // These two check their own effect before they reply.
-        if matches!(call.to, To::Library(LibraryOp::RestoreKeys(_)) | To::Host { op: HostOp::Thaw(_), .. }) {
+        if matches!(call.to, To::BackupStore(BackupStoreOp::RestoreKeys(_)) | To::Host { op: HostOp::Thaw(_), .. }) {
             return Err(refused(Fault::Refused, &describe(call), &place(call), "it had no effect"));
         }
         let mut changed = self.clone();
@@ -166,7 +166,7 @@ impl State {
             To::Host { host, op, tag } => self.on_host(host, op, tag.as_ref()).map(Reply::Host),
             To::Etcd { endpoint, op } => self.rpc(endpoint, op).map(Reply::Etcd),
             To::Http(request) => self.http(request).map(Reply::Http),
-            To::Library(op) => self.library(op).map(Reply::Library),
+            To::BackupStore(op) => self.backup_store(op).map(Reply::BackupStore),
             To::Bastion { command, .. } => Ok(Reply::Ran(self.on_bastion(command))),
         }
     }
@@ -193,12 +193,12 @@ impl State {
             To::Host { host, .. } => self.find(host),
             To::Etcd { endpoint, .. } => self.host_of(endpoint),
             To::Http(request) => self.host_of(&request.url),
-            To::Library(LibraryOp::Take(take)) => self.host_of(&take.endpoint),
-            To::Library(LibraryOp::CompareKeys(compare)) => self.host_of(&compare.endpoint),
-            To::Library(LibraryOp::RestoreKeys(restore)) => self.host_of(&restore.endpoint),
-            To::Library(LibraryOp::Fetch(fetch)) => self.find(&fetch.host),
-            To::Library(LibraryOp::Salvage(salvage)) => self.find(salvage.from.first()?.host.as_deref()?),
-            To::Library(_) | To::Bastion { .. } => None,
+            To::BackupStore(BackupStoreOp::Take(take)) => self.host_of(&take.endpoint),
+            To::BackupStore(BackupStoreOp::CompareKeys(compare)) => self.host_of(&compare.endpoint),
+            To::BackupStore(BackupStoreOp::RestoreKeys(restore)) => self.host_of(&restore.endpoint),
+            To::BackupStore(BackupStoreOp::Fetch(fetch)) => self.find(&fetch.host),
+            To::BackupStore(BackupStoreOp::Salvage(salvage)) => self.find(salvage.from.first()?.host.as_deref()?),
+            To::BackupStore(_) | To::Bastion { .. } => None,
         }
     }
 

@@ -5,7 +5,7 @@ use super::data::Change;
 use super::machine::refused;
 use super::state::State;
 use etcdops::op::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
-use etcdops::op::{CallError, EtcdOp, Fault, LibraryAnswer};
+use etcdops::op::{BackupStoreResponse, CallError, EtcdOp, Fault};
 
 impl State {
     /// The keys of a backup that the member does not have.
@@ -27,13 +27,13 @@ impl State {
         Ok((host, missing))
     }
 
-    pub(super) fn compare_keys(&mut self, compare: &CompareKeys) -> Result<LibraryAnswer, CallError> {
+    pub(super) fn compare_keys(&mut self, compare: &CompareKeys) -> Result<BackupStoreResponse, CallError> {
         let (host, missing) = self.open_keys(&compare.backup, &compare.endpoint)?;
         let process = self.hosts[host].process.as_ref();
         let revision = process.map_or(0, |process| self.copies[process.copy].applied.revision());
         // Some of them count as overwritten, so that a plan takes a backup first.
         let changed = missing.len() as u64 / 2;
-        Ok(LibraryAnswer::KeysCompared(Box::new(KeysCompared {
+        Ok(BackupStoreResponse::KeysCompared(Box::new(KeysCompared {
             revision,
             added: missing.len() as u64 - changed,
             changed,
@@ -46,7 +46,7 @@ impl State {
     }
 
     /// One transaction for each key: the quorum may be lost between two of them.
-    pub(super) fn restore_keys(&mut self, restore: &RestoreKeys) -> Result<LibraryAnswer, CallError> {
+    pub(super) fn restore_keys(&mut self, restore: &RestoreKeys) -> Result<BackupStoreResponse, CallError> {
         let (host, missing) = self.open_keys(&restore.backup, &restore.endpoint)?;
         for number in &missing {
             if !self.propose(host, Change::Restore(*number)) {
@@ -55,7 +55,7 @@ impl State {
             }
         }
         self.settle();
-        Ok(LibraryAnswer::KeysRestored(KeysRestored { written: missing.len() as u64, ..KeysRestored::default() }))
+        Ok(BackupStoreResponse::KeysRestored(KeysRestored { written: missing.len() as u64, ..KeysRestored::default() }))
     }
 }
 

@@ -9,11 +9,11 @@ use etcdops::cluster::version::Version;
 use etcdops::etcd_files::off_site::SentTo;
 use etcdops::etcd_files::wal::Position;
 use etcdops::etcd_files::{
-    BackupContent, BackupSource, ClientData, Extracted, Forced, Form, How, Manifest, Proof, Shelf, StoredBackup,
+    BackupContent, BackupList, BackupSource, ClientData, Extracted, Forced, Form, How, Manifest, Proof, StoredBackup,
     Verified, manifest,
 };
-use etcdops::op::library::{Fetch, Salvage, TakeSnapshot};
-use etcdops::op::{CallError, EtcdOp, Fault, LibraryAnswer, LibraryOp};
+use etcdops::op::backup_store::{Fetch, Salvage, TakeSnapshot};
+use etcdops::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, Fault};
 
 /// The path of this backup store.
 const FOLDER: &str = "/library";
@@ -28,63 +28,63 @@ pub(super) const ROOM: u64 = 1 << 40;
 const SIZE: u64 = 20_512;
 
 impl State {
-    pub(super) fn library(&mut self, op: &LibraryOp) -> Result<LibraryAnswer, CallError> {
+    pub(super) fn backup_store(&mut self, op: &BackupStoreOp) -> Result<BackupStoreResponse, CallError> {
         match op {
-            LibraryOp::List => {
+            BackupStoreOp::List => {
                 let backups = self.backups.iter().rev().cloned().collect();
-                return Ok(LibraryAnswer::Shelf(Shelf { backups, broken: Vec::new() }));
+                return Ok(BackupStoreResponse::BackupList(BackupList { backups, broken: Vec::new() }));
             }
-            LibraryOp::Find { name } | LibraryOp::Check { name } => {
+            BackupStoreOp::Find { name } | BackupStoreOp::Check { name } => {
                 let found = self.backups.iter().find(|kept| kept.manifest.name == *name);
-                return Ok(LibraryAnswer::Found(found.cloned().map(Box::new)));
+                return Ok(BackupStoreResponse::Found(found.cloned().map(Box::new)));
             }
-            LibraryOp::LeasedKeys(_) => return Ok(LibraryAnswer::Leased(Box::new(self.leased.clone()))),
-            LibraryOp::RecentWrites(kept) => {
+            BackupStoreOp::LeasedKeys(_) => return Ok(BackupStoreResponse::Leased(Box::new(self.leased.clone()))),
+            BackupStoreOp::RecentWrites(kept) => {
                 let digest = &kept.manifest.sha256;
                 let archived = || self.archives.get(digest).map(|copy| &self.copies[*copy].applied.writes);
                 let writes = self.snapshots.get(digest).map(|snapshot| &snapshot.writes).or_else(archived);
-                return Ok(LibraryAnswer::RecentWrites(
+                return Ok(BackupStoreResponse::RecentWrites(
                     writes.map(|writes| super::copy::digests(writes)).unwrap_or_default(),
                 ));
             }
-            LibraryOp::Room => return Ok(LibraryAnswer::Room(self.library_room)),
-            LibraryOp::CompareKeys(compare) => return self.compare_keys(compare),
-            LibraryOp::RestoreKeys(restore) => return self.restore_keys(restore),
-            LibraryOp::Tool { name } => return Ok(LibraryAnswer::Tool(self.lent(name))),
-            LibraryOp::Sent => return Ok(LibraryAnswer::Sent(self.sent.clone())),
-            LibraryOp::Copies => return Ok(LibraryAnswer::Copies(Vec::new())),
-            LibraryOp::Send { .. } => {
+            BackupStoreOp::Room => return Ok(BackupStoreResponse::Room(self.backup_store_free_space)),
+            BackupStoreOp::CompareKeys(compare) => return self.compare_keys(compare),
+            BackupStoreOp::RestoreKeys(restore) => return self.restore_keys(restore),
+            BackupStoreOp::Tool { name } => return Ok(BackupStoreResponse::Tool(self.lent(name))),
+            BackupStoreOp::Sent => return Ok(BackupStoreResponse::Sent(self.sent.clone())),
+            BackupStoreOp::Copies => return Ok(BackupStoreResponse::Copies(Vec::new())),
+            BackupStoreOp::Send { .. } => {
                 let good: Vec<StoredBackup> =
                     self.backups.iter().filter(|kept| kept.manifest.is_good()).cloned().collect();
                 self.sent.places.insert(OFF_SITE.to_owned(), SentTo::of(&good));
             }
-            LibraryOp::Take(take) | LibraryOp::SaveHistory(take) => self.take_backup(take)?,
-            LibraryOp::Fetch(fetch) => self.fetch_backup(fetch)?,
-            LibraryOp::Verify { name, boot, run } => {
+            BackupStoreOp::Take(take) | BackupStoreOp::SaveHistory(take) => self.take_backup(take)?,
+            BackupStoreOp::Fetch(fetch) => self.fetch_backup(fetch)?,
+            BackupStoreOp::Verify { name, boot, run } => {
                 let at = self.bastion_time();
                 let boot = boot.then(|| Proof::NotTried("no etcd here".to_owned()));
                 let manifest = self.kept(name, &op.what())?;
                 manifest.verified = Some(Verified { at, run: run.clone(), digest: None, boot });
             }
-            LibraryOp::Add(add) => {
+            BackupStoreOp::Add(add) => {
                 let manifest = self.manifest(&add.name, How::Added);
                 self.keep(manifest);
             }
-            LibraryOp::Salvage(salvage) => {
+            BackupStoreOp::Salvage(salvage) => {
                 let manifest = self.salvaged(salvage)?;
                 self.keep(manifest);
             }
-            LibraryOp::Extract { from, name } => self.extract(from, name, &op.what())?,
-            LibraryOp::Rewrite { from: name, .. }
-            | LibraryOp::DisableAuth { from: name, .. }
-            | LibraryOp::Rewind { from: name, .. }
-            | LibraryOp::Copy { name, .. }
-            | LibraryOp::Bring { name } => {
+            BackupStoreOp::Extract { from, name } => self.extract(from, name, &op.what())?,
+            BackupStoreOp::Rewrite { from: name, .. }
+            | BackupStoreOp::DisableAuth { from: name, .. }
+            | BackupStoreOp::Rewind { from: name, .. }
+            | BackupStoreOp::Copy { name, .. }
+            | BackupStoreOp::Bring { name } => {
                 self.kept(name, &op.what())?;
             }
-            LibraryOp::Remove { names } => self.remove_backups(names),
+            BackupStoreOp::Remove { names } => self.remove_backups(names),
         }
-        Ok(LibraryAnswer::Done)
+        Ok(BackupStoreResponse::Done)
     }
 
     fn kept(&mut self, name: &str, what: &str) -> Result<&mut Manifest, CallError> {

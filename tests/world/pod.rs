@@ -8,7 +8,7 @@ use etcdops::cluster::version::Version;
 use etcdops::host::service::ServiceState;
 use etcdops::host::service::static_pod::{self, KubeletState};
 use etcdops::host::settings::{ConfigKind, ConfigState};
-use etcdops::op::library::LocalTool;
+use etcdops::op::backup_store::LocalTool;
 
 const FOLDER: &str = "/etc/kubernetes/manifests";
 const ASIDE: &str = "/etc/kubernetes/manifests.etcdops";

@@ -77,7 +77,7 @@ pub(super) struct State {
     /// The backup store, the oldest first.
     pub(super) backups: Shared<Vec<StoredBackup>>,
     /// Bytes that are free for them.
-    pub(super) library_room: u64,
+    pub(super) backup_store_free_space: u64,
     /// What is known of their copies elsewhere.
     pub(super) sent: Sent,
     /// The revision up to which every store and every backup is compacted.

@@ -233,8 +233,8 @@ impl World {
         });
     }
 
-    pub fn give_library(&self, free: u64) {
-        self.state().library_room = free;
+    pub fn set_backup_store_free_space(&self, free: u64) {
+        self.state().backup_store_free_space = free;
     }
 
     pub fn fill_disk(&self, host: &str) {
@@ -289,7 +289,7 @@ impl World {
         let mut state = self.state();
         let endpoints: Vec<String> = state.hosts.iter().map(|host| format!("http://{}:2379", host.name)).collect();
         let taken = endpoints.iter().any(|endpoint| {
-            let take = etcdops::op::library::TakeSnapshot {
+            let take = etcdops::op::backup_store::TakeSnapshot {
                 name: name.to_owned(),
                 endpoint: endpoint.clone(),
                 host: None,
@@ -297,7 +297,7 @@ impl World {
                 run: None,
                 step: None,
             };
-            state.library(&etcdops::op::LibraryOp::Take(take)).is_ok()
+            state.backup_store(&etcdops::op::BackupStoreOp::Take(take)).is_ok()
         });
         assert!(taken, "no member gives a snapshot");
     }
@@ -338,7 +338,7 @@ impl World {
         self.touch(host, |state, place| {
             let copied = state.cold_copy(place, super::build::DATA_DIR, &path);
             let sha256 = state.hosts[place].stat(&path).sha256.unwrap_or_default();
-            let fetch = etcdops::op::library::Fetch {
+            let fetch = etcdops::op::backup_store::Fetch {
                 keep_damaged: false,
                 name: name.to_owned(),
                 host: host.to_owned(),
@@ -353,9 +353,9 @@ impl World {
                 run: None,
                 step: None,
             };
-            let fetched = state.library(&etcdops::op::LibraryOp::Fetch(fetch));
-            let verify = etcdops::op::LibraryOp::Verify { name: name.to_owned(), boot: false, run: None };
-            let verified = state.library(&verify);
+            let fetched = state.backup_store(&etcdops::op::BackupStoreOp::Fetch(fetch));
+            let verify = etcdops::op::BackupStoreOp::Verify { name: name.to_owned(), boot: false, run: None };
+            let verified = state.backup_store(&verify);
             assert!(copied.is_ok() && fetched.is_ok() && verified.is_ok(), "{copied:?} {fetched:?}");
         });
         self.start_etcd(host);

@@ -30,7 +30,7 @@ pub(super) fn place(call: &Call) -> String {
         To::Host { host, .. } => host.clone(),
         To::Etcd { endpoint, .. } => endpoint.clone(),
         To::Http(request) => request.url.clone(),
-        To::Library(_) => "the library".to_owned(),
+        To::BackupStore(_) => "the library".to_owned(),
         To::Bastion { .. } => "the bastion".to_owned(),
     }
 }
@@ -42,7 +42,7 @@ pub(super) fn describe(call: &Call) -> String {
         To::Etcd { op: EtcdOp::MemberRemove { id }, .. } => format!("member remove {id}"),
         To::Etcd { op, .. } => op.what().to_owned(),
         To::Http(request) => format!("{} {}", request.method, request.url),
-        To::Library(op) => op.what(),
+        To::BackupStore(op) => op.what(),
         To::Bastion { command, .. } => command.clone(),
     }
 }

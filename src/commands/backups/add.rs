@@ -9,8 +9,8 @@ use crate::base::quote::quote;
 use crate::etcd_files::bolt::Database;
 use crate::etcd_files::packing::unpack_hint;
 use crate::etcd_files::source::FileSource;
-use crate::op::library::Add;
-use crate::op::{CallError, Fault, LibraryAnswer, LibraryOp};
+use crate::op::backup_store::Add;
+use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, Fault};
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
 
@@ -23,11 +23,11 @@ impl BackupCommands<'_> {
             v2_backup: args.v2_backup,
             reuse: false,
         };
-        let added = self.perform(LibraryOp::Add(add)).await.map_err(|error| {
+        let added = self.perform(BackupStoreOp::Add(add)).await.map_err(|error| {
             let way = way_in(&args.file, &error, "etcdops backups add");
             Failure::of(Exit::Refused, &error).hint(way.unwrap_or_else(|| NOTHING_ADDED.to_owned()))
         })?;
-        if let LibraryAnswer::Found(Some(kept)) = added {
+        if let BackupStoreResponse::Found(Some(kept)) = added {
             let ui = &self.context.ui;
             ui.say(&backups_view::proved(&kept));
             if let Some(lacks) = kept.manifest.lacks() {

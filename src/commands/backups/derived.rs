@@ -5,17 +5,17 @@ use std::path::Path;
 use super::add::own_name;
 use super::{BackupCommands, NOTHING_ADDED};
 use crate::base::files::safe_name;
-use crate::op::library::{Damaged, Salvage};
-use crate::op::{LibraryAnswer, LibraryOp};
+use crate::op::backup_store::{Damaged, Salvage};
+use crate::op::{BackupStoreOp, BackupStoreResponse};
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
 
 impl BackupCommands<'_> {
     pub(super) async fn extract(&self, from: &str, name: Option<&str>) -> Result<Exit, Failure> {
-        let found = self.shelf().await?;
+        let found = self.list_backups().await?;
         let from = &self.find(&found, Some(from))?.manifest;
         let name = name.map_or_else(|| safe_name(&format!("{}-db", from.name)), str::to_owned);
-        let exit = self.derive(LibraryOp::Extract { from: from.name.clone(), name }, &from.name).await?;
+        let exit = self.derive(BackupStoreOp::Extract { from: from.name.clone(), name }, &from.name).await?;
         if from.v2_data {
             let text = format!("the new backup has no v2 data. To recover v2 data, restore backup {}", from.name);
             self.context.ui.warn(&text);
@@ -25,22 +25,22 @@ impl BackupCommands<'_> {
 
     pub(super) async fn salvage(&self, path: &Path, log: Option<&Path>, name: Option<&str>) -> Result<Exit, Failure> {
         let name = name.map_or_else(|| safe_name(&format!("{}-salvaged", own_name(path))), str::to_owned);
-        let store = if path.exists() { None } else { self.shelf().await.ok() };
+        let store = if path.exists() { None } else { self.list_backups().await.ok() };
         let stored = store.as_ref().and_then(|store| store.find(path.to_str()?));
         let data = stored.map_or_else(|| path.display().to_string(), |kept| kept.path.clone());
         let source = stored.map(|kept| kept.manifest.source.clone()).unwrap_or_default();
         let from = vec![Damaged { host: None, data: data.clone(), log: log.map(|log| log.display().to_string()) }];
         let salvage = Salvage { name, from, replay: false, source, run: None, step: None };
-        self.derive(LibraryOp::Salvage(salvage), &data).await
+        self.derive(BackupStoreOp::Salvage(salvage), &data).await
     }
 
     /// Makes the new backup, and shows what it lacks.
-    async fn derive(&self, op: LibraryOp, from: &str) -> Result<Exit, Failure> {
+    async fn derive(&self, op: BackupStoreOp, from: &str) -> Result<Exit, Failure> {
         let ui = &self.context.ui;
         ui.status(Some(&format!("Reading {from}")));
         let made = self.perform(op).await.map_err(|error| Failure::of(Exit::Refused, &error).hint(NOTHING_ADDED))?;
         ui.status(None);
-        let LibraryAnswer::Found(Some(made)) = made else {
+        let BackupStoreResponse::Found(Some(made)) = made else {
             return Err(Failure::bug("the backup store did not return the new backup"));
         };
         if ui.is_json() {

@@ -7,10 +7,10 @@ use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::base::size::bytes;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies};
-use crate::etcd_files::{Shelf, StoredBackup};
-use crate::op::{CallError, LibraryAnswer, LibraryOp, Watch};
+use crate::etcd_files::{BackupList, StoredBackup};
+use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, Watch};
 use crate::procedures::backup::off_site_retention::due;
-use crate::session::calls::watched_library;
+use crate::session::calls::call_backup_store_with_progress;
 use crate::session::confirm::confirm_yes_no;
 use crate::session::{Exit, Failure, other_stores};
 use crate::ui::{Ui, backups_view, text};
@@ -25,15 +25,15 @@ impl BackupCommands<'_> {
             return Ok(Vec::new());
         }
         self.context.ui.status(Some("Listing off-site copies"));
-        let answer = self.watched(LibraryOp::Copies, self.settings.query_timeout()).await;
+        let answer = self.watched(BackupStoreOp::Copies, self.settings.query_timeout()).await;
         match answer.map_err(|error| Failure::of(Exit::Refused, &error))? {
-            LibraryAnswer::Copies(copies) => Ok(copies),
+            BackupStoreResponse::Copies(copies) => Ok(copies),
             _ => Ok(Vec::new()),
         }
     }
 
     /// Below the backup store's table: the number of copies at each place, and the backups that exist only there.
-    pub(super) fn show_copies(&self, library: &Shelf, copies: &[OffSiteCopies]) {
+    pub(super) fn show_copies(&self, backup_store: &BackupList, copies: &[OffSiteCopies]) {
         let ui = &self.context.ui;
         for place in copies {
             let there = match &place.found {
@@ -44,10 +44,10 @@ impl BackupCommands<'_> {
                     continue;
                 }
             };
-            let is_here = |kept: &&StoredBackup| library.find(&kept.manifest.name).is_some();
+            let is_here = |kept: &&StoredBackup| backup_store.find(&kept.manifest.name).is_some();
             let (here, only): (Vec<&StoredBackup>, Vec<&StoredBackup>) = there.backups.iter().partition(is_here);
-            if !library.backups.is_empty() {
-                let of = text::count(library.regular().count(), "backup");
+            if !backup_store.backups.is_empty() {
+                let of = text::count(backup_store.regular().count(), "backup");
                 ui.data(&format!("\n{} has copies of {} of {of}.", place.to, here.len()));
             }
             if !only.is_empty() {
@@ -67,12 +67,12 @@ impl BackupCommands<'_> {
         if backups.copies.is_empty() {
             return Err(self.no_places());
         }
-        let (library, copies) = (self.shelf().await?, self.copies().await?);
+        let (backup_store, copies) = (self.list_backups().await?, self.copies().await?);
         let ui = &self.context.ui;
         let (mut work, mut leaving, mut only) = (0, Vec::new(), Deletions::new());
         for (place, found) in backups.copies.iter().zip(&copies) {
             let Ok(there) = &found.found else { continue };
-            let due = due(&library.backups, &there.backups, place.rules(&backups.keep), self.context.now());
+            let due = due(&backup_store.backups, &there.backups, place.rules(&backups.keep), self.context.now());
             let deletions = due.deletions(&found.abandoned);
             work += due.send.len() + deletions.len();
             for name in &due.send {
@@ -102,7 +102,7 @@ impl BackupCommands<'_> {
                 format!("Permanently delete {}?", counted(leaving.len() as u64, "off-site copy", "off-site copies"));
             confirm_yes_no(self.context, question, leaving, yes, "nothing was copied or removed").await?;
         }
-        self.watched(LibraryOp::Send { only: Some(only) }, LONGEST).await.map_err(|error| {
+        self.watched(BackupStoreOp::Send { only: Some(only) }, LONGEST).await.map_err(|error| {
             Failure::of(Exit::Failed, &error)
                 .cause("Completed uploads are kept. The next backup or sync uploads the rest.")
                 .hint("etcdops config check")
@@ -120,7 +120,7 @@ impl BackupCommands<'_> {
             other_stores::warn_of_newer(self.context, &self.settings).await;
         }
         let copies = self.copies().await?;
-        let mut all = Shelf::default();
+        let mut all = BackupList::default();
         for place in &copies {
             match &place.found {
                 Ok(there) => all.backups.extend(there.backups.iter().cloned()),
@@ -133,10 +133,10 @@ impl BackupCommands<'_> {
             return Err(Failure::refused("no off-site copies found").hint("etcdops config check"));
         }
         let name = self.find(&all, name)?.manifest.name.clone();
-        let answer = self.watched(LibraryOp::Bring { name }, LONGEST).await;
+        let answer = self.watched(BackupStoreOp::Bring { name }, LONGEST).await;
         let answer =
             answer.map_err(|error| Failure::of(Exit::Refused, &error).cause("The local backup store is unchanged."))?;
-        if let LibraryAnswer::Found(Some(kept)) = answer {
+        if let BackupStoreResponse::Found(Some(kept)) = answer {
             self.context.ui.say(&format!("Fetched {} to {} (SHA-256 verified).", kept.manifest.name, kept.path));
         }
         Ok(Exit::Done)
@@ -149,9 +149,9 @@ impl BackupCommands<'_> {
     }
 
     /// An operation whose progress is shown.
-    async fn watched(&self, op: LibraryOp, timeout: Span) -> Result<LibraryAnswer, CallError> {
+    async fn watched(&self, op: BackupStoreOp, timeout: Span) -> Result<BackupStoreResponse, CallError> {
         let ui = &self.context.ui;
-        let answer = watched_library(&self.transport, op, timeout, &TransferProgress::new(ui)).await;
+        let answer = call_backup_store_with_progress(&self.transport, op, timeout, &TransferProgress::new(ui)).await;
         ui.status(None);
         answer
     }

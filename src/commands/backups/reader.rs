@@ -5,12 +5,12 @@ use std::path::Path;
 use tokio::task::block_in_place;
 
 use super::add::way_in;
-use super::{find, newest_or_named, revision, shelf_of};
+use super::{backup_list_of, find, newest_or_named, revision};
 use crate::base::hint::etcdops;
 use crate::etcd_files::keys::DatabasePart;
-use crate::etcd_files::{Damage, Shelf, StoredBackup};
+use crate::etcd_files::{BackupList, Damage, StoredBackup};
 use crate::op::CallError;
-use crate::procedures::backup::store::{Library, is_path};
+use crate::procedures::backup::store::{BackupStore, is_path};
 use crate::session::settings::{Settings, resolve};
 use crate::session::{Context, Exit, Failure, other_stores};
 
@@ -18,16 +18,16 @@ pub(in crate::commands) struct BackupReader<'a> {
     pub(super) context: &'a Context,
     /// `None`: only files are read, and no cluster is selected.
     pub(super) settings: Option<Settings>,
-    pub(in crate::commands) shelf: Shelf,
-    files: Library,
+    pub(in crate::commands) backup_list: BackupList,
+    files: BackupStore,
 }
 
 /// The name as a path, unless it names a backup in the store. A path always has a slash.
-pub(in crate::commands) fn path_of(shelf: &Shelf, name: &str) -> Option<String> {
+pub(in crate::commands) fn path_of(backup_list: &BackupList, name: &str) -> Option<String> {
     if is_path(name) {
         return Some(name.to_owned());
     }
-    (Path::new(name).exists() && find("", shelf, name).is_err()).then(|| format!("./{name}"))
+    (Path::new(name).exists() && find("", backup_list, name).is_err()).then(|| format!("./{name}"))
 }
 
 /// The error for a path that cannot be read as a backup.
@@ -51,7 +51,7 @@ pub(in crate::commands) fn unreadable(name: &str, damage: &Damage) -> Failure {
 impl<'a> BackupReader<'a> {
     /// `names` are the backups to read. `None` stands for the newest.
     pub(in crate::commands) async fn new(context: &'a Context, names: &[Option<&str>]) -> Result<Self, Failure> {
-        let is_file = |name: Option<&str>| name.is_some_and(|name| path_of(&Shelf::default(), name).is_some());
+        let is_file = |name: Option<&str>| name.is_some_and(|name| path_of(&BackupList::default(), name).is_some());
         if !names.iter().copied().all(is_file) {
             let settings = context.settings().await?;
             if names.contains(&None) {
@@ -66,21 +66,22 @@ impl<'a> BackupReader<'a> {
         }
         let settings = settings.ok();
         let is_any_name = names.iter().flatten().any(|name| !is_path(name));
-        let shelf = settings.as_ref().filter(|_| is_any_name).and_then(|settings| shelf_of(&settings.cluster).ok());
-        Ok(Self::with(context, settings, shelf.unwrap_or_default()))
+        let backup_list =
+            settings.as_ref().filter(|_| is_any_name).and_then(|settings| backup_list_of(&settings.cluster).ok());
+        Ok(Self::with(context, settings, backup_list.unwrap_or_default()))
     }
 
     pub(in crate::commands) fn of(context: &'a Context, settings: Settings) -> Result<Self, Failure> {
-        let shelf = shelf_of(&settings.cluster)?;
-        Ok(Self::with(context, Some(settings), shelf))
+        let backup_list = backup_list_of(&settings.cluster)?;
+        Ok(Self::with(context, Some(settings), backup_list))
     }
 
-    fn with(context: &'a Context, settings: Option<Settings>, shelf: Shelf) -> Self {
+    fn with(context: &'a Context, settings: Option<Settings>, backup_list: BackupList) -> Self {
         let files = match settings.as_ref().map(|settings| &settings.cluster) {
-            Some(cluster) => Library::for_files(cluster.backups.encrypt.identity.clone(), cluster.tools.clone()),
-            None => Library::for_files(context.given_identity(), None),
+            Some(cluster) => BackupStore::for_files(cluster.backups.encrypt.identity.clone(), cluster.tools.clone()),
+            None => BackupStore::for_files(context.given_identity(), None),
         };
-        Self { context, settings, shelf, files }
+        Self { context, settings, backup_list, files }
     }
 
     /// The cluster's settings. They exist if any name was not that of a file.
@@ -93,16 +94,16 @@ impl<'a> BackupReader<'a> {
     }
 
     /// The backup store that has the backup with this name or path.
-    pub(super) fn library(&self, name: &str) -> Library {
+    pub(super) fn backup_store(&self, name: &str) -> BackupStore {
         let settings = self.settings.as_ref().filter(|_| !is_path(name));
-        settings.and_then(|settings| Library::of(&settings.cluster)).unwrap_or_else(|| self.files.clone())
+        settings.and_then(|settings| BackupStore::of(&settings.cluster)).unwrap_or_else(|| self.files.clone())
     }
 
     /// The named backup, or the newest.
     pub(in crate::commands) fn find(&self, name: Option<&str>) -> Result<StoredBackup, Failure> {
         let ui = &self.context.ui;
-        let Some(path) = name.and_then(|name| path_of(&self.shelf, name)) else {
-            return newest_or_named(ui, self.cluster_name(), &self.shelf, name).cloned();
+        let Some(path) = name.and_then(|name| path_of(&self.backup_list, name)) else {
+            return newest_or_named(ui, self.cluster_name(), &self.backup_list, name).cloned();
         };
         ui.status(Some(&format!("Verifying {path}")));
         let opened = block_in_place(|| self.files.open_file(&path));
@@ -117,10 +118,10 @@ impl<'a> BackupReader<'a> {
     /// The named backup if it has the revision, or else the newest that has it. `flag` names a backup in the current command.
     pub(super) fn find_at(&self, name: Option<&str>, wanted: Option<u64>, flag: &str) -> Result<StoredBackup, Failure> {
         let Some(wanted) = wanted else { return self.find(name) };
-        let newest = self.shelf.backups.iter().find(|kept| !kept.manifest.is_altered());
-        let chosen = newest.map(|newest| revision::choose(&self.shelf, newest, wanted).manifest.name.as_str());
+        let newest = self.backup_list.backups.iter().find(|kept| !kept.manifest.is_altered());
+        let chosen = newest.map(|newest| revision::choose(&self.backup_list, newest, wanted).manifest.name.as_str());
         let kept = self.find(name.or(chosen))?;
-        revision::check(&self.shelf, &kept, wanted, flag).map(|()| kept)
+        revision::check(&self.backup_list, &kept, wanted, flag).map(|()| kept)
     }
 
     /// The database of a backup as of a revision or at its last one, decrypted if need be.
@@ -130,7 +131,7 @@ impl<'a> BackupReader<'a> {
         revision: Option<u64>,
     ) -> Result<DatabasePart, Failure> {
         let name = &kept.manifest.name;
-        let plain = self.library(name).plain(kept).map_err(|error| Failure::of(Exit::Refused, &error))?;
+        let plain = self.backup_store(name).plain(kept).map_err(|error| Failure::of(Exit::Refused, &error))?;
         let opened = DatabasePart::open(plain.path()).and_then(|database| database.as_of(revision));
         opened.map_err(|damage| unreadable(name, &damage))
     }

@@ -7,8 +7,8 @@ use crate::base::clock::rfc3339;
 use crate::base::ownership::{self, Kind};
 use crate::base::quote::quote;
 use crate::engine::run::consent::{Question, QuestionKind};
-use crate::etcd_files::{Manifest, Shelf, StoredBackup};
-use crate::op::LibraryOp;
+use crate::etcd_files::{BackupList, Manifest, StoredBackup};
+use crate::op::BackupStoreOp;
 use crate::procedures::backup::retention;
 use crate::session::confirm::{confirm, confirm_yes_no};
 use crate::session::{Exit, Failure};
@@ -19,7 +19,7 @@ const UNDONE: &str = "nothing was removed";
 
 impl BackupCommands<'_> {
     pub(super) async fn prune(&self, plan: bool, yes: bool) -> Result<Exit, Failure> {
-        let found = self.shelf().await?;
+        let found = self.list_backups().await?;
         let keep = &self.settings.cluster.backups.keep;
         let fates = retention::decide(&found.backups, keep, self.context.now());
         let leaving: Vec<String> = fates.iter().filter(|fate| !fate.keep).map(|fate| fate.name.clone()).collect();
@@ -41,14 +41,14 @@ impl BackupCommands<'_> {
 
     /// Asks separately for each backup that a recovery would take first.
     pub(super) async fn remove(&self, names: &[String], yes: bool) -> Result<Exit, Failure> {
-        let found = self.shelf().await?;
+        let found = self.list_backups().await?;
         let mut leaving: Vec<String> = Vec::new();
         for name in names {
             if found.find(name).is_none() && !found.broken.iter().any(|(broken, _)| broken == name) {
                 return Err(no_such_backup(&self.settings.cluster.name, &found, name));
             }
             self.check_ownership(name)?;
-            if let Some(run) = self.transport.library().and_then(|store| store.pinned_by(name)) {
+            if let Some(run) = self.transport.backup_store().and_then(|store| store.pinned_by(name)) {
                 return Err(Failure::refused(format!("cannot remove {name}: unfinished run {run} needs it"))
                     .cause(UNDONE)
                     .hint(format!("finish the run: etcdops resume {run}\nor abandon it: etcdops runs abandon {run}")));
@@ -65,7 +65,7 @@ impl BackupCommands<'_> {
 
     /// Refuses a directory whose `manifest.json` is not a manifest of etcdops.
     fn check_ownership(&self, name: &str) -> Result<(), Failure> {
-        let Some(store) = self.settings.cluster.library() else { return Ok(()) };
+        let Some(store) = self.settings.cluster.backup_store_dir() else { return Ok(()) };
         let directory = store.join(name);
         ownership::claim(&directory, Kind::Backup).map(drop).map_err(|error| {
             let path = quote(&directory.to_string_lossy());
@@ -77,14 +77,14 @@ impl BackupCommands<'_> {
 
     async fn delete(&self, names: Vec<String>) -> Result<Exit, Failure> {
         let count = text::count(names.len(), "backup");
-        self.perform(LibraryOp::Remove { names }).await.map_err(|error| Failure::of(Exit::Failed, &error))?;
+        self.perform(BackupStoreOp::Remove { names }).await.map_err(|error| Failure::of(Exit::Failed, &error))?;
         self.context.ui.say(&format!("Deleted {count}."));
         Ok(Exit::Done)
     }
 }
 
-fn questions(cluster: &str, shelf: &Shelf, leaving: &[String], now: Timestamp) -> Vec<Question> {
-    let described = |name: &String| match shelf.find(name) {
+fn questions(cluster: &str, backup_list: &BackupList, leaving: &[String], now: Timestamp) -> Vec<Question> {
+    let described = |name: &String| match backup_list.find(name) {
         Some(StoredBackup { manifest, .. }) => {
             format!("{name}: taken {}, revision {}", rfc3339(manifest.taken), manifest.content.revision)
         }
@@ -95,7 +95,8 @@ fn questions(cluster: &str, shelf: &Shelf, leaving: &[String], now: Timestamp) -
         detail: leaving.iter().map(described).collect(),
         kind: QuestionKind::Typed(cluster.to_owned()),
     };
-    let newest = leaving.iter().filter_map(|name| shelf.find(name)).filter(|kept| is_newest(shelf, kept, now));
+    let newest =
+        leaving.iter().filter_map(|name| backup_list.find(name)).filter(|kept| is_newest(backup_list, kept, now));
     let own = newest.map(|StoredBackup { manifest, .. }| Question {
         text: match manifest.source.cluster_id {
             Some(id) => {
@@ -110,11 +111,11 @@ fn questions(cluster: &str, shelf: &Shelf, leaving: &[String], now: Timestamp) -
 }
 
 /// The newest of its cluster's verified ones, or of those that a recovery chooses automatically: not one that is dated after `now`.
-fn is_newest(shelf: &Shelf, kept: &StoredBackup, now: Timestamp) -> bool {
+fn is_newest(backup_list: &BackupList, kept: &StoredBackup, now: Timestamp) -> bool {
     let cluster = kept.manifest.source.cluster_id;
     let newest = |fits: fn(&Manifest) -> bool| {
         let good = |other: &Manifest| other.source.cluster_id == cluster && other.is_good() && fits(other);
-        let good = || shelf.regular().filter(|other| good(&other.manifest));
+        let good = || backup_list.regular().filter(|other| good(&other.manifest));
         let dated = good().find(|other| !other.manifest.is_ahead(now));
         dated.or_else(|| good().next())
     };
@@ -134,13 +135,13 @@ mod tests {
         damaged.manifest.damage = Some("page 3".to_owned());
         let mut past = sample("past", at(2));
         past.manifest.source.cluster_id = Some(Id(0x2b));
-        let shelf = Shelf {
+        let backup_list = BackupList {
             backups: vec![sample("ahead", at(9999)), damaged, sample("new", at(8)), sample("old", at(7)), past],
             broken: vec![("torn".to_owned(), "no manifest".to_owned())],
         };
         let typed = |names: &[&str]| -> Vec<String> {
             let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-            let asked = questions("tools", &shelf, &names, at(10)).into_iter();
+            let asked = questions("tools", &backup_list, &names, at(10)).into_iter();
             asked
                 .map(|question| match question.kind {
                     QuestionKind::Typed(word) | QuestionKind::TypedPlan(word) => word,

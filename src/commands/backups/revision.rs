@@ -1,7 +1,7 @@
 //! `--revision`: finds a backup that has a revision, or explains why one does not have it.
 
 use crate::base::hint::etcdops;
-use crate::etcd_files::{Manifest, Shelf, StoredBackup};
+use crate::etcd_files::{BackupList, Manifest, StoredBackup};
 use crate::session::Failure;
 
 /// Parses the value of `--revision`. etcd's first revision is 1.
@@ -11,8 +11,8 @@ pub(in crate::commands) fn parser() -> clap::builder::RangedU64ValueParser {
 
 /// The newest verified backup that has the revision. Another cluster ID may use the same numbers for other writes, so it must not differ from
 /// that of `like`.
-fn newest_with<'s>(shelf: &'s Shelf, like: &Manifest, revision: u64) -> Option<&'s StoredBackup> {
-    let fitting = shelf.backups.iter().filter(|StoredBackup { manifest, .. }| {
+fn newest_with<'s>(backup_list: &'s BackupList, like: &Manifest, revision: u64) -> Option<&'s StoredBackup> {
+    let fitting = backup_list.backups.iter().filter(|StoredBackup { manifest, .. }| {
         let is_same = like.source.cluster_id.zip(manifest.source.cluster_id).is_none_or(|(one, other)| one == other);
         is_same && manifest.is_good() && !manifest.is_altered() && manifest.revisions().contains(&revision)
     });
@@ -20,12 +20,21 @@ fn newest_with<'s>(shelf: &'s Shelf, like: &Manifest, revision: u64) -> Option<&
 }
 
 /// The backup to read if none is named: the newest with the revision, or else `newest`, the newest backup of the cluster.
-pub(in crate::commands) fn choose<'s>(shelf: &'s Shelf, newest: &'s StoredBackup, revision: u64) -> &'s StoredBackup {
-    newest_with(shelf, &newest.manifest, revision).unwrap_or(newest)
+pub(in crate::commands) fn choose<'s>(
+    backup_list: &'s BackupList,
+    newest: &'s StoredBackup,
+    revision: u64,
+) -> &'s StoredBackup {
+    newest_with(backup_list, &newest.manifest, revision).unwrap_or(newest)
 }
 
 /// Refuses a revision that the backup does not have. `flag` names a backup in the current command; it is `backup` for a positional argument.
-pub(in crate::commands) fn check(shelf: &Shelf, kept: &StoredBackup, revision: u64, flag: &str) -> Result<(), Failure> {
+pub(in crate::commands) fn check(
+    backup_list: &BackupList,
+    kept: &StoredBackup,
+    revision: u64,
+    flag: &str,
+) -> Result<(), Failure> {
     let (name, available) = (&kept.manifest.name, kept.manifest.revisions());
     if available.contains(&revision) {
         return Ok(());
@@ -38,7 +47,7 @@ pub(in crate::commands) fn check(shelf: &Shelf, kept: &StoredBackup, revision: u
         Failure::refused(format!("cannot read revision {revision}: it is newer than the backup"))
             .cause(format!("The last revision in backup {name} is {}.", available.end()))
     };
-    Err(match newest_with(shelf, &kept.manifest, revision) {
+    Err(match newest_with(backup_list, &kept.manifest, revision) {
         Some(other) => failure
             .cause(format!("The newest backup that has revision {revision} is {}.", other.manifest.name))
             .hint(format!("repeat this command with {flag} {}", other.manifest.name)),
@@ -74,10 +83,10 @@ mod tests {
             kept
         };
         let backups = vec![backup("new", 1, 50, 60), backup("foreign", 2, 1, 99), backup("old", 1, 20, 40)];
-        let shelf = Shelf { backups, broken: Vec::new() };
-        let chosen = |revision| choose(&shelf, &shelf.backups[0], revision).manifest.name.as_str();
+        let backup_list = BackupList { backups, broken: Vec::new() };
+        let chosen = |revision| choose(&backup_list, &backup_list.backups[0], revision).manifest.name.as_str();
         assert_eq!([19, 20, 40, 49, 50, 61].map(chosen), ["new", "old", "old", "new", "new", "new"]);
-        let refusal = check(&shelf, &shelf.backups[0], 30, "--from").unwrap_err();
+        let refusal = check(&backup_list, &backup_list.backups[0], 30, "--from").unwrap_err();
         assert!(refusal.causes[0].ends_with("is 50.") && refusal.hint.unwrap().ends_with("--from old"));
     }
 }

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::add::way_in;
 use super::reader::{BackupReader, path_of, unusable};
-use super::{no_backups, shelf_of};
+use super::{backup_list_of, no_backups};
 use crate::base::hint::etcdops;
 use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, THIS_MACHINE};
@@ -21,29 +21,29 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
     let mut wanted: Vec<Option<&str>> = names.iter().map(|name| Some(name.as_str())).collect();
     wanted.extend(names.is_empty().then_some(None));
     let reader = BackupReader::new(context, &wanted).await?;
-    let shelf = &reader.shelf;
-    let full_name = |name: Option<&str>| match name.and_then(|name| path_of(shelf, name)) {
+    let backup_list = &reader.backup_list;
+    let full_name = |name: Option<&str>| match name.and_then(|name| path_of(backup_list, name)) {
         Some(path) => Ok(path),
         None => reader.find(name).map(|kept| kept.manifest.name),
     };
     let chosen: Vec<String> = if all {
-        shelf.backups.iter().map(|kept| kept.manifest.name.clone()).collect()
+        backup_list.backups.iter().map(|kept| kept.manifest.name.clone()).collect()
     } else {
         wanted.into_iter().map(full_name).collect::<Result<_, _>>()?
     };
     let unreadable = |(name, why): &(String, String)| {
         (name.clone(), Err(CallError::new(Fault::Garbage, "read the manifest", THIS_MACHINE, why)))
     };
-    let mut results: Vec<Verified> = shelf.broken.iter().filter(|_| all).map(unreadable).collect();
+    let mut results: Vec<Verified> = backup_list.broken.iter().filter(|_| all).map(unreadable).collect();
     if chosen.is_empty() && results.is_empty() {
         return Err(no_backups(reader.cluster_name()));
     }
     for name in chosen {
         context.ui.status(Some(&format!("Verifying {name}")));
-        let library = reader.library(&name);
+        let backup_store = reader.backup_store(&name);
         // Dropping the call also ends a temporary etcd and deletes its directory.
         let ended = tokio::select! {
-            ended = Box::pin(library.verify_named(&name, boot)) => Some(ended),
+            ended = Box::pin(backup_store.verify_named(&name, boot)) => Some(ended),
             () = signals::stop() => None,
         };
         context.ui.status(None);
@@ -59,7 +59,7 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
 fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failure> {
     let ui = &reader.context.ui;
     let settings = reader.settings.as_ref().filter(|_| results.iter().any(|(name, _)| !is_path(name)));
-    let after = settings.map(|settings| shelf_of(&settings.cluster)).transpose()?.unwrap_or_default();
+    let after = settings.map(|settings| backup_list_of(&settings.cluster)).transpose()?.unwrap_or_default();
     if ui.is_json() {
         let checked = results.iter().filter_map(|(name, ended)| ended.as_ref().ok().or_else(|| after.find(name)));
         ui.json(&json!({

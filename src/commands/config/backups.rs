@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use super::findings::{CheckVerdict, Finding, finding};
 use crate::base::encryption::{KeyError, PrivateKeys, Recipients, try_out};
 use crate::cluster::host::{ClusterConfig, Encrypt};
-use crate::procedures::backup::store::Library;
+use crate::procedures::backup::store::BackupStore;
 use crate::ui::text;
 
 /// `None`: backups are not encrypted.
@@ -40,14 +40,14 @@ pub(super) fn encryption(encrypt: &Encrypt) -> Option<Finding> {
 
 /// Writes, reads and removes a few bytes at every place for copies.
 pub(super) async fn copies(cluster: &ClusterConfig) -> Vec<Finding> {
-    let Some(library) = Library::of(cluster) else {
+    let Some(backup_store) = BackupStore::of(cluster) else {
         return Vec::new();
     };
     let tried = cluster.backups.copies.iter().map(|place| {
-        let library = &library;
+        let backup_store = &backup_store;
         async move {
             let to = &place.to;
-            match library.try_place(place).await {
+            match backup_store.try_place(place).await {
                 Ok(from) => {
                     let text = format!("{to} is readable and writable with credentials from {from}");
                     finding("here", "copies", CheckVerdict::Ok, text)

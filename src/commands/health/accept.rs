@@ -4,7 +4,7 @@ use crate::base::counted::and_list;
 use crate::observe::Evidence;
 use crate::observe::record::LastKnown;
 use crate::procedures::backup::accepted::has_accepted_data;
-use crate::procedures::backup::store::{Library, STORE_TIMEOUT};
+use crate::procedures::backup::store::{BackupStore, STORE_TIMEOUT};
 use crate::session::settings::Settings;
 use crate::session::{Context, accepted};
 
@@ -21,9 +21,9 @@ pub(super) fn finish(context: &Context, settings: &Settings, evidence: &Evidence
     };
     ui.say(&format!("Accepted the current state of {name}."));
     accepted::share(context, cluster, record);
-    let Some(store) = Library::of(cluster) else { return };
+    let Some(store) = BackupStore::of(cluster) else { return };
     let evidence = evidence.clone();
-    let clear = move |store: &Library| store.clear_suspect_marks(|manifest| has_accepted_data(manifest, &evidence));
+    let clear = move |store: &BackupStore| store.clear_suspect_marks(|manifest| has_accepted_data(manifest, &evidence));
     match store.unless_hung(STORE_TIMEOUT, clear).and_then(|cleared| cleared.map_err(|error| error.message)) {
         Ok(cleared) if cleared.is_empty() => {}
         Ok(cleared) => ui.say(&format!("No longer suspect: {}.", and_list(&cleared))),

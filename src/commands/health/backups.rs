@@ -8,7 +8,7 @@ use crate::base::hint::etcdops;
 use crate::cluster::inventory::Origin;
 use crate::cluster::observed::Observed;
 use crate::etcd_files::off_site::Sent;
-use crate::etcd_files::{Lineage, Shelf};
+use crate::etcd_files::{BackupList, Lineage};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
 use crate::procedures::backup::{off_site_problems, problems, store};
@@ -18,20 +18,20 @@ use crate::session::settings::Settings;
 
 /// The backup store, read in parallel: it may be on a file server that never responds.
 #[derive(Default)]
-pub(super) struct LibraryReading {
-    reading: Option<JoinHandle<Result<(Shelf, Sent), CallError>>>,
+pub(super) struct BackupStoreReading {
+    reading: Option<JoinHandle<Result<(BackupList, Sent), CallError>>>,
     /// It did not respond in time before, and is no longer waited for.
     late: bool,
     /// What it has; nothing if there is no backup store. `None`: not known.
-    pub(super) found: Option<Shelf>,
+    pub(super) found: Option<BackupList>,
     /// When its newest verified backup of the cluster was taken.
     pub(super) newest: Option<jiff::Timestamp>,
 }
 
-impl LibraryReading {
+impl BackupStoreReading {
     pub(super) fn query(&mut self, settings: &Settings) {
         let by_default = settings.origins.of("backups.store") == Origin::Default;
-        if let (None, Some(folder)) = (&self.reading, settings.cluster.library()) {
+        if let (None, Some(folder)) = (&self.reading, settings.cluster.backup_store_dir()) {
             // The records next to this directory are read in any case. Starting a thread takes longer than finding out
             // that the directory does not exist.
             if by_default && !folder.exists() {
@@ -49,8 +49,8 @@ impl LibraryReading {
         observed: &Observed,
         remaining: Duration,
     ) -> Vec<Problem> {
-        let (Some(reading), Some(folder)) = (&mut self.reading, settings.cluster.library()) else {
-            self.found = Some(Shelf::default());
+        let (Some(reading), Some(folder)) = (&mut self.reading, settings.cluster.backup_store_dir()) else {
+            self.found = Some(BackupList::default());
             return Vec::new();
         };
         let patience = if self.late { Duration::ZERO } else { remaining };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::Mode;
-use super::backups::LibraryReading;
+use super::backups::BackupStoreReading;
 use super::preview::Preview;
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
@@ -38,7 +38,7 @@ pub(super) struct Rounds {
     ignored: Vec<Code>,
     /// The runs of this account, if they are read once for many clusters.
     pub(super) own_runs: Option<Arc<OwnRuns>>,
-    pub(super) library: LibraryReading,
+    pub(super) backup_store: BackupStoreReading,
     /// The notes of the last round about elections and restarts.
     pub(super) notes: Vec<Note>,
     /// The runs that the last round knew.
@@ -71,7 +71,7 @@ pub(super) async fn examine(
 ) -> (Evidence, Health) {
     let started = Instant::now();
     let cluster = &settings.cluster;
-    rounds.library.query(settings);
+    rounds.backup_store.query(settings);
     let (before, no_record) = (last_record(&cluster.name), why_no_record(&cluster.name));
     let own = rounds.own_runs.clone().unwrap_or_else(|| Arc::new(OwnRuns::read(context)));
     let (own_runs, intended) = (own.of(cluster), Intended::new(settings));
@@ -107,8 +107,8 @@ pub(super) async fn examine(
     }
     if mode == Mode::Accepting {
         super::accept::finish(context, settings, &evidence, record.as_ref());
-        rounds.library = LibraryReading::default();
-        rounds.library.query(settings);
+        rounds.backup_store = BackupStoreReading::default();
+        rounds.backup_store.query(settings);
     }
     rounds.is_first_check = before.is_none() && mode != Mode::Accepting;
     rounds.notes =
@@ -123,7 +123,7 @@ pub(super) async fn examine(
         health.report.add([CheckResult::of_cluster(Check::DataLoss, Outcome::NotChecked(no_record))]);
     }
     let remaining = Span(bound.0.saturating_sub(started.elapsed()));
-    add_backups(context, settings, &evidence, &mut health, &mut rounds.library, remaining).await;
+    add_backups(context, settings, &evidence, &mut health, &mut rounds.backup_store, remaining).await;
     add_runs(context, settings, transport, (&evidence, &mut health), left, &runs).await;
     let errors = old_copies.iter().filter_map(|(host, found)| Some((host, found.as_ref().err()?)));
     let errors = errors.filter(|(host, _)| health.report.of(Check::Runs).all(|known| !known.hosts.contains(host)));
@@ -204,14 +204,14 @@ async fn add_backups(
     settings: &Settings,
     evidence: &Evidence,
     health: &mut Health,
-    library: &mut LibraryReading,
+    backup_store: &mut BackupStoreReading,
     remaining: Span,
 ) {
     begin(health, Check::Backups);
-    health.add(library.problems(context, settings, &evidence.observed, remaining.0).await);
-    if let Some(found) = &library.found {
-        health.with_library(evidence, found);
-        health.newest_backup = library.newest;
+    health.add(backup_store.problems(context, settings, &evidence.observed, remaining.0).await);
+    if let Some(found) = &backup_store.found {
+        health.add_backup_hints(evidence, found);
+        health.newest_backup = backup_store.newest;
     }
     health.rehearsed = Rehearsal::read(&folders::rehearsals(), &settings.cluster.name);
     if let Some(rehearsed) = &health.rehearsed {
@@ -221,7 +221,7 @@ async fn add_backups(
     let gap = if health.rehearsed.is_none() && Rehearsal::is_stored(&folders::rehearsals(), &settings.cluster.name) {
         Some(Gap::Failed("the record of the last rehearsal is unreadable".to_owned()))
     } else {
-        let is_empty = library.found.as_ref().is_some_and(|found| found.regular().next().is_none());
+        let is_empty = backup_store.found.as_ref().is_some_and(|found| found.regular().next().is_none());
         (is_empty && !health.has(Code::BackupMissing))
             .then(|| Gap::NotRequested("no backup store is in use".to_owned()))
     };

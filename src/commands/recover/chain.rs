@@ -5,7 +5,7 @@ use serde_json::json;
 use super::from_backup::Chosen;
 use super::{RecoverArgs, Restorer};
 use crate::base::quote::join;
-use crate::commands::backups::shelf_of;
+use crate::commands::backups::backup_list_of;
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::StoredBackup;
 use crate::procedures::backup::store::PreviewTransport;
@@ -124,10 +124,10 @@ impl<'a> Restore<'a> {
     pub(super) async fn backup_of(&self, plan: &Plan) -> Result<StoredBackup, Failure> {
         let cluster = &self.restorer.settings.cluster;
         let missing = || Failure::new(Exit::Failed, "the backup that was just taken is not in the backup store");
-        let mut stored = shelf_of(cluster)?.backups.into_iter();
+        let mut stored = backup_list_of(cluster)?.backups.into_iter();
         let taken = stored.find(|kept| kept.manifest.run.as_ref() == Some(&plan.run)).ok_or_else(missing)?;
         match self.restorer.convert(Chosen::Named(taken.manifest.name), self.conversions()).await? {
-            Chosen::Named(name) => shelf_of(cluster)?.find(&name).cloned().ok_or_else(missing),
+            Chosen::Named(name) => backup_list_of(cluster)?.find(&name).cloned().ok_or_else(missing),
             Chosen::Newest | Chosen::Previewed(_) => Err(missing()),
         }
     }

@@ -6,9 +6,9 @@ use super::from_backup::Chosen;
 use super::{ADDING, Restorer};
 use crate::base::quote::quote;
 use crate::commands::backups::add::{own_name, way_in};
-use crate::op::library::Add;
-use crate::op::{CallError, LibraryAnswer, LibraryOp};
-use crate::session::calls::library;
+use crate::op::backup_store::Add;
+use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
+use crate::session::calls::call_backup_store;
 use crate::session::{Exit, Failure};
 
 /// Adds the file to the backup store, which verifies it, unless it is already there or the plan is only shown.
@@ -16,7 +16,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
     let (ui, shown) = (&restorer.context.ui, file.display().to_string());
     let add = Add { name: own_name(file), from: shown.clone(), reuse: true, ..Add::default() };
     let name = if restorer.options.only_shows() {
-        let (kept, is_stored) = restorer.library()?.preview(&add).map_err(|error| refused(file, &error))?;
+        let (kept, is_stored) = restorer.backup_store()?.preview(&add).map_err(|error| refused(file, &error))?;
         let name = kept.manifest.name.clone();
         if !is_stored && restorer.options.plan_out.is_some() {
             return Err(Failure::refused(format!("cannot save the plan: {shown} is not in the backup store"))
@@ -32,8 +32,11 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
         name
     } else {
         let asked = add.name.clone();
-        match library(restorer.transport, LibraryOp::Add(add), ADDING).await.map_err(|error| refused(file, &error))? {
-            LibraryAnswer::Found(Some(kept)) => kept.manifest.name,
+        match call_backup_store(restorer.transport, BackupStoreOp::Add(add), ADDING)
+            .await
+            .map_err(|error| refused(file, &error))?
+        {
+            BackupStoreResponse::Found(Some(kept)) => kept.manifest.name,
             _ => asked,
         }
     };

@@ -3,15 +3,15 @@
 use serde_json::json;
 
 use super::{ADDING, RecoverArgs, Restorer, file, kubeadm_backup, off_site};
-use crate::commands::backups::{find, revision, shelf_of};
+use crate::commands::backups::{backup_list_of, find, revision};
 use crate::etcd_files::lineage::Whose;
-use crate::etcd_files::{Shelf, StoredBackup};
-use crate::op::LibraryOp;
-use crate::procedures::backup::store::{Library, PreviewTransport};
+use crate::etcd_files::{BackupList, StoredBackup};
+use crate::op::BackupStoreOp;
+use crate::procedures::backup::store::{BackupStore, PreviewTransport};
 use crate::procedures::recovery::source::{Conversion, RestoreSource};
 use crate::session::act::{act_on, given};
 use crate::session::act_options::Parameters;
-use crate::session::calls::library;
+use crate::session::calls::call_backup_store;
 use crate::session::remembered::lineage;
 use crate::session::settings::Settings;
 use crate::session::{Exit, Failure, other_stores};
@@ -49,7 +49,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, source: &Re
 
 /// The name of the newest backup of the cluster that has the revision.
 fn newest_with_revision(settings: &Settings, wanted: u64) -> Result<String, Failure> {
-    let store = shelf_of(&settings.cluster)?;
+    let store = backup_list_of(&settings.cluster)?;
     let own = &lineage(&store, &settings.cluster);
     let newest = store.backups.iter().find(|StoredBackup { manifest, .. }| {
         manifest.is_good() && !manifest.is_altered() && manifest.source.cluster_id.is_none_or(|id| own.includes(id))
@@ -67,8 +67,8 @@ impl Restorer<'_> {
         self.options.plan && !self.options.manual && self.options.plan_out.is_none()
     }
 
-    pub(super) fn library(&self) -> Result<Library, Failure> {
-        Library::of(&self.settings.cluster).ok_or_else(|| {
+    pub(super) fn backup_store(&self) -> Result<BackupStore, Failure> {
+        BackupStore::of(&self.settings.cluster).ok_or_else(|| {
             Failure::usage(format!("{} has no backup store", self.settings.cluster.name))
                 .hint("set one in the inventory: backups: {store: DIR}")
         })
@@ -86,7 +86,7 @@ impl Restorer<'_> {
         })
     }
 
-    fn find<'s>(&self, chosen: &'s Chosen, store: &'s Shelf) -> Option<&'s StoredBackup> {
+    fn find<'s>(&self, chosen: &'s Chosen, store: &'s BackupList) -> Option<&'s StoredBackup> {
         match chosen {
             Chosen::Newest => store.newest_of_any_form(&lineage(store, &self.settings.cluster), self.context.now()),
             Chosen::Named(name) => store.find(name),
@@ -102,7 +102,7 @@ impl Restorer<'_> {
     ) -> Result<Chosen, Failure> {
         let cluster = &self.settings.cluster.name;
         for conversion in conversions.into_iter().flatten() {
-            let store = shelf_of(&self.settings.cluster)?;
+            let store = backup_list_of(&self.settings.cluster)?;
             let from = match (self.find(&chosen, &store), &chosen) {
                 (Some(from), _) => from,
                 // The runbook reports the missing backup.
@@ -119,7 +119,7 @@ impl Restorer<'_> {
         Ok(chosen)
     }
 
-    async fn apply(&self, conversion: Conversion, from: &StoredBackup, store: &Shelf) -> Result<Chosen, Failure> {
+    async fn apply(&self, conversion: Conversion, from: &StoredBackup, store: &BackupList) -> Result<Chosen, Failure> {
         let source = &from.manifest.name;
         match conversion {
             Conversion::Rewind(wanted) => revision::check(store, from, wanted, "--from-backup")?,
@@ -138,7 +138,7 @@ impl Restorer<'_> {
             self.context.ui.say(&format!("Without --plan, {content} is saved as {name} first."));
             return Ok(Chosen::Previewed(Box::new(conversion.preview(from))));
         }
-        if !self.library()?.holds(source) {
+        if !self.backup_store()?.holds(source) {
             return Err(Failure::refused(format!("cannot save {content}: it is not in the backup store"))
                 .cause("nothing was changed")
                 .hint("etcdops backups add FILE, then repeat this command with --from-backup NAME"));
@@ -150,9 +150,9 @@ impl Restorer<'_> {
     }
 
     /// Runs an operation that adds a backup to the backup store, and shows `status` meanwhile.
-    pub(super) async fn store(&self, op: LibraryOp, status: &str) -> Result<(), Failure> {
+    pub(super) async fn store(&self, op: BackupStoreOp, status: &str) -> Result<(), Failure> {
         self.context.ui.status(Some(status));
-        let ended = library(self.transport, op, ADDING).await;
+        let ended = call_backup_store(self.transport, op, ADDING).await;
         self.context.ui.status(None);
         ended.map(drop).map_err(|error| {
             Failure::of(Exit::Refused, &error).hint("no host was changed; list the backups with: etcdops backups list")
@@ -161,7 +161,7 @@ impl Restorer<'_> {
 
     /// Whether the backup has v2 data. If none is named and one with v2 data exists, the operator must choose.
     fn has_v2_data(&self, chosen: &Chosen) -> Result<bool, Failure> {
-        let store = shelf_of(&self.settings.cluster)?;
+        let store = backup_list_of(&self.settings.cluster)?;
         if !matches!(chosen, Chosen::Newest) {
             return Ok(self.find(chosen, &store).is_some_and(|kept| kept.manifest.is_v2_backup()));
         }
@@ -185,7 +185,7 @@ impl Restorer<'_> {
     ) -> Result<Exit, Failure> {
         let Self { context, options, settings, transport, .. } = *self;
         if !options.only_shows() {
-            context.ensure_key(settings, transport, self.find(&chosen, &shelf_of(&settings.cluster)?)).await?;
+            context.ensure_key(settings, transport, self.find(&chosen, &backup_list_of(&settings.cluster)?)).await?;
         }
         let (name, preview) = match chosen {
             Chosen::Newest => (None, None),

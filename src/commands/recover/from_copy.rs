@@ -146,7 +146,7 @@ impl ChosenCopy {
 
     /// The backup that this data directory is expected to give.
     pub(super) fn forecast(&self, restorer: &Restorer<'_>) -> Result<StoredBackup, Failure> {
-        let mut expected = restorer.library()?.expected_database(&self.host, &self.copy);
+        let mut expected = restorer.backup_store()?.expected_database(&self.host, &self.copy);
         let content = &mut expected.manifest.content;
         content.revision = content.revision.max(self.promised_revision);
         Ok(expected)

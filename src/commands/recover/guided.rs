@@ -2,7 +2,7 @@
 
 use super::survey::{self, Survey};
 use super::{RecoverArgs, Restorer, carry_out, full};
-use crate::commands::backups::shelf_of;
+use crate::commands::backups::backup_list_of;
 use crate::findings::login::lost_password_hint;
 use crate::findings::problem::Severity;
 use crate::procedures::health::summary::predicate;
@@ -40,7 +40,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
             cluster.name, fallen.highest, fallen.now
         ));
     } else if !(is_down || offers_repair && choices.full.is_some()) {
-        survey.health.with_library(&survey.found.evidence, &shelf_of(cluster).unwrap_or_default());
+        survey.health.add_backup_hints(&survey.found.evidence, &backup_list_of(cluster).unwrap_or_default());
         return Ok(report_no_recovery(restorer, &survey, &choices));
     } else if !ui.is_json() {
         ui.say(&format!("{} {}.", cluster.name, predicate(survey.health.verdict)));
@@ -110,7 +110,7 @@ async fn offer(
         if let Some(backup) =
             found.upgrade_backup(restorer.transport).await.filter(|(_, backup)| backup.copy.revision > least)
         {
-            let (known, store) = (found.known(survey.record.as_ref()), shelf_of(cluster).unwrap_or_default());
+            let (known, store) = (found.known(survey.record.as_ref()), backup_list_of(cluster).unwrap_or_default());
             found.offer_upgrade_backup(&mut choices, &backup, cluster, (&known, &store), context.now());
         }
     }

@@ -2,10 +2,10 @@
 
 use super::from_backup::Chosen;
 use super::{ADDING, Restorer};
-use crate::commands::backups::shelf_of;
+use crate::commands::backups::backup_list_of;
 use crate::etcd_files::{BackupSource, Form};
-use crate::op::library::Fetch;
-use crate::op::{self, LibraryOp};
+use crate::op::backup_store::Fetch;
+use crate::op::{self, BackupStoreOp};
 use crate::session::Failure;
 use crate::transport::ask_host;
 
@@ -28,10 +28,10 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
         return Err(refused(&format!("it is corrupt ({})", backup.copy.damage.join("; "))));
     }
     let name = backup.store_name(host);
-    if shelf_of(cluster)?.find(&name).is_none() {
+    if backup_list_of(cluster)?.find(&name).is_none() {
         if restorer.only_previews() {
             ui.say(&format!("Without --plan, kubeadm's backup is fetched first, as {name}."));
-            let mut kept = restorer.library()?.expected_database(host, &backup.copy);
+            let mut kept = restorer.backup_store()?.expected_database(host, &backup.copy);
             (kept.manifest.name, kept.manifest.taken) = (name, backup.taken);
             return Ok(Chosen::Previewed(Box::new(kept)));
         }
@@ -53,7 +53,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
             run: None,
             step: None,
         };
-        restorer.store(LibraryOp::Fetch(fetch), &format!("Fetching {host}:{path}")).await?;
+        restorer.store(BackupStoreOp::Fetch(fetch), &format!("Fetching {host}:{path}")).await?;
     }
     ui.say(&format!("kubeadm's backup is in the backup store as {name}."));
     Ok(Chosen::Named(name))

@@ -2,12 +2,12 @@
 
 use super::from_backup::Chosen;
 use super::{ADDING, Restorer};
-use crate::commands::backups::{TransferProgress, shelf_of};
+use crate::commands::backups::{TransferProgress, backup_list_of};
 use crate::etcd_files::off_site::newest_first;
-use crate::etcd_files::{Shelf, StoredBackup};
-use crate::op::{LibraryAnswer, LibraryOp};
+use crate::etcd_files::{BackupList, StoredBackup};
+use crate::op::{BackupStoreOp, BackupStoreResponse};
 use crate::procedures::recovery::source::is_url;
-use crate::session::calls::{library, watched_library};
+use crate::session::calls::{call_backup_store, call_backup_store_with_progress};
 use crate::session::remembered::lineage;
 use crate::session::{Exit, Failure};
 
@@ -18,7 +18,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
     if cluster.backups.copies.is_empty() && !is_by_url {
         return Ok(None);
     }
-    let all = with_copies(restorer, shelf_of(cluster)?).await;
+    let all = with_copies(restorer, backup_list_of(cluster)?).await;
     let kept = match wanted {
         None => all.newest_of_any_form(&lineage(&all, cluster), context.now()),
         Some(url) if is_by_url => Some(by_url(&all, url)?),
@@ -39,8 +39,8 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
         ui.say(&format!("Backup {name} is only in {}. Without --plan it is fetched first.", kept.path));
         return Ok(Some(Chosen::Previewed(Box::new(kept.clone()))));
     }
-    let op = LibraryOp::Bring { name: name.clone() };
-    let brought = watched_library(transport, op, ADDING, &TransferProgress::new(ui)).await;
+    let op = BackupStoreOp::Bring { name: name.clone() };
+    let brought = call_backup_store_with_progress(transport, op, ADDING, &TransferProgress::new(ui)).await;
     ui.status(None);
     brought.map_err(|error| {
         Failure::of(Exit::Refused, &error)
@@ -53,13 +53,13 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
 
 /// Adds the off-site copies of backups that are missing or damaged locally. Unreachable locations are reported and
 /// skipped.
-pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: Shelf) -> Shelf {
+pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: BackupList) -> BackupList {
     let Restorer { context, settings, transport, .. } = *restorer;
     if settings.cluster.backups.copies.is_empty() {
         return all;
     }
-    let copies = match library(transport, LibraryOp::Copies, settings.query_timeout()).await {
-        Ok(LibraryAnswer::Copies(copies)) => copies,
+    let copies = match call_backup_store(transport, BackupStoreOp::Copies, settings.query_timeout()).await {
+        Ok(BackupStoreResponse::Copies(copies)) => copies,
         _ => Vec::new(),
     };
     for place in copies {
@@ -82,10 +82,10 @@ pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: Shelf) -> Shel
 }
 
 /// The URL of a backup's directory, or of a file in it.
-fn by_url<'s>(shelf: &'s Shelf, url: &str) -> Result<&'s StoredBackup, Failure> {
+fn by_url<'s>(backup_list: &'s BackupList, url: &str) -> Result<&'s StoredBackup, Failure> {
     // The cluster, whose directory has the backups, may be called like one of them.
     let mut parts = url.trim_end_matches('/').rsplit('/').take(2);
-    parts.find_map(|part| shelf.find(part)).ok_or_else(|| {
+    parts.find_map(|part| backup_list.find(part)).ok_or_else(|| {
         Failure::usage(format!("off-site backup {url} was not found"))
             .cause("nothing was changed")
             .hint("check that its location is in `backups.copies` in the inventory, then run: etcdops backups list")
@@ -100,12 +100,12 @@ mod tests {
     #[test]
     fn a_url_names_its_own_backup_and_not_one_that_is_called_like_the_cluster() {
         let backups = ["prod", "nightly"].map(|name| sample(name, jiff::Timestamp::UNIX_EPOCH));
-        let shelf = Shelf { backups: backups.into(), broken: Vec::new() };
+        let backup_list = BackupList { backups: backups.into(), broken: Vec::new() };
         let folder = "s3://bucket/etcd/prod/nightly";
         for url in [folder.to_owned(), format!("{folder}/"), format!("{folder}/snapshot.db.zst.age")] {
-            assert_eq!(by_url(&shelf, &url).unwrap().manifest.name, "nightly", "{url}");
+            assert_eq!(by_url(&backup_list, &url).unwrap().manifest.name, "nightly", "{url}");
         }
-        let unknown = by_url(&shelf, "s3://bucket/etcd/other/b").unwrap_err();
+        let unknown = by_url(&backup_list, "s3://bucket/etcd/other/b").unwrap_err();
         assert!(unknown.hint.unwrap().contains("`backups.copies`"));
     }
 }

@@ -7,8 +7,8 @@ use crate::base::counted::and_list;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::Origin;
 use crate::cluster::proxy::USE_MEMBERS;
-use crate::commands::backups::shelf_of;
-use crate::etcd_files::Shelf;
+use crate::commands::backups::backup_list_of;
+use crate::etcd_files::BackupList;
 use crate::host::misplaced::{IDENTITY, SERVICE_MOVED, Wrong};
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::record::LastKnown;
@@ -16,7 +16,7 @@ use crate::procedures::health::leftovers::{self, LeftOnHost};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::planner::{self, BackupFound, Findings, Goal, Planner};
-use crate::session::calls::shelf;
+use crate::session::calls::fetch_backup_list;
 use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known};
 use crate::session::remembered::{self, last_record};
 use crate::session::shared_runs::{self, OwnRuns};
@@ -32,7 +32,7 @@ pub(super) struct Survey {
     pub(super) record: Option<LastKnown>,
     pub(super) goal: Goal,
     /// The backup store with the off-site copies.
-    pub(super) store: Shelf,
+    pub(super) store: BackupList,
     pub(super) attempts: Attempts,
     left: Vec<LeftOnHost>,
     runs: KnownRuns,
@@ -83,9 +83,9 @@ impl Survey {
             remembered::compare(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
         let health = verdict(&found.evidence, cluster, around);
         // An unreadable backup store does not rule out the other methods.
-        let stored = shelf(transport, ADDING).await.unwrap_or_else(|error| {
+        let stored = fetch_backup_list(transport, ADDING).await.unwrap_or_else(|error| {
             ui.warn(&error.to_string());
-            Shelf::default()
+            BackupList::default()
         });
         let all = off_site::with_copies(restorer, stored).await;
         let record = last_record(&cluster.name);
@@ -164,7 +164,7 @@ fn identify_hosts(restorer: &Restorer<'_>, found: &mut Findings, runs: &KnownRun
 pub(super) fn assess<'a>(restorer: &Restorer<'a>, found: &'a Findings, source: Option<&str>) -> Assessment<'a> {
     let cluster = &restorer.settings.cluster;
     let known = found.known(last_record(&cluster.name).as_ref()).choosing(source);
-    let store = shelf_of(cluster).unwrap_or_default();
+    let store = backup_list_of(cluster).unwrap_or_default();
     found.assess(cluster, History::with_store(cluster, &known, &store, restorer.context.now()))
 }
 

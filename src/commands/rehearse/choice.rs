@@ -7,9 +7,9 @@ use super::programs::{self, Programs};
 use crate::base::files::free_space;
 use crate::base::size::bytes;
 use crate::cluster::host::ClusterConfig;
-use crate::etcd_files::{Shelf, StoredBackup};
+use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::Fault;
-use crate::procedures::backup::store::{Library, list, workspace};
+use crate::procedures::backup::store::{BackupStore, list, workspace};
 use crate::session::remembered::lineage;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, other_stores};
@@ -32,18 +32,18 @@ pub(super) struct Rehearsed {
 pub(super) async fn chosen(context: &Context, settings: &Settings, args: &RehearseArgs) -> Result<Rehearsed, Failure> {
     let cluster = &settings.cluster;
     let nothing = |what: String| Failure::refused(what).cause("there is nothing to rehearse with");
-    let library = cluster
-        .library()
+    let backup_store = cluster
+        .backup_store_dir()
         .ok_or_else(|| nothing(format!("{} has no backup store", cluster.name)).hint("etcdops backup"))?;
-    let shelf = list(&library).map_err(|error| Failure::of(Exit::Refused, &error))?;
+    let backup_list = list(&backup_store).map_err(|error| Failure::of(Exit::Refused, &error))?;
     if args.backup.is_none() {
         other_stores::warn_of_newer(context, settings).await;
     }
     let kept = match &args.backup {
-        Some(name) => shelf
+        Some(name) => backup_list
             .find(name)
             .ok_or_else(|| nothing(format!("there is no backup {name}")).hint("etcdops backups list"))?,
-        None => default_backup(context, cluster, &shelf)
+        None => default_backup(context, cluster, &backup_list)
             .ok_or_else(|| nothing(format!("{} has no verified backup", cluster.name)).hint("etcdops backup"))?,
     };
     check_readable(context, settings, kept)?;
@@ -54,21 +54,25 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
         voters => voters,
     };
     let members = members.clamp(1, 9);
-    let copied = if workspace(&library) == library { 0 } else { manifest.stored_size() };
+    let copied = if workspace(&backup_store) == backup_store { 0 } else { manifest.stored_size() };
     // Each member has the file that was sent and what is restored from it, all on one disk.
     let needed = (2 * manifest.size + LOGS) * members as u64 + copied;
-    let parent = args.folder.clone().unwrap_or_else(|| workspace(&library));
+    let parent = args.folder.clone().unwrap_or_else(|| workspace(&backup_store));
     check_free_space(&parent, needed, manifest.size)?;
     let programs = programs::find(settings, args, manifest).await?;
     Ok(Rehearsed { kept: kept.clone(), members, parent, needed, programs })
 }
 
 /// The one that `recover --from-backup` takes.
-fn default_backup<'a>(context: &Context, cluster: &ClusterConfig, shelf: &'a Shelf) -> Option<&'a StoredBackup> {
-    let own = &lineage(shelf, cluster);
+fn default_backup<'a>(
+    context: &Context,
+    cluster: &ClusterConfig,
+    backup_list: &'a BackupList,
+) -> Option<&'a StoredBackup> {
+    let own = &lineage(backup_list, cluster);
     let now = context.now();
-    let snapshot = shelf.newest_of_any_form(own, now);
-    snapshot.or_else(|| shelf.newest_v2(own, now))
+    let snapshot = backup_list.newest_of_any_form(own, now);
+    snapshot.or_else(|| backup_list.newest_v2(own, now))
 }
 
 /// On a terminal the recovery asks for what is missing, as a real one does.
@@ -76,8 +80,8 @@ fn check_readable(context: &Context, settings: &Settings, kept: &StoredBackup) -
     if can_ask() && !context.ui.is_json() {
         return Ok(());
     }
-    let library = Library::of(&settings.cluster);
-    let opened = library.map_or(Ok(()), |library| library.can_decrypt(kept));
+    let backup_store = BackupStore::of(&settings.cluster);
+    let opened = backup_store.map_or(Ok(()), |backup_store| backup_store.can_decrypt(kept));
     opened.map_err(|error| {
         let failure = Failure::refused(format!("backup {} cannot be decrypted here", kept.manifest.name));
         let failure = failure.cause(error.message);

@@ -72,9 +72,9 @@ async fn lost_cluster(context: &Context, chosen: &Rehearsed, root: &Path) -> Res
 
 /// The recovery sees this one backup, in a backup store of its own: it can neither take another one nor change any.
 fn link_backup(chosen: &Rehearsed, place: &Workspace) -> std::io::Result<()> {
-    let shelf = place.folder_for("state").join("etcdops/backups").join(layout::CLUSTER);
-    create_private_dir(&shelf).map_err(std::io::Error::other)?;
-    link_or_copy(&chosen.kept, &shelf.join(&chosen.kept.manifest.name)).map(drop)
+    let cluster_dir = place.folder_for("state").join("etcdops/backups").join(layout::CLUSTER);
+    create_private_dir(&cluster_dir).map_err(std::io::Error::other)?;
+    link_or_copy(&chosen.kept, &cluster_dir.join(&chosen.kept.manifest.name)).map(drop)
 }
 
 async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, place: &Workspace) -> Result<(), String> {

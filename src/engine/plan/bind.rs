@@ -303,7 +303,7 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::model::Model;
     use crate::cluster::observed::{Observed, Remembered};
-    use crate::engine::plan::scope::{NO_LIBRARY, ValueSources};
+    use crate::engine::plan::scope::{NO_BACKUPS, ValueSources};
     use crate::engine::runbook::scope::entity;
 
     #[test]
@@ -311,7 +311,7 @@ mod tests {
         let sources = ValueSources {
             config: &ClusterEntry::empty("c").config,
             observed: &Observed::default(),
-            library: Ok(&NO_LIBRARY),
+            backups: Ok(&NO_BACKUPS),
             run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
             dead: &[],
             remembered: &Remembered::default(),

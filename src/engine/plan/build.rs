@@ -32,19 +32,19 @@ use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::engine::runbook::types::Runbook;
-use crate::etcd_files::Shelf;
+use crate::etcd_files::BackupList;
 use crate::op::{CallError, Query};
 use crate::procedures::recovery::assess::LossLimit;
 use crate::step::actions::service_inspect::gave_up;
 use crate::step::{Named, Risk, StepContext};
 
 use super::bind::{Roots, Scope};
-use super::scope::{ExpressionCache, NO_LIBRARY, ValueSources};
+use super::scope::{ExpressionCache, NO_BACKUPS, ValueSources};
 use super::types::{CALL_BOUND, Checked, Plan, PlannedStep, SCHEMA};
 use super::{drift, hosts, parameters};
 use crate::engine::runbook::scope::plain;
 use crate::host::service::ServiceState;
-use crate::op::{Answered, LibraryOp, Observations};
+use crate::op::{Answered, BackupStoreOp, Observations};
 
 #[derive(Debug)]
 pub enum Built {
@@ -55,7 +55,8 @@ pub enum Built {
 }
 
 pub fn build(request: &Request<'_>, known: &Observations) -> Built {
-    let (Ok(observed), Some(library)) = (known.cluster(), known.outcome(&Query::Library(LibraryOp::List))) else {
+    let (Ok(observed), Some(backups)) = (known.cluster(), known.outcome(&Query::BackupStore(BackupStoreOp::List)))
+    else {
         return Built::Missing(known.take_missing());
     };
     let (mut cluster, gone) = hosts::known(request, observed, known);
@@ -63,7 +64,7 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
     cluster.hosts.retain(|host| !taken.contains(&host.name));
     let written = request.cluster;
     let request = &Request { cluster: &cluster, ..*request };
-    let mut builder = Builder { library, ..Builder::new(request, known, observed) };
+    let mut builder = Builder { backups, ..Builder::new(request, known, observed) };
     for host in gone {
         builder.note_once(&format!(
             "{host} is unreachable and has no member, so it is skipped. If it is gone for good, remove it from the inventory."
@@ -117,7 +118,7 @@ struct Builder<'a> {
     request: &'a Request<'a>,
     known: &'a Observations,
     observed: &'a Observed,
-    library: Result<&'a Shelf, &'a CallError>,
+    backups: Result<&'a BackupList, &'a CallError>,
     model: Model,
     expression_cache: Option<Rc<ExpressionCache<'a>>>,
     title: String,
@@ -173,7 +174,7 @@ impl<'a> Builder<'a> {
             request,
             known,
             observed,
-            library: Ok(&NO_LIBRARY),
+            backups: Ok(&NO_BACKUPS),
             model: observed.model(),
             expression_cache: None,
             title: String::new(),
@@ -253,7 +254,7 @@ impl<'a> Builder<'a> {
         let sources = ValueSources {
             config: self.request.cluster,
             observed: self.observed,
-            library: self.library,
+            backups: self.backups,
             run: self.request.run,
             dead: self.request.dead,
             remembered: self.request.remembered,

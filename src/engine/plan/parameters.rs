@@ -201,23 +201,23 @@ fn secret(name: &str, text: &str) -> Result<Value, Refusal> {
 }
 
 fn no_backup(cache: &ExpressionCache<'_>) -> Refusal {
-    if let Err(why) = cache.sources.library {
+    if let Err(why) = cache.sources.backups {
         return Refusal::usage(format!("failed to read the backup store: {why}"));
     }
-    let library = cache.sources.library();
+    let backups = cache.sources.backup_list();
     let why = "no verified backup of this cluster found";
     let hint = "list the backups: etcdops backups list\nor import a snapshot: etcdops backups add FILE";
-    if let Some(kept) = library.newest_verified(None, cache.sources.run.reference_time()) {
+    if let Some(kept) = backups.newest_verified(None, cache.sources.run.reference_time()) {
         let backup = &kept.manifest.name;
         let anyway = format!("or use it anyway: etcdops recover --from-backup {backup} --accept backup");
         let why = format!("{why}\nThe newest backup, {backup}, is of another cluster.");
         return Refusal { hint: Some(format!("{hint}\n{anyway}")), ..Refusal::usage(why) };
     }
-    if let Some(kept) = library.backups.iter().find(|kept| kept.manifest.is_good() && !kept.manifest.is_regular()) {
+    if let Some(kept) = backups.backups.iter().find(|kept| kept.manifest.is_good() && !kept.manifest.is_regular()) {
         let why = format!("{why}\n{} was saved to undo a change, and is used only if you name it.", kept.manifest.name);
         return Refusal { hint: Some(hint.to_owned()), ..Refusal::usage(why) };
     }
-    let damaged = library.backups.iter().find_map(|kept| {
+    let damaged = backups.backups.iter().find_map(|kept| {
         let damage = kept.manifest.damage.as_ref()?;
         Some(format!("\n{} is damaged: {damage}", kept.manifest.name))
     });
@@ -227,13 +227,13 @@ fn no_backup(cache: &ExpressionCache<'_>) -> Refusal {
 }
 
 fn known_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
-    if cache.sources.library().find(text).is_some() {
+    if cache.sources.backup_list().find(text).is_some() {
         return Ok(Value::String(text.to_owned()));
     }
-    if cache.sources.library.is_err() {
+    if cache.sources.backups.is_err() {
         return Err(no_backup(cache));
     }
-    let names = cache.sources.library().backups.iter().map(|kept| kept.manifest.name.as_str());
+    let names = cache.sources.backup_list().backups.iter().map(|kept| kept.manifest.name.as_str());
     let why = no_such(format!("backup `{text}` not found"), nearest(text, names), "");
     Err(Refusal { hint: Some("etcdops backups list".to_owned()), ..Refusal::usage(why) })
 }
@@ -296,7 +296,7 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::model::ModelMember;
     use crate::cluster::observed::{Observed, Remembered};
-    use crate::engine::plan::scope::{NO_LIBRARY, ValueSources};
+    use crate::engine::plan::scope::{NO_BACKUPS, ValueSources};
 
     /// Without an inventory, hosts are named by address, but `health` shows member names.
     #[test]
@@ -313,7 +313,7 @@ mod tests {
         let sources = ValueSources {
             config: &config,
             observed: &Observed::default(),
-            library: Ok(&NO_LIBRARY),
+            backups: Ok(&NO_BACKUPS),
             run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 0),
             dead: &[],
             remembered: &Remembered::default(),

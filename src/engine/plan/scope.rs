@@ -17,7 +17,7 @@ use crate::cluster::version::Version;
 use crate::engine::runbook::scope::entity;
 use crate::engine::runbook::types::ParameterType;
 use crate::etcd_files::Lineage;
-use crate::etcd_files::{Shelf, StoredBackup};
+use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::CallError;
 
 /// The inputs of expressions that stay the same for the whole plan.
@@ -25,7 +25,7 @@ use crate::op::CallError;
 pub struct ValueSources<'a> {
     pub config: &'a ClusterConfig,
     pub observed: &'a Observed,
-    pub library: Result<&'a Shelf, &'a CallError>,
+    pub backups: Result<&'a BackupList, &'a CallError>,
     pub run: &'a RunId,
     pub dead: &'a [String],
     /// What was known when the cluster was last seen.
@@ -33,12 +33,12 @@ pub struct ValueSources<'a> {
 }
 
 /// Stands in for a backup store that is unreadable or not needed.
-pub(super) static NO_LIBRARY: Shelf = Shelf { backups: Vec::new(), broken: Vec::new() };
+pub(super) static NO_BACKUPS: BackupList = BackupList { backups: Vec::new(), broken: Vec::new() };
 
 impl ValueSources<'_> {
     /// Empty if it cannot be read.
-    pub fn library(&self) -> &Shelf {
-        self.library.unwrap_or(&NO_LIBRARY)
+    pub fn backup_list(&self) -> &BackupList {
+        self.backups.unwrap_or(&NO_BACKUPS)
     }
 }
 
@@ -93,7 +93,7 @@ impl ExpressionCache<'_> {
         Some(match name {
             "cluster" => self.cluster(),
             "inventory" => self.inventory(),
-            "backups" => self.backups(),
+            "backups" => self.backups_value(),
             "run" => json!({
                 "id": self.sources.run.as_str(),
                 "dead": self.sources.dead,
@@ -264,15 +264,15 @@ impl ExpressionCache<'_> {
         gone
     }
 
-    fn backups(&self) -> Value {
-        let library = self.sources.library();
-        let all: Vec<Value> = library.backups.iter().map(|kept| self.backup(kept)).collect();
+    fn backups_value(&self) -> Value {
+        let backups = self.sources.backup_list();
+        let all: Vec<Value> = backups.backups.iter().map(|kept| self.backup(kept)).collect();
         let (lineage, now) =
-            (Lineage::of(library, self.sources.config, &self.known), self.sources.run.reference_time());
-        let verified = library.newest_verified(&lineage, now);
-        let v2 = library.newest_v2(&lineage, now);
+            (Lineage::of(backups, self.sources.config, &self.known), self.sources.run.reference_time());
+        let verified = backups.newest_verified(&lineage, now);
+        let v2 = backups.newest_v2(&lineage, now);
         json!({
-            "newest": library.regular().next().map(|kept| self.backup(kept)),
+            "newest": backups.regular().next().map(|kept| self.backup(kept)),
             "newest_verified": verified.map(|kept| self.backup(kept)),
             "newest_v2": v2.map(|kept| self.backup(kept)),
             "all": all,
@@ -306,7 +306,7 @@ impl ExpressionCache<'_> {
                 Err(_) => value.clone(),
             },
             (ParameterType::Backup, Value::String(name)) => {
-                let found = self.sources.library().find(name);
+                let found = self.sources.backup_list().find(name);
                 found.map_or_else(|| value.clone(), |kept| self.backup(kept))
             }
             _ => value.clone(),
@@ -336,7 +336,7 @@ impl ExpressionCache<'_> {
             "alarms": manifest.content.alarms,
             "auth": manifest.content.auth,
             "v2_data": manifest.v2_data,
-            "fell": self.sources.library().key_loss_warning(kept).unwrap_or_default(),
+            "fell": self.sources.backup_list().key_loss_warning(kept).unwrap_or_default(),
             "suspect": manifest.suspicion().unwrap_or_default(),
             "lacks": manifest.lacks().unwrap_or_default(),
             "dead_quorum": self.dead_quorum(&manifest.content.members),

@@ -193,10 +193,10 @@ impl Plan {
     /// Whether the plan changes the cluster or a host, and therefore excludes other runs. A plan that only writes to
     /// the backup store takes no lock, so that a failed nightly backup blocks nothing.
     pub fn locks_hosts(&self) -> bool {
-        let in_library =
-            |call: &PlannedCall| registry::action_kind(&call.action.name).is_some_and(|kind| kind.in_library);
+        let in_backup_store =
+            |call: &PlannedCall| registry::action_kind(&call.action.name).is_some_and(|kind| kind.backup_store_only);
         let mut changes = self.steps.iter().filter(|step| step.risk > Risk::ReadOnly);
-        changes.any(|step| !step.calls.iter().all(in_library))
+        changes.any(|step| !step.calls.iter().all(in_backup_store))
     }
 
     /// The context of a call that has not been made yet.

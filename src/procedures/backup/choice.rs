@@ -5,9 +5,9 @@ use crate::base::counted::counted;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 
+use crate::etcd_files::backup_list::{BackupList, StoredBackup};
 use crate::etcd_files::lineage::{Lineage, Whose};
 use crate::etcd_files::manifest::Manifest;
-use crate::etcd_files::shelf::{Shelf, StoredBackup};
 
 /// What is known about the cluster to which a backup should belong.
 #[derive(Clone, Copy, Debug, Default)]
@@ -60,7 +60,7 @@ pub fn doubt(manifest: &Manifest, cluster: &ClusterConfig, whose: ClusterIdentit
     Some(format!("backup {name} does not name its cluster, and {why}"))
 }
 
-impl Shelf {
+impl BackupList {
     /// A warning if a backup has over a fifth fewer keys than the verified one before it.
     pub fn key_loss_warning(&self, kept: &StoredBackup) -> Option<String> {
         let before = self.before(kept)?;
@@ -132,9 +132,10 @@ mod tests {
     #[test]
     fn a_loss_of_more_than_a_fifth_of_the_keys_is_reported() {
         let told = |before: u64, now: u64| {
-            let shelf = Shelf { backups: vec![holding("new", 9, now), holding("old", 7, before)], broken: Vec::new() };
-            assert_eq!(shelf.key_loss_warning(&shelf.backups[1]), None, "nothing is before it");
-            shelf.key_loss_warning(&shelf.backups[0])
+            let backup_list =
+                BackupList { backups: vec![holding("new", 9, now), holding("old", 7, before)], broken: Vec::new() };
+            assert_eq!(backup_list.key_loss_warning(&backup_list.backups[1]), None, "nothing is before it");
+            backup_list.key_loss_warning(&backup_list.backups[0])
         };
         assert_eq!(told(100, 80), None);
         assert_eq!(told(0, 0), None);
@@ -147,8 +148,9 @@ mod tests {
     fn an_empty_backup_is_compared_with_the_one_from_before_the_cluster_began_again() {
         let mut full = holding("full", 6, 1000);
         full.manifest.content.revision = 5000;
-        let shelf = Shelf { backups: vec![holding("new", 9, 0), holding("empty", 8, 0), full], broken: Vec::new() };
-        let said = shelf.key_loss_warning(&shelf.backups[0]).unwrap();
+        let backup_list =
+            BackupList { backups: vec![holding("new", 9, 0), holding("empty", 8, 0), full], broken: Vec::new() };
+        let said = backup_list.key_loss_warning(&backup_list.backups[0]).unwrap();
         assert!(said.contains("backup full before it"), "{said}");
     }
 
@@ -158,9 +160,11 @@ mod tests {
         other.manifest.source.cluster_id = Some(Id(0x2b));
         let mut damaged = holding("damaged", 7, 1000);
         damaged.manifest.damage = Some("page 3".to_owned());
-        let shelf =
-            Shelf { backups: vec![holding("new", 9, 10), other, damaged, holding("same", 6, 10)], broken: Vec::new() };
-        assert_eq!(shelf.key_loss_warning(&shelf.backups[0]), None);
+        let backup_list = BackupList {
+            backups: vec![holding("new", 9, 10), other, damaged, holding("same", 6, 10)],
+            broken: Vec::new(),
+        };
+        assert_eq!(backup_list.key_loss_warning(&backup_list.backups[0]), None);
     }
 
     #[test]

@@ -4,13 +4,13 @@ use jiff::Timestamp;
 
 use super::retention;
 use crate::cluster::host::Keep;
+use crate::etcd_files::backup_list::{Protection, StoredBackup};
 use crate::etcd_files::off_site::{Due, newest_first};
-use crate::etcd_files::shelf::{Protection, StoredBackup};
 
-pub fn due(library: &[StoredBackup], there: &[StoredBackup], keep: &Keep, now: Timestamp) -> Due {
+pub fn due(backup_store: &[StoredBackup], there: &[StoredBackup], keep: &Keep, now: Timestamp) -> Due {
     let whole = || there.iter().filter(|copy| copy.manifest.damage.is_none());
     let is_there = |kept: &StoredBackup| whole().any(|copy| copy.manifest.name == kept.manifest.name);
-    let missing = || library.iter().filter(|kept| !is_there(kept));
+    let missing = || backup_store.iter().filter(|kept| !is_there(kept));
     let mut all: Vec<StoredBackup> = missing().cloned().collect();
     for backup in &mut all {
         // A temporary protection is no reason to upload an expired backup.
@@ -41,13 +41,13 @@ mod tests {
         let at = |hour: i64| Timestamp::from_second(hour * 3600).unwrap();
         let backup = |hour: i64| sample(&format!("b{hour}"), at(hour));
         let names = |hours: &[i64]| hours.iter().map(|hour| format!("b{hour}")).collect::<Vec<_>>();
-        let mut library: Vec<StoredBackup> = [9, 8, 7, 6].map(backup).into();
-        library[1].manifest.damage = Some("page 3".to_owned());
+        let mut backup_store: Vec<StoredBackup> = [9, 8, 7, 6].map(backup).into();
+        backup_store[1].manifest.damage = Some("page 3".to_owned());
         let mut there: Vec<StoredBackup> = [7, 2].map(backup).into();
         let all = Keep::default();
         let three = keep_last(3);
         let due = |there: &[StoredBackup], keep: &Keep| {
-            let due = due(&library, there, keep, at(10));
+            let due = due(&backup_store, there, keep, at(10));
             (due.send, due.remove)
         };
         assert_eq!(due(&there, &all), (names(&[9, 6]), names(&[])), "a damaged one stays here");

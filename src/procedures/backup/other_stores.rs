@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::Remembered;
-use crate::etcd_files::{Lineage, Shelf, StoredBackup};
+use crate::etcd_files::{BackupList, Lineage, StoredBackup};
 
 /// Whether two inventory entries have an address in common.
 pub fn is_same_cluster(own: &ClusterConfig, other: &ClusterConfig) -> bool {
@@ -19,7 +19,7 @@ pub fn is_same_cluster(own: &ClusterConfig, other: &ClusterConfig) -> bool {
 #[derive(Clone, Copy)]
 pub struct KnownBackups<'a> {
     pub cluster: &'a ClusterConfig,
-    pub shelf: &'a Shelf,
+    pub backup_list: &'a BackupList,
 }
 
 /// The backup that a restore would select from `other`, if it is of the same cluster and newer than that from `own`.
@@ -29,21 +29,27 @@ pub fn find_newer<'a>(
     known: &Remembered,
     now: Timestamp,
 ) -> Option<&'a StoredBackup> {
-    let selected = own.shelf.newest_of_any_form(&Lineage::of(own.shelf, own.cluster, known), now);
+    let selected = own.backup_list.newest_of_any_form(&Lineage::of(own.backup_list, own.cluster, known), now);
     let cluster_id = known.cluster_id.or_else(|| selected?.manifest.source.cluster_id);
     let is_same_entry = is_same_cluster(own.cluster, other.cluster);
     let candidate = if cluster_id.is_some() {
         // The addresses of an unrelated entry must not make its backups count as this cluster's.
         let addresses = if is_same_entry { other.cluster } else { own.cluster };
         let cluster = ClusterConfig { name: other.cluster.name.clone(), ..addresses.clone() };
-        let both = Shelf { backups: [&own.shelf.backups[..], &other.shelf.backups].concat(), broken: Vec::new() };
+        let both = BackupList {
+            backups: [&own.backup_list.backups[..], &other.backup_list.backups].concat(),
+            broken: Vec::new(),
+        };
         let lineage = Lineage::of(&both, &cluster, &Remembered { cluster_id, ..known.clone() });
-        let newest = other.shelf.newest_of_any_form(&lineage, now);
+        let newest = other.backup_list.newest_of_any_form(&lineage, now);
         newest.filter(|backup| is_same_entry || backup.manifest.source.cluster_id.is_some())?
     } else {
-        other.shelf.newest_of_any_form(None, now).filter(|_| is_same_entry || own.cluster.name == other.cluster.name)?
+        other
+            .backup_list
+            .newest_of_any_form(None, now)
+            .filter(|_| is_same_entry || own.cluster.name == other.cluster.name)?
     };
     let is_newer = selected.is_none_or(|selected| candidate.manifest.taken > selected.manifest.taken);
-    let is_known = own.shelf.find(&candidate.manifest.name).is_some_and(|same| same.manifest.is_good());
+    let is_known = own.backup_list.find(&candidate.manifest.name).is_some_and(|same| same.manifest.is_good());
     (is_newer && !is_known).then_some(candidate)
 }

@@ -5,21 +5,21 @@ use jiff::Timestamp;
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::etcd_files::lineage::Whose;
-use crate::etcd_files::{Manifest, Shelf};
+use crate::etcd_files::{BackupList, Manifest};
 use crate::findings::problem::{Code, Problem, warning};
 
 /// From this age on, in hours, the newest verified backup counts as old: one that is taken each day is never that old.
 const OLD: i64 = 25;
 
 /// Reports a missing or old verified backup, and one that is dated in the future, whose age is not judged.
-pub fn problems(shelf: &Shelf, whose: impl Whose, now: Timestamp) -> Vec<Problem> {
-    let lack = match shelf.newest_for_monitoring(whose, now) {
+pub fn problems(backup_list: &BackupList, whose: impl Whose, now: Timestamp) -> Vec<Problem> {
+    let lack = match backup_list.newest_for_monitoring(whose, now) {
         Some(newest) if newest.manifest.is_ahead(now) => None,
         Some(newest) => too_old(now.duration_since(newest.manifest.taken).as_hours())
             .map(|age| (Code::BackupOld, format!("The newest verified backup is {age} old."))),
         None => Some((Code::BackupMissing, "The backup store has no verified backup of this cluster.".to_owned())),
     };
-    let ahead = shelf.backups.iter().find(|kept| kept.manifest.is_ahead(now));
+    let ahead = backup_list.backups.iter().find(|kept| kept.manifest.is_ahead(now));
     let future = ahead.map(|kept| {
         let Manifest { name, taken, .. } = &kept.manifest;
         warning(
@@ -61,8 +61,8 @@ mod tests {
         let now: Timestamp = "2026-11-20T12:00:00Z".parse().unwrap();
         let reported = |hours: i64| {
             let taken = now - jiff::SignedDuration::from_hours(hours);
-            let shelf = Shelf { backups: vec![sample("b", taken)], broken: Vec::new() };
-            let found = problems(&shelf, Some(Id(0x1a)), now);
+            let backup_list = BackupList { backups: vec![sample("b", taken)], broken: Vec::new() };
+            let found = problems(&backup_list, Some(Id(0x1a)), now);
             found.into_iter().next().map(|problem| (problem.text, problem.hint.to_string()))
         };
         let text = |hours| reported(hours).map(|(text, _)| text);
@@ -75,7 +75,7 @@ mod tests {
             "in the future (2026-11-21T12:00:00Z). The time on this machine is 2026-11-20T12:00:00Z.",
         );
         assert!(hint.ends_with("etcdops backups remove b"), "{hint}");
-        let none = problems(&Shelf::default(), None, now);
+        let none = problems(&BackupList::default(), None, now);
         assert!(none[0].text.contains("no verified backup") && none[0].severity == Severity::Warning);
     }
 }

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::cluster::host::Keep;
+use crate::etcd_files::backup_list::{Protection, StoredBackup, Upcoming};
 use crate::etcd_files::manifest::{How, Manifest};
 use crate::etcd_files::off_site::newest_first;
-use crate::etcd_files::shelf::{Protection, StoredBackup, Upcoming};
 
 /// The number of days for which a history snapshot is kept.
 const HISTORY_DAYS: i64 = 14;
@@ -194,9 +194,9 @@ fn exempt(kept: &StoredBackup, now: Timestamp) -> Option<String> {
 mod tests {
     use super::*;
     use crate::cluster::member::Id;
+    use crate::etcd_files::backup_list::BackupList;
     use crate::etcd_files::manifest::tests::{keep_last, sample};
     use crate::etcd_files::manifest::{Extracted, Form};
-    use crate::etcd_files::shelf::Shelf;
     use crate::etcd_files::suspect::Agreement;
     use crate::etcd_files::suspect::tests::during_alarm;
 
@@ -252,8 +252,8 @@ mod tests {
         });
         let one = keep_last(1);
         assert_eq!(kept(&backups, &one), ["b0", "b1"]);
-        let shelf = Shelf { backups, broken: Vec::new() };
-        assert_eq!(shelf.newest_verified(None, NOW).unwrap().manifest.name, "b1");
+        let backup_list = BackupList { backups, broken: Vec::new() };
+        assert_eq!(backup_list.newest_verified(None, NOW).unwrap().manifest.name, "b1");
     }
 
     #[test]
@@ -343,13 +343,14 @@ mod tests {
         let mut suspect = during_alarm("suspect", 9, None);
         suspect.manifest.content.revision += 100;
         let good = |name, second| during_alarm(name, second, Some(Agreement::Majority));
-        let mut shelf = Shelf { backups: vec![suspect, good("good", 8), good("older", 7)], broken: Vec::new() };
+        let mut backup_list =
+            BackupList { backups: vec![suspect, good("good", 8), good("older", 7)], broken: Vec::new() };
         let now = Timestamp::from_second(10).unwrap();
         let keep = Keep { last: Some(2), ..Keep::default() };
-        assert_eq!(leaving(&shelf.backups, &keep, now), Vec::<String>::new());
-        assert_eq!(shelf.newest_verified(None, now).unwrap().manifest.name, "good");
-        assert_eq!(shelf.furthest(None, now).unwrap().manifest.name, "good");
-        shelf.backups.truncate(1);
-        assert_eq!(shelf.newest_verified(None, now).unwrap().manifest.name, "suspect");
+        assert_eq!(leaving(&backup_list.backups, &keep, now), Vec::<String>::new());
+        assert_eq!(backup_list.newest_verified(None, now).unwrap().manifest.name, "good");
+        assert_eq!(backup_list.furthest(None, now).unwrap().manifest.name, "good");
+        backup_list.backups.truncate(1);
+        assert_eq!(backup_list.newest_verified(None, now).unwrap().manifest.name, "suspect");
     }
 }

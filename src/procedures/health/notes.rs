@@ -8,7 +8,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::printable::one_line;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
-use crate::etcd_files::Shelf;
+use crate::etcd_files::BackupList;
 use crate::findings::problem::Code;
 use crate::observe::known_runs::KnownRuns;
 
@@ -23,7 +23,7 @@ pub struct Note {
 }
 
 /// For a healthy cluster that has no backup on this machine. Backups may be taken with another tool, so it is no warning.
-pub fn no_backup(cluster: &ClusterConfig, health: &Health, backups: &Shelf, runs: &KnownRuns) -> Option<Note> {
+pub fn no_backup(cluster: &ClusterConfig, health: &Health, backups: &BackupList, runs: &KnownRuns) -> Option<Note> {
     let is_reported = health.has(Code::BackupMissing);
     let elsewhere = backup_elsewhere(runs).map(|sentence| format!(" {sentence}")).unwrap_or_default();
     (health.verdict == ClusterVerdict::Healthy && backups.regular().next().is_none() && !is_reported).then(|| Note {

@@ -2,13 +2,13 @@
 
 mod advertised;
 mod alarms;
+pub(super) mod backup_store;
 mod cause;
 mod chains;
 mod concerned;
 mod difference;
 mod etcdctl;
 pub(super) mod groups;
-pub(super) mod library;
 pub mod limits;
 pub(super) mod losses;
 pub(super) mod lost_host;

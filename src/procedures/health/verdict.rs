@@ -12,7 +12,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{CauseKind, MemberState, Role, Standing};
-use crate::etcd_files::Shelf;
+use crate::etcd_files::BackupList;
 use crate::findings::login::lost_password_hint;
 use crate::findings::problem::{Code, Problem, critical};
 use crate::findings::{CheckResult, Outcome, Report};
@@ -141,8 +141,8 @@ impl Health {
     }
 
     /// Completes hints with the names of backups in the backup store.
-    pub fn with_library(&mut self, evidence: &Evidence, backups: &Shelf) {
-        problems::library::complete(self, evidence, backups);
+    pub fn add_backup_hints(&mut self, evidence: &Evidence, backups: &BackupList) {
+        problems::backup_store::complete(self, evidence, backups);
     }
 }
 

@@ -15,7 +15,7 @@ use crate::base::hint::etcdops;
 use crate::base::size;
 use crate::cluster::host::Host;
 use crate::cluster::observed::{Observed, Standing};
-use crate::etcd_files::{Manifest, Shelf};
+use crate::etcd_files::{BackupList, Manifest};
 use crate::findings::problem::{Code, Problem, notice};
 use crate::observe::ask_hosts;
 use crate::op::copy::{DataDirState, Relation};
@@ -83,7 +83,7 @@ impl Cover {
 
 /// An old data directory is removable only if all its entries are certainly in a healthy member, a verified backup, or
 /// another directory that is kept.
-pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec<CopyDecision> {
+pub fn decide(found: &[CopiesOnHost], observed: &Observed, backup_list: &BackupList) -> Vec<CopyDecision> {
     let states = found.iter().filter_map(|(host, state)| Some((host, &state.as_ref().ok()?.copies)));
     let mut copies: Vec<(&String, &OldCopy)> =
         states.flat_map(|(host, copies)| copies.iter().map(move |copy| (host, copy))).collect();
@@ -91,7 +91,7 @@ pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec
     let last = |copy: &OldCopy| copy.holds.as_ref().map(|held| (held.last_index, held.last_term));
     copies.sort_by_key(|(host, copy)| (Reverse(last(copy)), *host, &copy.path));
     let mut covers = member_covers(observed);
-    covers.extend(backup_covers(shelf));
+    covers.extend(backup_covers(backup_list));
     let mut fates: Vec<CopyDecision> = Vec::new();
     for (host, copy) in copies {
         let history = History::of_copy(copy);
@@ -100,7 +100,7 @@ pub fn decide(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec
         let judged = if copy.program && !copy.in_use {
             judge_programs(host, copy, observed)
         } else {
-            judge(copy, covering.as_deref(), shelf)
+            judge(copy, covering.as_deref(), backup_list)
         };
         // Coverage is transitive, which matters if members were replaced one after another.
         let name = covering.or_else(|| judged.is_err().then(|| format!("{} on {host}, which stays,", copy.path)));
@@ -163,8 +163,8 @@ fn member_covers(observed: &Observed) -> Vec<Cover> {
     covers.filter(|_| observed.quorum_proved).collect()
 }
 
-fn backup_covers(shelf: &Shelf) -> Vec<Cover> {
-    let manifests = shelf.backups.iter().map(|kept| &kept.manifest);
+fn backup_covers(backup_list: &BackupList) -> Vec<Cover> {
+    let manifests = backup_list.backups.iter().map(|kept| &kept.manifest);
     // What was made from damaged data or from another backup may lack keys, or their history.
     let is_whole = |manifest: &&Manifest| manifest.salvaged.is_none() && manifest.extracted.is_none();
     let covers = manifests.filter(|manifest| manifest.is_good()).filter(is_whole).filter_map(|manifest| {
@@ -197,7 +197,7 @@ fn healthy_on(observed: &Observed, host: &str) -> bool {
 
 /// Returns the reason to delete the directory (`Ok`) or to keep it (`Err`). `covering` names a source that has all its
 /// entries.
-fn judge(copy: &OldCopy, covering: Option<&str>, shelf: &Shelf) -> Result<String, String> {
+fn judge(copy: &OldCopy, covering: Option<&str>, backup_list: &BackupList) -> Result<String, String> {
     if copy.in_use {
         let run = copy.run.as_deref().unwrap_or("a run");
         return Err(format!("{run} is unfinished: etcdops runs list"));
@@ -207,7 +207,7 @@ fn judge(copy: &OldCopy, covering: Option<&str>, shelf: &Shelf) -> Result<String
         return Ok("left by an interrupted upload or restore".to_owned());
     }
     if let Some(sha256) = &copy.backup {
-        let mut manifests = shelf.backups.iter().map(|kept| &kept.manifest);
+        let mut manifests = backup_list.backups.iter().map(|kept| &kept.manifest);
         return match manifests.find(|manifest| manifest.is_good() && manifest.sha256 == *sha256) {
             Some(manifest) => Ok(format!("made from backup {}", manifest.name)),
             None if copy.is_archive() => {

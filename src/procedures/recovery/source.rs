@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use crate::base::files::safe_name;
-use crate::etcd_files::{Form, Manifest, Rewound, Shelf, StoredBackup};
-use crate::op::LibraryOp;
+use crate::etcd_files::{BackupList, Form, Manifest, Rewound, StoredBackup};
+use crate::op::BackupStoreOp;
 use crate::op::host::upgrade_backups::NAME;
 
 /// The value of `--from-backup`.
@@ -88,7 +88,7 @@ impl Conversion {
     }
 
     /// The result of an earlier conversion of the same backup.
-    pub fn existing<'s>(self, store: &'s Shelf, from: &Manifest) -> Option<&'s StoredBackup> {
+    pub fn existing<'s>(self, store: &'s BackupList, from: &Manifest) -> Option<&'s StoredBackup> {
         match self {
             Self::Extract => store.extracted_from(&from.name),
             Self::Logical => store.rewritten_from(&from.name),
@@ -100,13 +100,13 @@ impl Conversion {
         }
     }
 
-    pub fn op(self, from: &str) -> LibraryOp {
+    pub fn op(self, from: &str) -> BackupStoreOp {
         let (name, from) = (self.name(from), from.to_owned());
         match self {
-            Self::Extract => LibraryOp::Extract { from, name },
-            Self::Rewind(revision) => LibraryOp::Rewind { from, revision, name },
-            Self::Logical => LibraryOp::Rewrite { from, name },
-            Self::DisableAuth => LibraryOp::DisableAuth { from, name },
+            Self::Extract => BackupStoreOp::Extract { from, name },
+            Self::Rewind(revision) => BackupStoreOp::Rewind { from, revision, name },
+            Self::Logical => BackupStoreOp::Rewrite { from, name },
+            Self::DisableAuth => BackupStoreOp::DisableAuth { from, name },
         }
     }
 

@@ -1,6 +1,6 @@
 //! Calls as commands for a person to type. They never contain a secret, only the source of one.
 
-mod library;
+mod backup_store;
 
 use std::path::Path;
 
@@ -24,7 +24,7 @@ pub fn manual(call: &Call, cluster: &ClusterConfig, service: Option<&ServiceStat
         To::Etcd { endpoint, op } => etcdctl(cluster, endpoint, op),
         To::Http(request) => curl(cluster, request),
         To::Bastion { command, .. } => command.clone(),
-        To::Library(op) => library::manual(cluster, op),
+        To::BackupStore(op) => backup_store::manual(cluster, op),
     }
 }
 
@@ -35,8 +35,8 @@ fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, service: Option<&S
         let put = as_root(host, &join(["tee", path]));
         let ssh = ssh_words(host).unwrap_or_else(|| quote(destination));
         let put = quote(&put);
-        let in_library = cluster.library().is_some_and(|folder| Path::new(local).starts_with(folder));
-        if in_library && Path::new(local).extension().is_some_and(|ending| ending == "age") {
+        let in_backup_store = cluster.backup_store_dir().is_some_and(|folder| Path::new(local).starts_with(folder));
+        if in_backup_store && Path::new(local).extension().is_some_and(|ending| ending == "age") {
             let key = cluster.backups.encrypt.identity.as_ref();
             let key = key.map_or("KEY_FILE".to_owned(), |path| quote(&path.display().to_string()));
             let unpack = if local.ends_with(".zst.age") { " | zstd -d" } else { "" };

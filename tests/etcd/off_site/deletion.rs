@@ -122,7 +122,7 @@ fn a_copy_without_a_marker_is_listed_restored_and_pruned() {
     world.backup();
     let [name] = world.copies().try_into().unwrap();
     fs::remove_file(world.storage.copies("c").join(&name).join(MARKER)).unwrap();
-    world.lose_library();
+    world.lose_backup_store();
     let _ = world.cli.run(["backups", "list"]).code(0).shows(&["Only in s3://etcd-backups/etcd:", &name]);
     let _ = world.cli.run(["backups", "fetch"]).code(0);
     let _ = world.cli.run(["backups", "get", "secret", "--from", &name]).code(0).stdout(VALUE);
@@ -143,7 +143,7 @@ fn assert_copies_work_beside(foreign: &[&str]) {
     world.backup();
     world.backup();
     assert_eq!(world.copies().len(), before + 1);
-    world.lose_library();
+    world.lose_backup_store();
     let _ = world.cli.run(["backups", "fetch"]).code(0);
     let _ = world.cli.run(["backups", "get", "secret"]).code(0).stdout(VALUE);
     assert!(foreign.iter().all(|name| root.join(name).exists()));

@@ -53,8 +53,8 @@ fn an_encrypted_backup_brings_the_cluster_back() {
     encrypts(&play, &to, &format!(", identity: {}", identity.display()));
     let _ = play.run(&["recover", "--from-backup", "--yes"]).code(0);
     assert_eq!((keys(&play).as_str(), play.run(&["health"]).code), ("early", 0));
-    let library = play.0.work().join("library");
-    assert_eq!(readable(&library), [] as [PathBuf; 0]);
+    let backup_store = play.0.work().join("library");
+    assert_eq!(readable(&backup_store), [] as [PathBuf; 0]);
     // The hosts' files are gone, except for etcd's own data.
     for host in MEMBERS {
         assert_eq!(readable(&play.folder(host).join("state")), [] as [PathBuf; 0], "{host}");

@@ -66,7 +66,7 @@ fn no_etcd_is_stopped_for_a_copy_for_which_there_is_no_room() {
     world.give_disk("etcd-3", "/var/lib/etcdops", 4096);
     let copy = planned(&world, &cluster, "backup-offline", &with(&[("host", "etcd-3")]));
     refused(&world, copy, &["etcd-3 has only 4 KiB free for /var/lib/etcdops"]);
-    world.give_library(4096);
+    world.set_backup_store_free_space(4096);
     let copy = planned(&world, &cluster, "backup-offline", &with(&[("host", "etcd-2")]));
     refused(&world, copy, &["this machine has only 4 KiB free for backups"]);
     world.allow_quorum_loss();

@@ -116,7 +116,7 @@ impl Transport for Bastion {
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
         Box::pin(async move {
             let reply = self.world.perform(call, watch).await;
-            if matches!(call.to, To::Library(_)) {
+            if matches!(call.to, To::BackupStore(_)) {
                 self.mirror_backups();
             }
             reply

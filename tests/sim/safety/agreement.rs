@@ -11,7 +11,7 @@ use etcdops::engine::plan::request::{Refusal, Request};
 use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::prepare::prepare;
 use etcdops::engine::runbook::catalogue::Catalogue;
-use etcdops::etcd_files::Shelf;
+use etcdops::etcd_files::BackupList;
 use etcdops::observe::record::LastKnown;
 use etcdops::procedures::recovery::method::Method;
 use etcdops::procedures::recovery::planner::{self, BackupFound, Choice, Findings, Goal, Planner};
@@ -48,7 +48,7 @@ impl Case<'_> {
     }
 
     fn menu(&self, found: &Findings) -> Vec<Choice> {
-        let mut store = Shelf::default();
+        let mut store = BackupList::default();
         self.world.change_backups(|all| store.backups = all.clone());
         let known = found.evidence.observed.or_remembered(&self.remembered());
         let mut backups = BackupFound::of(&store, self.cluster, &known, run().reference_time());

@@ -8,10 +8,10 @@ use etcdops::base::hint::Hint;
 use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::state::State;
 use etcdops::engine::run::summary;
-use etcdops::etcd_files::Shelf;
+use etcdops::etcd_files::BackupList;
 use etcdops::findings::problem::{Code, Problem, Severity};
 use etcdops::observe::{self, Depth};
-use etcdops::op::{LibraryOp, Query};
+use etcdops::op::{BackupStoreOp, Query};
 use etcdops::procedures::backup;
 use etcdops::procedures::health::examine::{Request, examine};
 use etcdops::procedures::health::leftovers;
@@ -70,8 +70,8 @@ fn collect_warnings(scenario: &Scenario, world: &World, departed: &[String]) -> 
                 }
             }
             found.extend(leftovers::problems(&left, &|_| Hint::text("resume")));
-            let listed = observe::see(&Query::Library(LibraryOp::List), cluster, world, TIMEOUT).await;
-            let store = listed.read::<Shelf>().unwrap();
+            let listed = observe::see(&Query::BackupStore(BackupStoreOp::List), cluster, world, TIMEOUT).await;
+            let store = listed.read::<BackupList>().unwrap();
             // Unlike the real store, the simulation does not verify the safety copy of a survivor while it fetches it.
             if store.regular().any(|kept| kept.manifest.verified.is_some()) {
                 found.extend(backup::problems::problems(store, None, world.now()));

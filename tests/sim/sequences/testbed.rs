@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use etcdops::cli::{Simulated, simulate};
 use etcdops::cluster::version::Version;
-use etcdops::op::{Call, LibraryOp, To, Watch};
+use etcdops::op::{BackupStoreOp, Call, To, Watch};
 use etcdops::transport::{FutureReply, Transport};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 
@@ -198,7 +198,7 @@ impl Transport for Connection {
             let mut call = call.clone();
             let target = match &mut call.to {
                 To::Host { host, .. } => Some(host),
-                To::Library(LibraryOp::Fetch(fetch)) => Some(&mut fetch.host),
+                To::BackupStore(BackupStoreOp::Fetch(fetch)) => Some(&mut fetch.host),
                 _ => None,
             };
             if let Some((target, (from, to))) = target.zip(self.detour.as_ref())

@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::Builder;
-use crate::etcd_files::shelf::Upcoming;
+use crate::etcd_files::backup_list::Upcoming;
 use crate::procedures::backup::steps::backup_take;
 use crate::step::{Action, Named};
 

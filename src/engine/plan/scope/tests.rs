@@ -1,4 +1,4 @@
-use super::{ExpressionCache, NO_LIBRARY, ValueSources};
+use super::{ExpressionCache, NO_BACKUPS, ValueSources};
 use crate::cluster::host::{Become, ClusterConfig, Host, Shell};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{Observed, Remembered};
@@ -20,7 +20,7 @@ fn spare_hosts_are_left_out_also_if_no_member_answers() {
         let sources = ValueSources {
             config,
             observed: &Observed::default(),
-            library: Ok(&NO_LIBRARY),
+            backups: Ok(&NO_BACKUPS),
             run: &crate::base::id::RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
             dead: &[],
             remembered: &Remembered::default(),
@@ -57,7 +57,7 @@ fn every_value_has_the_fields_and_types_of_the_table() {
     let sources = ValueSources {
         config: &config,
         observed: &observed,
-        library: Ok(&NO_LIBRARY),
+        backups: Ok(&NO_BACKUPS),
         run: &run,
         dead: &[],
         remembered: &Remembered::default(),

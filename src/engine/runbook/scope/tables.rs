@@ -16,7 +16,7 @@ pub(super) const ANY_LIST: Type = Type::List(&Type::Any);
 pub static ROOTS: &[Field] = &[
     field("cluster", Type::Fields(CLUSTER), "The cluster, in the state that the plan predicts for this step."),
     field("inventory", Type::Fields(INVENTORY), "The cluster's entry in the inventory."),
-    field("backups", Type::Fields(LIBRARY), "The backups of this cluster."),
+    field("backups", Type::Fields(BACKUP_STORE), "The backups of this cluster."),
     field("run", Type::Fields(RUN), "The current run."),
 ];
 
@@ -75,7 +75,7 @@ pub(super) static INVENTORY: &[Field] = &[
     field("has_clients", Type::Bool, "Whether commands to stop and start clients are configured."),
 ];
 
-pub(super) static LIBRARY: &[Field] = &[
+pub(super) static BACKUP_STORE: &[Field] = &[
     field("all", BACKUPS, "All backups, newest first."),
     field("newest", Type::Backup, "The newest backup, or none."),
     field(

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::clock::rfc3339;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Remembered;
-use crate::etcd_files::{Lineage, Manifest, Shelf};
+use crate::etcd_files::{BackupList, Lineage, Manifest};
 use crate::op::Observations;
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -55,7 +55,7 @@ impl BackupIs {
         &self,
         context: &StepContext<'_>,
         manifest: &Manifest,
-        library: Option<&Shelf>,
+        backup_store: Option<&BackupList>,
     ) -> Option<String> {
         let id = self.of_cluster.as_ref().and_then(|id| id.parse().ok());
         let urls = self.of_members.as_deref();
@@ -63,14 +63,15 @@ impl BackupIs {
             return None;
         }
         let members: Vec<Id> = self.of_ids.iter().filter_map(|id| id.parse().ok()).collect();
-        let lineage = self.known.as_ref().zip(library).map(|(known, store)| Lineage::of(store, context.cluster, known));
+        let lineage =
+            self.known.as_ref().zip(backup_store).map(|(known, store)| Lineage::of(store, context.cluster, known));
         let whose =
             ClusterIdentity { id, peer_urls: urls.unwrap_or_default(), members: &members, lineage: lineage.as_ref() };
         doubt(manifest, context.cluster, whose)
     }
 
     /// The command that helps when the backup is damaged.
-    fn instead(&self, context: &StepContext<'_>, damaged: &Manifest, library: Option<&Shelf>) -> String {
+    fn instead(&self, context: &StepContext<'_>, damaged: &Manifest, backup_store: Option<&BackupList>) -> String {
         if damaged.was_taken_damaged() {
             return format!("to recover the readable data: etcdops backups salvage {}", damaged.name);
         }
@@ -78,8 +79,8 @@ impl BackupIs {
             return format!("download an intact copy: etcdops backups fetch {}", damaged.name);
         }
         // The newest comes first.
-        let library = library.filter(|_| self.restorable);
-        let mut all = library.into_iter().flat_map(Shelf::regular).map(|kept| &kept.manifest);
+        let backup_store = backup_store.filter(|_| self.restorable);
+        let mut all = backup_store.into_iter().flat_map(BackupList::regular).map(|kept| &kept.manifest);
         let earlier = all.find(|manifest| {
             let is_restorable = manifest.is_restorable() || manifest.is_cold();
             let is_same = manifest.source.cluster_id == damaged.source.cluster_id;
@@ -120,7 +121,8 @@ impl Condition for BackupIs {
         let name = self.is.known_text();
         let kept = if self.verified { observations.checked_backup(name) } else { observations.backup(name) };
         // For the hint and the lineage.
-        let library = (self.verified || self.known.is_some()).then(|| observations.library()).and_then(Result::ok);
+        let backup_store =
+            (self.verified || self.known.is_some()).then(|| observations.backup_list()).and_then(Result::ok);
         let Some(kept) = kept? else {
             let saw = format!("there is no backup {name}");
             return refuse(saw, "etcdops backups list");
@@ -128,7 +130,10 @@ impl Condition for BackupIs {
         let (manifest, undecryptable) = (&kept.manifest, &kept.undecryptable);
         let name = &manifest.name;
         if let Some(damage) = manifest.damage.as_ref().filter(|_| !self.asks_only_whose()) {
-            return refuse(format!("backup {name} is damaged: {damage}"), self.instead(context, manifest, library));
+            return refuse(
+                format!("backup {name} is damaged: {damage}"),
+                self.instead(context, manifest, backup_store),
+            );
         }
         if let Some(why) = undecryptable.as_ref().filter(|_| self.restorable || self.v2_backup) {
             return refuse(
@@ -153,7 +158,7 @@ impl Condition for BackupIs {
                 format!("etcdops recover --from-backup {name}"),
             );
         }
-        if let Some(why) = self.another_clusters(context, manifest, library) {
+        if let Some(why) = self.another_clusters(context, manifest, backup_store) {
             return refuse(why, "take one of this cluster: etcdops backups list");
         }
         Ok(format!("taken {}", rfc3339(manifest.taken)))
@@ -169,7 +174,7 @@ impl Condition for BackupIs {
 mod tests {
     use super::*;
     use crate::etcd_files::manifest::tests::sample;
-    use crate::op::{LibraryAnswer, Observation};
+    use crate::op::{BackupStoreResponse, Observation};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
     use crate::step::membership::tests::with_context;
@@ -190,14 +195,17 @@ mod tests {
         let both = BackupIs { of_cluster: Some("2b".to_owned()), ..proved.clone() };
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
         kept.manifest.damage = Some("page 3".to_owned());
-        let observations = [Observation::Library(LibraryAnswer::Found(Some(Box::new(kept))))];
+        let observations = [Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(kept))))];
         with_context(|context| {
             let acceptable =
                 [&proved, &ours, &both].map(|condition| condition.may_accept(context, &Observations::default()));
             assert_eq!(acceptable, [false, true, false]);
-            let earlier =
-                Shelf { backups: vec![sample("a", jiff::Timestamp::from_second(-9).unwrap())], broken: Vec::new() };
-            let seen_all = [observations[0].clone(), Observation::Library(LibraryAnswer::Shelf(earlier))];
+            let earlier = BackupList {
+                backups: vec![sample("a", jiff::Timestamp::from_second(-9).unwrap())],
+                broken: Vec::new(),
+            };
+            let seen_all =
+                [observations[0].clone(), Observation::BackupStore(BackupStoreResponse::BackupList(earlier))];
             let Err(Unmet::No { saw, hint }) = proved.judged(context, &seen_all) else {
                 panic!("damaged");
             };
@@ -224,7 +232,7 @@ mod tests {
         };
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
         kept.manifest.source.cluster_id = None;
-        let observations = [Observation::Library(LibraryAnswer::Found(Some(Box::new(kept))))];
+        let observations = [Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(kept))))];
         with_context(|context| {
             assert!(whose.may_accept(context, &Observations::default()));
             let Err(Unmet::No { saw, .. }) = whose.judged(context, &observations) else {

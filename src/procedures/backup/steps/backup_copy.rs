@@ -79,8 +79,8 @@ mod tests {
     use super::BackupCopy;
     use crate::host::service::ServiceState;
     use crate::op::Observation;
+    use crate::op::backup_store::BackupStoreResponse;
     use crate::op::host::{HostAnswer, PathState};
-    use crate::op::library::LibraryAnswer;
     use crate::procedures::backup::steps::backup_fetch::BackupFetch;
     use crate::procedures::backup::steps::backup_salvage::BackupSalvage;
     use crate::step::actions::service_stop::ServiceStop;
@@ -96,7 +96,7 @@ mod tests {
             ..ServiceState::default()
         })));
         let no_file = Observation::Host(PathState::default().into());
-        let no_backup = Observation::Library(LibraryAnswer::Found(None));
+        let no_backup = Observation::BackupStore(BackupStoreResponse::Found(None));
         let fetch = BackupFetch {
             path: Deferred::Known("/db".to_owned()),
             database_of: Some("1".to_owned()),

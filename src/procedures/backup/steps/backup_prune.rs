@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use crate::base::id::RunId;
 use crate::cluster::host::Keep;
-use crate::etcd_files::Shelf;
-use crate::etcd_files::shelf::Upcoming;
-use crate::op::{Call, LibraryOp, Observations, To};
+use crate::etcd_files::BackupList;
+use crate::etcd_files::backup_list::Upcoming;
+use crate::op::{BackupStoreOp, Call, Observations, To};
 use crate::procedures::backup::retention;
 use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, StepContext, not_yet};
 
@@ -20,7 +20,7 @@ pub struct BackupPrune {
     pub only: Option<Vec<String>>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<BackupPrune>("backup.prune").in_library().gives(&[
+pub const KIND: ActionKind = ActionKind::of::<BackupPrune>("backup.prune").backup_store_only().gives(&[
     Output::number("kept", "How many backups are left."),
     Output::list("deleted", "The names of the deleted backups."),
 ]);
@@ -41,7 +41,7 @@ impl Action for BackupPrune {
         upcoming: &Upcoming,
         observations: &Observations,
     ) -> Option<NamedDeletions> {
-        let existing = observations.library().map_or(&[][..], |shelf| &shelf.backups);
+        let existing = observations.backup_list().map_or(&[][..], |backup_list| &backup_list.backups);
         let mut names =
             retention::leaving(&upcoming.added_to(existing, &[]), &context.cluster.backups.keep, upcoming.taken);
         names.retain(|name| self.may_delete(name) && existing.iter().any(|backup| backup.manifest.name == *name));
@@ -49,7 +49,7 @@ impl Action for BackupPrune {
     }
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
-        let found = observations.library()?;
+        let found = observations.backup_list()?;
         let expired = self.expired(context, observations);
         if !expired.is_empty() {
             return not_yet(format!("{} are kept by no rule", expired.len()));
@@ -71,7 +71,7 @@ impl Action for BackupPrune {
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let names = self.expired(context, observations);
-        Some(context.call(To::Library(LibraryOp::Remove { names })))
+        Some(context.call(To::BackupStore(BackupStoreOp::Remove { names })))
     }
 }
 
@@ -82,7 +82,7 @@ impl BackupPrune {
 
     /// The backups that have expired by now and that the plan names.
     fn expired(&self, context: &StepContext<'_>, observations: &Observations) -> Vec<String> {
-        let Ok(store) = observations.library() else { return Vec::new() };
+        let Ok(store) = observations.backup_list() else { return Vec::new() };
         let mut names = expired_in(store, context.run, &context.cluster.backups.keep);
         names.retain(|name| self.may_delete(name));
         names
@@ -91,13 +91,13 @@ impl BackupPrune {
 
 /// The backups that the rules no longer keep, except those of this run, whatever the clock says. The time of its newest backup counts as the
 /// present one: other backups with a later date have a wrong date.
-fn expired_in(shelf: &Shelf, run: &RunId, keep: &Keep) -> Vec<String> {
+fn expired_in(backup_list: &BackupList, run: &RunId, keep: &Keep) -> Vec<String> {
     let own = || {
-        let all = shelf.backups.iter().map(|kept| &kept.manifest);
+        let all = backup_list.backups.iter().map(|kept| &kept.manifest);
         all.filter(|manifest| manifest.run.as_ref() == Some(run))
     };
     let now = own().map(|manifest| manifest.taken).max().or(run.begun_by());
-    let mut names = retention::leaving(&shelf.backups, keep, now.unwrap_or_default());
+    let mut names = retention::leaving(&backup_list.backups, keep, now.unwrap_or_default());
     names.retain(|name| own().all(|manifest| manifest.name != *name));
     names
 }
@@ -131,8 +131,8 @@ mod tests {
             kept.manifest.run = (hours == 0).then(|| run.clone());
             kept
         });
-        let shelf = Shelf { backups: backups.collect(), broken: Vec::new() };
+        let backup_list = BackupList { backups: backups.collect(), broken: Vec::new() };
         let keep = Keep { last: Some(2), ..Keep::default() };
-        assert_eq!(expired_in(&shelf, &run, &keep), ["b2", "b3"]);
+        assert_eq!(expired_in(&backup_list, &run, &keep), ["b2", "b3"]);
     }
 }

@@ -6,8 +6,8 @@ use serde_json::Value;
 use super::backup_take::output;
 use crate::etcd_files::BackupSource;
 use crate::host::service::ServiceState;
-use crate::op::library::{Damaged, Salvage};
-use crate::op::{self, Call, CallError, LibraryOp, Observations, To};
+use crate::op::backup_store::{Damaged, Salvage};
+use crate::op::{self, BackupStoreOp, Call, CallError, Observations, To};
 use crate::procedures::backup::naming::name;
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet};
 
@@ -89,7 +89,7 @@ impl Action for BackupSalvage {
             run: Some(context.run.clone()),
             step: Some(context.step.to_owned()),
         };
-        Some(context.call(To::Library(LibraryOp::Salvage(salvage))))
+        Some(context.call(To::BackupStore(BackupStoreOp::Salvage(salvage))))
     }
 
     fn by_hand(&self, _context: &StepContext<'_>) -> Vec<Call> {

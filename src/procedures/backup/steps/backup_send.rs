@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::counted::counted;
+use crate::etcd_files::backup_list::Upcoming;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
-use crate::etcd_files::shelf::Upcoming;
-use crate::etcd_files::{Shelf, StoredBackup};
-use crate::op::{Call, LibraryOp, Observations, Query, To};
+use crate::etcd_files::{BackupList, StoredBackup};
+use crate::op::{BackupStoreOp, Call, Observations, Query, To};
 use crate::procedures::backup::off_site_retention::due;
 use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, StepContext, not_yet};
 
@@ -20,7 +20,7 @@ pub struct BackupSend {
     pub only: Option<Deletions>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<BackupSend>("backup.send").in_library().gives(&[
+pub const KIND: ActionKind = ActionKind::of::<BackupSend>("backup.send").backup_store_only().gives(&[
     Output::number("copies", "The total number of off-site copies."),
     Output::object("deleted", "The names of the deleted copies, by destination."),
 ]);
@@ -41,9 +41,11 @@ impl Action for BackupSend {
         upcoming: &Upcoming,
         observations: &Observations,
     ) -> Option<NamedDeletions> {
-        let (copies, library) =
-            (observations.read::<Vec<OffSiteCopies>>(&Query::Library(LibraryOp::Copies)), observations.library());
-        let library = library.map_or(&[][..], |shelf| &shelf.backups);
+        let (copies, backup_store) = (
+            observations.read::<Vec<OffSiteCopies>>(&Query::BackupStore(BackupStoreOp::Copies)),
+            observations.backup_list(),
+        );
+        let backup_store = backup_store.map_or(&[][..], |backup_list| &backup_list.backups);
         let backups = &context.cluster.backups;
         let (mut only, mut notes) = (Deletions::new(), Vec::new());
         for place in &backups.copies {
@@ -59,7 +61,7 @@ impl Action for BackupSend {
                     continue;
                 }
             };
-            let due = due(&upcoming.added_to(library, there), there, place.rules(&backups.keep), upcoming.taken);
+            let due = due(&upcoming.added_to(backup_store, there), there, place.rules(&backups.keep), upcoming.taken);
             let mut names = due.deletions(&listed.abandoned);
             if let Some(allowed) = &self.only {
                 names.retain(|name| allowed.get(&place.to).is_some_and(|allowed| allowed.contains(name)));
@@ -73,9 +75,10 @@ impl Action for BackupSend {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         // This machine's own record of the copies, which is written when they are complete.
-        let (record, library) = (observations.read::<Sent>(&Query::Library(LibraryOp::Sent)), observations.library());
-        let (record, library) = (record?, library?);
-        if let Some(place) = places(context).find(|place| !is_current(record, place, library)) {
+        let (record, backup_store) =
+            (observations.read::<Sent>(&Query::BackupStore(BackupStoreOp::Sent)), observations.backup_list());
+        let (record, backup_store) = (record?, backup_store?);
+        if let Some(place) = places(context).find(|place| !is_current(record, place, backup_store)) {
             return not_yet(format!("{place} lacks the newest backup"));
         }
         let count = |place: &str| record.places.get(place).map_or(0, |known| known.backups.len() as u64);
@@ -95,7 +98,7 @@ impl Action for BackupSend {
     }
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        Some(context.call(To::Library(LibraryOp::Send { only: self.only.clone() })))
+        Some(context.call(To::BackupStore(BackupStoreOp::Send { only: self.only.clone() })))
     }
 }
 
@@ -104,9 +107,9 @@ fn places<'a>(context: &StepContext<'a>) -> impl Iterator<Item = &'a str> {
 }
 
 /// The last update of this place succeeded, and included the newest complete backup.
-fn is_current(record: &Sent, place: &str, library: &Shelf) -> bool {
+fn is_current(record: &Sent, place: &str, backup_store: &BackupList) -> bool {
     let newest = |kept: &&StoredBackup| kept.manifest.is_good() && kept.manifest.is_original();
-    let newest = library.backups.iter().find(newest).map(|kept| &kept.manifest.name);
+    let newest = backup_store.backups.iter().find(newest).map(|kept| &kept.manifest.name);
     let known = record.places.get(place).filter(|known| known.failed.is_none());
     known.is_some_and(|known| newest.is_none_or(|name| known.backups.contains(name)))
 }

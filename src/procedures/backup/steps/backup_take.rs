@@ -11,8 +11,8 @@ use crate::cluster::version::Version;
 use crate::etcd_files::{Agreement, Manifest, StoredBackup};
 use crate::findings::Change;
 use crate::findings::login::login_hint;
-use crate::op::library::TakeSnapshot;
-use crate::op::{Call, CallError, Fault, HttpRequest, LibraryOp, Observation, Observations, Query, To};
+use crate::op::backup_store::TakeSnapshot;
+use crate::op::{BackupStoreOp, Call, CallError, Fault, HttpRequest, Observation, Observations, Query, To};
 use crate::procedures::backup::naming::name;
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
@@ -35,7 +35,7 @@ pub struct BackupTake {
 }
 
 pub const KIND: ActionKind =
-    ActionKind::of::<BackupTake>("backup.take").changes(Change::Backup).in_library().gives(OUTPUT);
+    ActionKind::of::<BackupTake>("backup.take").changes(Change::Backup).backup_store_only().gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
@@ -161,7 +161,7 @@ impl Action for BackupTake {
         // It would go to the same backup store.
         if observations
             .all()
-            .any(|(query, found)| matches!((query, found), (Query::Library(_), Observation::Failed(_))))
+            .any(|(query, found)| matches!((query, found), (Query::BackupStore(_), Observation::Failed(_))))
         {
             return Some("check the backup store: etcdops backups list".to_owned());
         }
@@ -196,7 +196,7 @@ fn take(
         run: Some(context.run.clone()),
         step: Some(context.step.to_owned()),
     };
-    Call { to: To::Library(LibraryOp::Take(take)), timeout: context.timeout.min(context.cluster.call_timeout) }
+    Call { to: To::BackupStore(BackupStoreOp::Take(take)), timeout: context.timeout.min(context.cluster.call_timeout) }
 }
 
 /// The healthy followers by endpoint, then the leader, which has more load than the others.

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::backup_take::{alarm_note, output};
 use crate::base::duration::Span;
 use crate::etcd_files::Proof;
-use crate::op::{Call, LibraryOp, Observations, To};
+use crate::op::{BackupStoreOp, Call, Observations, To};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, StepContext, conflict, not_yet};
 
 /// Verifies every page of a stored backup and records the result.
@@ -20,7 +20,7 @@ pub struct BackupVerify {
     pub boot: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<BackupVerify>("backup.verify").in_library().gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::of::<BackupVerify>("backup.verify").backup_store_only().gives(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
@@ -62,7 +62,7 @@ impl Action for BackupVerify {
     }
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        Some(context.call(To::Library(LibraryOp::Verify {
+        Some(context.call(To::BackupStore(BackupStoreOp::Verify {
             name: self.backup.known_text().to_owned(),
             boot: self.boot,
             run: Some(context.run.clone()),

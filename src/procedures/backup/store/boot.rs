@@ -14,7 +14,7 @@ use std::path::Path;
 use client::{Hashed, ServedContent};
 use tools::Tools;
 
-use super::{Library, disk_error, link_or_copy, on_disk, unreadable, workspace};
+use super::{BackupStore, disk_error, link_or_copy, on_disk, unreadable, workspace};
 use crate::base::clock;
 use crate::base::draft::{self, FolderDraft};
 use crate::base::id::RunId;
@@ -60,7 +60,7 @@ fn says_full(words: &str) -> bool {
     words.contains("no space left on device") || words.contains("No space left on device")
 }
 
-impl Library {
+impl BackupStore {
     pub(super) async fn boot(&self, kept: &StoredBackup, watch: &dyn Watch) -> Result<Proof, BootFailure> {
         let tools = tools::find(kept, self.tools.as_deref()).await.map_err(BootFailure::NotTried)?;
         // etcd's binaries can open the file by its path as long as `plain` exists.

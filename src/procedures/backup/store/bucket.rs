@@ -23,7 +23,7 @@ use self::client::S3Client;
 use self::errors::explain;
 pub(super) use self::listing::Listing;
 use super::aws::{Access, AwsEnvironment, access};
-use super::shelf::{LONGEST, MANIFEST, parse};
+use super::backup_list::{LONGEST, MANIFEST, parse};
 use super::take::to_json;
 use crate::base::directory;
 use crate::base::hash::Sha256Writer;

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use super::backup_list::MANIFEST;
 use super::boot::BootFailure;
-use super::shelf::MANIFEST;
 use super::take::{digest, read, to_json};
-use super::{Library, Plain, in_use, is_path, on_disk, shelf};
+use super::{BackupStore, Plain, backup_list, in_use, is_path, on_disk};
 use crate::base::clock;
 use crate::base::files::replace;
 use crate::base::id::RunId;
@@ -19,7 +19,7 @@ use crate::etcd_files::{
 };
 use crate::op::{CallError, Fault, Unwatched, Watch};
 
-impl Library {
+impl BackupStore {
     /// Reads every byte of a backup, and records the result. A file that cannot be read now is an error, and nothing is recorded: it
     /// may be as good as ever.
     pub(super) async fn verify(
@@ -110,7 +110,7 @@ impl Library {
 
     /// One backup whose file was compared with its digest. Damage is recorded if this disk can be written.
     pub(super) async fn find_checked(&self, name: &str) -> Result<Option<StoredBackup>, CallError> {
-        let Some(mut kept) = shelf::find(&self.folder, name)? else {
+        let Some(mut kept) = backup_list::find(&self.folder, name)? else {
             return Ok(None);
         };
         if kept.manifest.damage.is_some() {
@@ -132,9 +132,9 @@ impl Library {
 
     /// Reads the summary that the manifests of older versions lack. `None`: the backup cannot be decrypted here.
     async fn client_data(&self, kept: &StoredBackup) -> Option<ClientData> {
-        let (library, kept) = (self.clone(), kept.clone());
+        let (backup_store, kept) = (self.clone(), kept.clone());
         let read = move || {
-            let plain = library.plain(&kept).ok()?;
+            let plain = backup_store.plain(&kept).ok()?;
             content_of(&DatabasePart::open(plain.path()).ok()?).ok()?.clients
         };
         tokio::task::spawn_blocking(read).await.ok()?
@@ -164,7 +164,7 @@ impl Library {
     /// Clears the suspect mark of each backup for which `is_cleared` holds, and returns their names.
     pub fn clear_suspect_marks(&self, is_cleared: impl Fn(&Manifest) -> bool) -> Result<Vec<String>, CallError> {
         let mut names = Vec::new();
-        for kept in shelf::list(&self.folder)?.backups.into_iter().filter(|kept| is_cleared(&kept.manifest)) {
+        for kept in backup_list::list(&self.folder)?.backups.into_iter().filter(|kept| is_cleared(&kept.manifest)) {
             let cleared = update_manifest(&self.folder, &kept.manifest.name, |stored| stored.source.agreement = None)?;
             names.extend(cleared.filter(|manifest| !manifest.is_suspect()).map(|manifest| manifest.name));
         }
@@ -172,7 +172,7 @@ impl Library {
     }
 
     pub(super) fn kept(&self, name: &str, what: &str) -> Result<StoredBackup, CallError> {
-        let found = shelf::find(&self.folder, name)?;
+        let found = backup_list::find(&self.folder, name)?;
         found.ok_or_else(|| CallError::new(Fault::Missing, what, self.place(), "there is no such backup"))
     }
 }
@@ -211,7 +211,7 @@ fn update_manifest(
     change: impl FnOnce(&mut Manifest),
 ) -> Result<Option<Manifest>, CallError> {
     let _lock = in_use::exclude_updates(store);
-    let Some(mut manifest) = shelf::stored_manifest(store, name)? else { return Ok(None) };
+    let Some(mut manifest) = backup_list::stored_manifest(store, name)? else { return Ok(None) };
     let before = manifest.clone();
     change(&mut manifest);
     if manifest != before {

@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::{Library, unreadable};
+use super::{BackupStore, unreadable};
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::summary::{self, ReadingDepth, WriteDigest};
 use crate::etcd_files::{Damage, StoredBackup};
 use crate::op::CallError;
 
-impl Library {
+impl BackupStore {
     pub(super) async fn leased_keys(&self, kept: &StoredBackup) -> Result<Leased, CallError> {
         self.read_database(kept, Leased::read).await
     }
@@ -27,9 +27,9 @@ impl Library {
         kept: &StoredBackup,
         parse: fn(&DatabasePart) -> Result<T, Damage>,
     ) -> Result<T, CallError> {
-        let (library, backup) = (self.clone(), kept.clone());
+        let (backup_store, backup) = (self.clone(), kept.clone());
         let read = move || {
-            let plain = library.plain(&backup)?;
+            let plain = backup_store.plain(&backup)?;
             DatabasePart::open(plain.path())
                 .and_then(|source| parse(&source))
                 .map_err(|damage| unreadable(Path::new(&backup.path), damage))

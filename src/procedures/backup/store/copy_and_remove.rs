@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use super::intake::{check_digest, copy_into};
-use super::{Library, in_use, on_disk, publish, refused, shelf, unnamed_file};
+use super::{BackupStore, backup_list, in_use, on_disk, publish, refused, unnamed_file};
 use crate::base::directory;
 use crate::base::draft::{self, FolderDraft};
 use crate::base::id::RunId;
@@ -13,13 +13,13 @@ use crate::base::ownership::{self, Kind};
 use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 
-impl Library {
+impl BackupStore {
     /// The directory for a new backup; no other backup may have its name.
     pub(super) fn begin(&self, name: &str, what: &str) -> Result<FolderDraft, CallError> {
-        if !shelf::is_name(name) {
-            return Err(refused(what, shelf::not_a_name(name)));
+        if !backup_list::is_name(name) {
+            return Err(refused(what, backup_list::not_a_name(name)));
         }
-        if shelf::find(&self.folder, name)?.is_some() {
+        if backup_list::find(&self.folder, name)?.is_some() {
             let why = format!("there is a backup {name} already");
             return Err(CallError::new(Fault::Refused, what, self.place(), why));
         }
@@ -80,7 +80,7 @@ impl Library {
             CallError::new(Fault::Refused, format!("remove backup {name}"), self.place(), error.to_string())
         };
         let mut backups = Vec::new();
-        for name in names.iter().filter(|name| shelf::is_folder(name)) {
+        for name in names.iter().filter(|name| backup_list::is_folder(name)) {
             match ownership::claim(&self.folder.join(name), Kind::Backup) {
                 Ok(owned) => backups.push((name, owned)),
                 // Another process may have removed it while its manifest was read.

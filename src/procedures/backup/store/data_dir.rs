@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{Library, refused};
+use super::{BackupStore, refused};
 use crate::base::directory;
 use crate::etcd_files::restore::{Restoration, build};
 use crate::etcd_files::source::FileSource;
@@ -10,7 +10,7 @@ use crate::op::host::restore::Build;
 use crate::op::{CallError, Restore};
 use crate::step::restoring::parse_initial_cluster;
 
-impl Library {
+impl BackupStore {
     /// The operation, with the archive that the host needs for it.
     pub(crate) fn with_archive(&self, restore: &Restore, backup: &str) -> Result<Restore, CallError> {
         let what = format!("build a data directory from backup {backup}");

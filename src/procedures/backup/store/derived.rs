@@ -2,7 +2,7 @@
 
 use std::fs::File;
 
-use super::{Library, SNAPSHOT, publish};
+use super::{BackupStore, SNAPSHOT, publish};
 use crate::base::draft::FolderDraft;
 use crate::etcd_files::{BackupSource, Extracted, Inspected, Manifest, StoredBackup};
 use crate::op::{CallError, Watch};
@@ -17,7 +17,7 @@ pub(super) struct Derived<'a> {
     pub(super) extracted: Extracted,
 }
 
-impl Library {
+impl BackupStore {
     /// Stores the new file with its manifest, encrypted to the same keys as the original.
     pub(super) fn store_derived(
         &self,

@@ -1,13 +1,13 @@
 //! Copies a backup with authentication disabled, for a restore after the root password was lost.
 
 use super::derived::Derived;
-use super::{Library, SNAPSHOT, disk_error, refused, unnamed_file, unreadable};
+use super::{BackupStore, SNAPSHOT, disk_error, refused, unnamed_file, unreadable};
 use crate::etcd_files::disable_auth::disable_auth;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::{BackupContent, Extracted, StoredBackup, WantedDigests, inspect};
 use crate::op::{CallError, Watch};
 
-impl Library {
+impl BackupStore {
     /// The new backup is read again, and must have the same content apart from authentication.
     pub(super) fn disable_auth(&self, from: &str, name: &str, watch: &dyn Watch) -> Result<StoredBackup, CallError> {
         let what = format!("copy backup {from} with authentication disabled");

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 
 use super::take::check_written;
-use super::{Library, disk_error, refused, shelf, unnamed_file};
+use super::{BackupStore, backup_list, disk_error, refused, unnamed_file};
 use crate::base::directory;
 use crate::base::encryption::{NotDecrypted, PrivateKeys, Recipients, decrypt, encrypt, given};
 use crate::base::files::existing_folder;
@@ -48,7 +48,7 @@ impl Plain {
     }
 }
 
-impl Library {
+impl BackupStore {
     /// The private keys that were given to this command, or those of the configured file.
     pub(super) fn private_keys(&self) -> Result<Arc<PrivateKeys>, String> {
         if let Some(keys) = given() {
@@ -125,7 +125,7 @@ impl Library {
         let folder = folder.filter(|folder| folder.parent() == Some(&self.folder));
         let name = folder.and_then(Path::file_name).and_then(|name| name.to_str());
         let Some(name) = name else { return Ok(None) };
-        match shelf::find(&self.folder, name)? {
+        match backup_list::find(&self.folder, name)? {
             Some(kept) if kept.path == path && kept.manifest.encrypted.is_some() => self.plain(&kept).map(Some),
             _ => Ok(None),
         }

@@ -9,7 +9,7 @@ use super::copy_and_remove::not_copied;
 use super::derived::Derived;
 use super::intake::copy_into;
 use super::take::check_written;
-use super::{Library, SNAPSHOT, unnamed_file, unreadable};
+use super::{BackupStore, SNAPSHOT, unnamed_file, unreadable};
 use crate::base::directory;
 use crate::etcd_files::archive::{ArchiveFile, entries};
 use crate::etcd_files::data_dir::DATABASE;
@@ -19,7 +19,7 @@ use crate::etcd_files::wal::Unapplied;
 use crate::etcd_files::{Extracted, Inspected, Manifest, StoredBackup, WantedDigests, inspect, inspect_archive};
 use crate::op::{CallError, Watch};
 
-impl Library {
+impl BackupStore {
     /// Reads the whole archive before the copy, and the whole database after it. Both must match their digests, and have the same
     /// content. If only the log has the last writes and leaves no doubt about them, they are in the new database as well.
     pub(super) fn extract(&self, from: &str, name: &str, watch: &dyn Watch) -> Result<StoredBackup, CallError> {

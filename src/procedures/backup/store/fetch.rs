@@ -5,13 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::take::{check_written, digest, read};
-use super::{ARCHIVE, Library, disk_error, publish, unreadable};
+use super::{ARCHIVE, BackupStore, disk_error, publish, unreadable};
 use crate::base::clock;
 use crate::base::directory;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::cluster::member::Id;
 use crate::etcd_files::{BackupSource, How, Inspected, Manifest, WantedDigests};
-use crate::op::library::Fetch;
+use crate::op::backup_store::Fetch;
 use crate::op::{CallError, Fault, Watch};
 use crate::transport::host::Hosts;
 
@@ -19,7 +19,7 @@ use crate::transport::host::Hosts;
 pub(super) const PART: u64 = 16 << 20;
 pub(super) const PART_BOUND: Duration = Duration::from_secs(120);
 
-impl Library {
+impl BackupStore {
     pub(super) async fn fetch(&self, fetch: &Fetch, hosts: &Hosts, watch: &dyn Watch) -> Result<(), CallError> {
         let what = format!("fetch {} from {}", fetch.path, fetch.host);
         let draft = self.draft(&fetch.name, &what)?;

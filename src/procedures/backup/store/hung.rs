@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Library;
+use super::BackupStore;
 
 /// The time limit for reading or writing a few small files in the store.
 pub const STORE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -10,7 +10,7 @@ pub const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 /// What to do about a store that does not respond.
 pub const CHECK_FILE_SERVER: &str = "Check that its file server is up. To find the server: findmnt -t nfs,nfs4,cifs";
 
-impl Library {
+impl BackupStore {
     /// Runs `work` on another thread, which stays behind if it has not ended within `limit`.
     pub fn unless_hung<T: Send + 'static>(
         self,

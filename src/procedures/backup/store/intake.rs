@@ -11,14 +11,15 @@ use super::fetch::with_identity;
 use super::take::check_written;
 use super::unpack::Unpacker;
 use super::{
-    ARCHIVE, Library, SNAPSHOT, STRIDE, disk_error, pack, publish, refused, shelf, stored_sha256, unnamed_file,
+    ARCHIVE, BackupStore, SNAPSHOT, STRIDE, backup_list, disk_error, pack, publish, refused, stored_sha256,
+    unnamed_file,
 };
 use crate::base::clock;
 use crate::base::directory;
 use crate::base::files::{existing_folder, free_space};
 use crate::base::hash::{Sha256Writer, sha256_reader};
-use crate::etcd_files::{BackupSource, How, Inspected, Manifest, Shelf, StoredBackup, inspect_any};
-use crate::op::library::Add;
+use crate::etcd_files::{BackupList, BackupSource, How, Inspected, Manifest, StoredBackup, inspect_any};
+use crate::op::backup_store::Add;
 use crate::op::{CallError, THIS_MACHINE, Unwatched, Watch};
 
 /// The unpacked file to add.
@@ -33,16 +34,16 @@ pub(super) struct UnpackedFile {
     keys: Vec<String>,
 }
 
-impl Library {
+impl BackupStore {
     /// Adds a copy of the file, and checks that copy. The file itself stays unchanged.
     pub(super) fn add(&self, add: &Add, watch: &dyn Watch) -> Result<StoredBackup, CallError> {
         let what = format!("add {} to the backups", add.from);
-        if let Some(own) = shelf::outside(Path::new(&add.from)).map_err(|why| refused(&what, why))? {
+        if let Some(own) = backup_list::outside(Path::new(&add.from)).map_err(|why| refused(&what, why))? {
             return self.add_own(add, own, &what, watch);
         }
-        let is_free = shelf::is_name(&add.name) && shelf::find(&self.folder, &add.name)?.is_none();
+        let is_free = backup_list::is_name(&add.name) && backup_list::find(&self.folder, &add.name)?.is_none();
         let mut content = self.content(add, watch).map_err(|why| refused(&what, why))?;
-        let all = shelf::list(&self.folder)?;
+        let all = backup_list::list(&self.folder)?;
         let twin = twin(&all, &content.file).map_err(|error| refused(&what, error.to_string()))?;
         if let Some(twin) = twin.filter(|_| add.reuse) {
             return Ok(twin.clone());
@@ -73,13 +74,13 @@ impl Library {
         what: &str,
         watch: &dyn Watch,
     ) -> Result<StoredBackup, CallError> {
-        let all = shelf::list(&self.folder)?;
+        let all = backup_list::list(&self.folder)?;
         let twin = same_content(&all, &own.manifest);
         if let Some(twin) = twin.filter(|_| add.reuse) {
             return Ok(twin.clone());
         }
         let name = free(&self.folder, &add.name);
-        if !shelf::is_name(&add.name) || name != add.name && !add.reuse {
+        if !backup_list::is_name(&add.name) || name != add.name && !add.reuse {
             return Err(refused(what, self.taken(&add.name, twin)));
         }
         let draft = self.draft(&name, what)?;
@@ -92,14 +93,14 @@ impl Library {
     pub fn preview(&self, add: &Add) -> Result<(StoredBackup, bool), CallError> {
         let what = format!("read {} as a backup", add.from);
         if let Some(mut own) = self.own_backup(&add.from, &what)? {
-            if let Some(twin) = same_content(&shelf::list(&self.folder)?, &own.manifest) {
+            if let Some(twin) = same_content(&backup_list::list(&self.folder)?, &own.manifest) {
                 return Ok((twin.clone(), true));
             }
             own.manifest.name = free(&self.folder, &add.name);
             return Ok((own, false));
         }
         let content = self.content(add, &Unwatched).map_err(|why| refused(&what, why))?;
-        let all = shelf::list(&self.folder)?;
+        let all = backup_list::list(&self.folder)?;
         let twin = twin(&all, &content.file).map_err(|error| refused(&what, error.to_string()))?;
         if let Some(twin) = twin {
             return Ok((twin.clone(), true));
@@ -113,8 +114,8 @@ impl Library {
 
     /// Why the backup cannot get this name.
     fn taken(&self, name: &str, twin: Option<&StoredBackup>) -> String {
-        if !shelf::is_name(name) {
-            return shelf::not_a_name(name);
+        if !backup_list::is_name(name) {
+            return backup_list::not_a_name(name);
         }
         match twin {
             Some(twin) => format!("it is already in the backup store as {}", twin.manifest.name),
@@ -187,15 +188,15 @@ fn free(folder: &Path, name: &str) -> String {
 }
 
 /// The undamaged backup with the same content as this one.
-fn same_content<'s>(shelf: &'s Shelf, own: &Manifest) -> Option<&'s StoredBackup> {
-    let mut whole = shelf.backups.iter().filter(|kept| kept.manifest.damage.is_none());
+fn same_content<'s>(backup_list: &'s BackupList, own: &Manifest) -> Option<&'s StoredBackup> {
+    let mut whole = backup_list.backups.iter().filter(|kept| kept.manifest.damage.is_none());
     whole.find(|kept| kept.manifest.sha256 == own.sha256)
 }
 
 /// The backup with the same bytes.
-fn twin<'s>(shelf: &'s Shelf, file: &File) -> io::Result<Option<&'s StoredBackup>> {
+fn twin<'s>(backup_list: &'s BackupList, file: &File) -> io::Result<Option<&'s StoredBackup>> {
     let size = file.metadata()?.len();
-    let alike = || shelf.backups.iter().filter(|kept| kept.manifest.size == size);
+    let alike = || backup_list.backups.iter().filter(|kept| kept.manifest.size == size);
     if alike().next().is_none() {
         return Ok(None);
     }

@@ -4,6 +4,7 @@
 //! Directories have mode 0700 and files 0600, unless a group shares the store.
 
 mod aws;
+mod backup_list;
 mod boot;
 mod bucket;
 mod check;
@@ -28,13 +29,13 @@ mod rewind;
 mod rewrite;
 mod salvage;
 mod sharing;
-mod shelf;
 mod take;
 mod tool;
 mod undo_records;
 mod unnamed_file;
 mod unpack;
 
+pub use backup_list::list;
 pub use check::note_restore;
 pub use data_dir::with_archive;
 pub(crate) use encrypted::Plain;
@@ -44,7 +45,6 @@ pub use outside::is_path;
 pub use pins::Pin;
 pub use preview::PreviewTransport;
 pub use sharing::{link_or_copy, register, workspace};
-pub use shelf::list;
 pub(crate) use undo_records::{KEY_LIST_PREFIX, KEY_RECORD_AGE};
 
 use std::path::{Path, PathBuf};
@@ -57,10 +57,10 @@ use crate::base::draft::{self, FolderDraft};
 use crate::base::files::{FileError, free_space, write_private};
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
+use crate::etcd_files::backup_list::Protection;
 use crate::etcd_files::manifest::{HISTORY_SCHEMA, SCHEMA};
-use crate::etcd_files::shelf::Protection;
 use crate::etcd_files::{BackupSource, Compared, How, Inspected, Manifest, READER, StoredBackup, Verified};
-use crate::op::{CallError, Fault, LibraryAnswer, LibraryOp, THIS_MACHINE, Watch};
+use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, Fault, THIS_MACHINE, Watch};
 
 use crate::transport::etcd::Etcd;
 use crate::transport::host::Hosts;
@@ -73,7 +73,7 @@ const STRIDE: usize = 1 << 20;
 
 /// The backup store of one cluster.
 #[derive(Clone, Debug)]
-pub struct Library {
+pub struct BackupStore {
     folder: PathBuf,
     /// The cluster's name in the inventory.
     cluster: String,
@@ -89,7 +89,7 @@ pub struct Library {
     off_site: Vec<OffSite>,
 }
 
-impl Library {
+impl BackupStore {
     /// Returns `None` if the inventory configures no store. Nothing is created until the first backup.
     pub fn of(cluster: &ClusterConfig) -> Option<Self> {
         Some(Self {
@@ -108,17 +108,17 @@ impl Library {
     /// Performs one query or change. `timeout` applies to each response, so a stream times out only if it stalls.
     pub async fn perform(
         &self,
-        op: &LibraryOp,
+        op: &BackupStoreOp,
         etcd: &Etcd,
         hosts: Option<&Hosts>,
         bound: Duration,
         watch: &dyn Watch,
-    ) -> Result<LibraryAnswer, CallError> {
+    ) -> Result<BackupStoreResponse, CallError> {
         let answer = self.carry_out(op, etcd, hosts, bound, watch).await;
         if op.is_change() {
             self.share_own_entries();
         }
-        if let Ok(LibraryAnswer::Found(Some(kept))) = &answer {
+        if let Ok(BackupStoreResponse::Found(Some(kept))) = &answer {
             in_use::hold(&self.folder.join(&kept.manifest.name));
         }
         answer
@@ -126,16 +126,16 @@ impl Library {
 
     async fn carry_out(
         &self,
-        op: &LibraryOp,
+        op: &BackupStoreOp,
         etcd: &Etcd,
         hosts: Option<&Hosts>,
         bound: Duration,
         watch: &dyn Watch,
-    ) -> Result<LibraryAnswer, CallError> {
-        let found = |kept| LibraryAnswer::Found(Some(Box::new(kept)));
-        let done = |()| LibraryAnswer::Done;
+    ) -> Result<BackupStoreResponse, CallError> {
+        let found = |kept| BackupStoreResponse::Found(Some(Box::new(kept)));
+        let done = |()| BackupStoreResponse::Done;
         match op {
-            LibraryOp::List => {
+            BackupStoreOp::List => {
                 draft::sweep(&self.folder);
                 let mut found = self.list_protected()?;
                 for kept in found.backups.iter_mut().filter(|_| self.keep != Keep::default()) {
@@ -143,43 +143,53 @@ impl Library {
                         kept.protection = Some(Protection::InUse);
                     }
                 }
-                Ok(LibraryAnswer::Shelf(found))
+                Ok(BackupStoreResponse::BackupList(found))
             }
-            LibraryOp::Find { name } | LibraryOp::Check { name } => {
+            BackupStoreOp::Find { name } | BackupStoreOp::Check { name } => {
                 let mut found = match op {
-                    LibraryOp::Check { .. } => self.find_checked(name).await?,
-                    _ => shelf::find(&self.folder, name)?,
+                    BackupStoreOp::Check { .. } => self.find_checked(name).await?,
+                    _ => backup_list::find(&self.folder, name)?,
                 };
                 if let Some(kept) = &mut found {
                     kept.undecryptable = self.can_decrypt(kept).err().map(|error| error.message);
                 }
-                Ok(LibraryAnswer::Found(found.map(Box::new)))
+                Ok(BackupStoreResponse::Found(found.map(Box::new)))
             }
-            LibraryOp::RecentWrites(kept) => self.recent_writes(kept).await.map(LibraryAnswer::RecentWrites),
-            LibraryOp::LeasedKeys(kept) => self.leased_keys(kept).await.map(Box::new).map(LibraryAnswer::Leased),
-            LibraryOp::Room => {
-                free_space(&self.folder).map(LibraryAnswer::Room).map_err(|error| on_disk(&op.what(), &error))
+            BackupStoreOp::RecentWrites(kept) => self.recent_writes(kept).await.map(BackupStoreResponse::RecentWrites),
+            BackupStoreOp::LeasedKeys(kept) => {
+                self.leased_keys(kept).await.map(Box::new).map(BackupStoreResponse::Leased)
             }
-            LibraryOp::Tool { name } => tool::find(name, self.tools.as_deref()).await.map(LibraryAnswer::Tool),
-            LibraryOp::Sent => Ok(LibraryAnswer::Sent(sent(&self.folder))),
-            LibraryOp::Copies => Ok(LibraryAnswer::Copies(self.copies(bound).await)),
-            LibraryOp::Send { only } => self.send(only.as_ref(), watch).await.map(done),
-            LibraryOp::Bring { name } => self.bring(name, watch).await.map(found),
-            LibraryOp::Take(take) => self.take((take, How::Live), etcd, bound, watch).await.map(done),
-            LibraryOp::SaveHistory(take) => self.take((take, How::History), etcd, bound, watch).await.map(done),
-            LibraryOp::Rewind { from, revision, name } => self.rewind((from, *revision), name, watch).await.map(found),
-            LibraryOp::Verify { name, boot, run } => self.verify((name, *boot), run.as_ref(), watch).await.map(done),
-            LibraryOp::Add(add) => block_in_place(|| self.add(add, watch)).map(found),
-            LibraryOp::Salvage(salvage) => self.salvage(salvage, hosts, watch).await.map(found),
-            LibraryOp::Extract { from, name } => block_in_place(|| self.extract(from, name, watch)).map(found),
-            LibraryOp::Rewrite { from, name } => block_in_place(|| self.rewrite(from, name, watch)).map(found),
-            LibraryOp::DisableAuth { from, name } => block_in_place(|| self.disable_auth(from, name, watch)).map(found),
-            LibraryOp::Copy { name, to } => block_in_place(|| self.copy(name, to, watch)).map(done),
-            LibraryOp::Remove { names } => self.remove(names).map(done),
-            LibraryOp::CompareKeys(_) | LibraryOp::RestoreKeys(_) => {
+            BackupStoreOp::Room => {
+                free_space(&self.folder).map(BackupStoreResponse::Room).map_err(|error| on_disk(&op.what(), &error))
+            }
+            BackupStoreOp::Tool { name } => {
+                tool::find(name, self.tools.as_deref()).await.map(BackupStoreResponse::Tool)
+            }
+            BackupStoreOp::Sent => Ok(BackupStoreResponse::Sent(sent(&self.folder))),
+            BackupStoreOp::Copies => Ok(BackupStoreResponse::Copies(self.copies(bound).await)),
+            BackupStoreOp::Send { only } => self.send(only.as_ref(), watch).await.map(done),
+            BackupStoreOp::Bring { name } => self.bring(name, watch).await.map(found),
+            BackupStoreOp::Take(take) => self.take((take, How::Live), etcd, bound, watch).await.map(done),
+            BackupStoreOp::SaveHistory(take) => self.take((take, How::History), etcd, bound, watch).await.map(done),
+            BackupStoreOp::Rewind { from, revision, name } => {
+                self.rewind((from, *revision), name, watch).await.map(found)
+            }
+            BackupStoreOp::Verify { name, boot, run } => {
+                self.verify((name, *boot), run.as_ref(), watch).await.map(done)
+            }
+            BackupStoreOp::Add(add) => block_in_place(|| self.add(add, watch)).map(found),
+            BackupStoreOp::Salvage(salvage) => self.salvage(salvage, hosts, watch).await.map(found),
+            BackupStoreOp::Extract { from, name } => block_in_place(|| self.extract(from, name, watch)).map(found),
+            BackupStoreOp::Rewrite { from, name } => block_in_place(|| self.rewrite(from, name, watch)).map(found),
+            BackupStoreOp::DisableAuth { from, name } => {
+                block_in_place(|| self.disable_auth(from, name, watch)).map(found)
+            }
+            BackupStoreOp::Copy { name, to } => block_in_place(|| self.copy(name, to, watch)).map(done),
+            BackupStoreOp::Remove { names } => self.remove(names).map(done),
+            BackupStoreOp::CompareKeys(_) | BackupStoreOp::RestoreKeys(_) => {
                 Err(CallError::new(Fault::Unsupported, op.what(), THIS_MACHINE, "not an operation of the backup store"))
             }
-            LibraryOp::Fetch(fetch) => match hosts {
+            BackupStoreOp::Fetch(fetch) => match hosts {
                 Some(hosts) => self.fetch(fetch, hosts, watch).await.map(done),
                 None => Err(hosts_missing(&op.what(), &fetch.host)),
             },
@@ -238,7 +248,7 @@ fn publish(draft: FolderDraft, mut manifest: Manifest, what: &str) -> Result<Sto
         HISTORY_SCHEMA.clone_into(&mut manifest.schema);
         manifest.made_by = Some(env!("CARGO_PKG_VERSION").to_owned());
     }
-    write_private(&draft.folder().join(shelf::MANIFEST), &take::to_json(&manifest))
+    write_private(&draft.folder().join(backup_list::MANIFEST), &take::to_json(&manifest))
         .map_err(|error| on_disk("write the manifest", &error))?;
     let folder = draft.finish().map_err(|error| on_disk(what, &error))?;
     let path = folder.join(&manifest.file).display().to_string();

@@ -9,7 +9,7 @@ use rustix::fs::OFlags;
 
 use super::bucket::{Listing, ObjectBucket};
 use super::take::digest;
-use super::{Library, disk_error, on_disk, publish, stored_sha256, unreadable};
+use super::{BackupStore, disk_error, on_disk, publish, stored_sha256, unreadable};
 use crate::base::directory::{self, Entry};
 use crate::base::draft::FolderDraft;
 use crate::base::files::{LONGEST_TEXT, read_limited, write_private};
@@ -25,7 +25,7 @@ pub(super) const RECORD: &str = ".copies.json";
 /// The lock of a process that sends copies.
 pub(super) const LOCK: &str = ".copies.lock";
 
-impl Library {
+impl BackupStore {
     /// The copies at each place. All places are asked in parallel.
     pub(crate) async fn copies(&self, bound: Duration) -> Vec<OffSiteCopies> {
         let asked = self.off_site.iter().map(|place| async move {
@@ -35,7 +35,7 @@ impl Library {
                 Err(_) => Err(format!("no response within {} s", bound.as_secs())),
             };
             let abandoned = listing.as_ref().map(|listing| listing.abandoned(clock::now())).unwrap_or_default();
-            OffSiteCopies { to: place.to.clone(), found: listing.map(|listing| listing.shelf), abandoned }
+            OffSiteCopies { to: place.to.clone(), found: listing.map(|listing| listing.backup_list), abandoned }
         });
         join_all(asked).await
     }
@@ -93,15 +93,15 @@ impl Library {
     ) -> Result<(), CallError> {
         let bucket = self.bucket(place).await?;
         let mut listing = self.list_bucket(&bucket).await?;
-        let library = self.list_protected()?;
+        let backup_store = self.list_protected()?;
         let now = clock::now();
-        let due = due(&library.backups, &listing.shelf.backups, place.rules(&self.keep), now);
+        let due = due(&backup_store.backups, &listing.backup_list.backups, place.rules(&self.keep), now);
         let mut expired = due.deletions(&listing.abandoned(now));
-        let send = due.send.iter().filter_map(|name| library.find(name));
+        let send = due.send.iter().filter_map(|name| backup_store.find(name));
         let mut result = self.upload_all(&bucket, send.collect(), &mut listing, watch).await;
         if result.is_ok() && !due.send.is_empty() && !expired.is_empty() {
             // A run may have begun during the uploads.
-            let current = self.list_bucket(&bucket).await?.shelf;
+            let current = self.list_bucket(&bucket).await?.backup_list;
             expired.retain(|name| current.find(name).is_none_or(|copy| copy.protection.is_none()));
         }
         // An earlier attempt of the same run may have deleted some of them.
@@ -112,11 +112,11 @@ impl Library {
             watch.line(&format!("deleting {name} from {}", place.to));
             result = bucket.delete_copy(copy).await;
             if result.is_ok() {
-                listing.shelf.backups.retain(|copy| copy.manifest.name != *name);
+                listing.backup_list.backups.retain(|copy| copy.manifest.name != *name);
                 deleted.push(name.clone());
             }
         }
-        *record = SentTo { deleted, ..SentTo::of(&listing.shelf.backups) };
+        *record = SentTo { deleted, ..SentTo::of(&listing.backup_list.backups) };
         result
     }
 
@@ -141,8 +141,8 @@ impl Library {
             watch.line(&format!("copies {name} to {}", bucket.url()));
             match self.upload(bucket, backup, watch).await {
                 Ok(manifest) => {
-                    listing.shelf.backups.retain(|copy| copy.manifest.name != *name);
-                    listing.shelf.backups.push(StoredBackup::new(manifest, String::new()));
+                    listing.backup_list.backups.retain(|copy| copy.manifest.name != *name);
+                    listing.backup_list.backups.push(StoredBackup::new(manifest, String::new()));
                 }
                 Err(error) if error.fault == Fault::Refused => _ = refused.get_or_insert(error),
                 Err(error) => return Err(error),
@@ -204,7 +204,8 @@ impl Library {
                 Err(error) => _ = failed.get_or_insert(error),
             }
         }
-        let missing = || CallError::new(Fault::Missing, what, "the copies", "the backup was not found in any off-site location");
+        let missing =
+            || CallError::new(Fault::Missing, what, "the copies", "the backup was not found in any off-site location");
         Err(failed.unwrap_or_else(missing))
     }
 
@@ -245,7 +246,7 @@ impl Library {
     /// Lists a bucket, and marks the copies that retention must keep.
     async fn list_bucket(&self, bucket: &ObjectBucket) -> Result<Listing, CallError> {
         let mut listing = bucket.list().await?;
-        self.mark_protected(&mut listing.shelf.backups, &listing.pins);
+        self.mark_protected(&mut listing.backup_list.backups, &listing.pins);
         Ok(listing)
     }
 

@@ -9,13 +9,13 @@ use std::sync::{Arc, Mutex};
 
 use super::check::damaged_error;
 use super::intake::{check_digest, read};
-use super::{Library, refused, shelf};
+use super::{BackupStore, backup_list, refused};
 use crate::base::directory;
 use crate::base::files::scratch_dir;
 use crate::base::hash::sha256_reader;
 use crate::cluster::host::{Encrypt, Keep};
 use crate::etcd_files::StoredBackup;
-use crate::op::library::Add;
+use crate::op::backup_store::Add;
 use crate::op::{CallError, Unwatched};
 use crate::transport::lock;
 
@@ -27,7 +27,7 @@ pub fn is_path(name: &str) -> bool {
     name.contains('/')
 }
 
-impl Library {
+impl BackupStore {
     /// A backup store without a cluster, for reading files. It unpacks them in the directory for temporary files.
     pub fn for_files(identity: Option<PathBuf>, tools: Option<PathBuf>) -> Self {
         Self {
@@ -68,7 +68,7 @@ impl Library {
 
     /// The backup of etcdops at this path, with its manifest, if there is one. Its file must match the manifest.
     pub(super) fn own_backup(&self, path: &str, what: &str) -> Result<Option<StoredBackup>, CallError> {
-        let Some(mut own) = shelf::outside(Path::new(path)).map_err(|why| refused(what, why))? else {
+        let Some(mut own) = backup_list::outside(Path::new(path)).map_err(|why| refused(what, why))? else {
             return Ok(None);
         };
         let digest = directory::open(&own.path).and_then(sha256_reader).map_err(|error| refused(what, error))?.0;

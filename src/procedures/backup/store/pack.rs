@@ -12,7 +12,7 @@ use crate::base::hash::Sha256Writer;
 use crate::etcd_files::archive::{BLOCK, head};
 use crate::etcd_files::data_dir::V2_FOLDER;
 use crate::op::Watch;
-use crate::op::library::Add;
+use crate::op::backup_store::Add;
 
 /// A block of zeros.
 const NOTHING: [u8; 512] = [0; 512];

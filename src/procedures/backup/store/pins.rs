@@ -11,13 +11,13 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::bucket::ObjectBucket;
-use super::{Library, disk_error, in_use, is_path, on_disk, shelf};
+use super::{BackupStore, backup_list, disk_error, in_use, is_path, on_disk};
 use crate::base::directory;
 use crate::base::files::{read_limited, write_with_mode};
 use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
-use crate::etcd_files::shelf::Protection;
-use crate::etcd_files::{Manifest, Shelf, StoredBackup};
+use crate::etcd_files::backup_list::Protection;
+use crate::etcd_files::{BackupList, Manifest, StoredBackup};
 use crate::op::{CallError, Fault};
 
 const SCHEMA: &str = "etcdops/pin/v1";
@@ -54,15 +54,16 @@ impl Pin {
     }
 }
 
-impl Library {
+impl BackupStore {
     pub fn pins(&self) -> Vec<Pin> {
-        let read = |name: String| Pin::parse(&name, &read_limited(&self.folder.join(&name), shelf::LONGEST).ok()?);
+        let read =
+            |name: String| Pin::parse(&name, &read_limited(&self.folder.join(&name), backup_list::LONGEST).ok()?);
         directory::names_in(&self.folder).into_iter().filter(|name| name.starts_with(PREFIX)).filter_map(read).collect()
     }
 
     /// The unfinished run that needs this backup.
     pub fn pinned_by(&self, name: &str) -> Option<RunId> {
-        let manifest = shelf::stored_manifest(&self.folder, name).ok().flatten();
+        let manifest = backup_list::stored_manifest(&self.folder, name).ok().flatten();
         let covers = |pin: &Pin| manifest.as_ref().map_or(pin.backups.contains(name), |manifest| pin.covers(manifest));
         self.pins().into_iter().find(covers).map(|pin| pin.run)
     }
@@ -71,11 +72,11 @@ impl Library {
     pub fn new_pin(&self, run: &RunId, references: &BTreeSet<String>) -> Pin {
         let find = |reference: &String| {
             if is_path(reference) {
-                return shelf::outside(Path::new(reference)).ok()?;
+                return backup_list::outside(Path::new(reference)).ok()?;
             }
             [&self.folder, &self.undo_records().folder]
                 .into_iter()
-                .find_map(|store| shelf::find(store, reference).ok()?)
+                .find_map(|store| backup_list::find(store, reference).ok()?)
         };
         let found = references.iter().filter_map(find).map(|backup| backup.manifest);
         let backups = found.filter(|manifest| manifest.run.as_ref() != Some(run)).map(|manifest| manifest.name);
@@ -124,8 +125,8 @@ impl Library {
     }
 
     /// Lists the store, and marks the backups that are pinned or belong to another cluster.
-    pub(super) fn list_protected(&self) -> Result<Shelf, CallError> {
-        let mut found = shelf::list(&self.folder)?;
+    pub(super) fn list_protected(&self) -> Result<BackupList, CallError> {
+        let mut found = backup_list::list(&self.folder)?;
         self.mark_protected(&mut found.backups, &[]);
         Ok(found)
     }

@@ -3,12 +3,12 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use super::{Library, SNAPSHOT};
+use super::{BackupStore, SNAPSHOT};
 use crate::etcd_files::{BackupContent, ClientData, Form, How, Inspected, StoredBackup};
-use crate::op::{Call, DataDirState, LibraryAnswer, LibraryOp, Reply, To, Watch};
+use crate::op::{BackupStoreOp, BackupStoreResponse, Call, DataDirState, Reply, To, Watch};
 use crate::transport::{FutureLogin, FutureReply, Transport};
 
-impl Library {
+impl BackupStore {
     /// The backup that a copy of this host's database would be, as far as that is known before it is taken.
     pub fn expected_database(&self, host: &str, copy: &DataDirState) -> StoredBackup {
         let content = BackupContent {
@@ -45,17 +45,19 @@ impl<'a> PreviewTransport<'a> {
 impl Transport for PreviewTransport<'_> {
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
         match &call.to {
-            To::Library(LibraryOp::Find { name } | LibraryOp::Check { name }) if *name == self.kept.manifest.name => {
-                let found = LibraryAnswer::Found(Some(Box::new(self.kept.clone())));
-                Box::pin(async move { Ok(Reply::Library(found)) })
+            To::BackupStore(BackupStoreOp::Find { name } | BackupStoreOp::Check { name })
+                if *name == self.kept.manifest.name =>
+            {
+                let found = BackupStoreResponse::Found(Some(Box::new(self.kept.clone())));
+                Box::pin(async move { Ok(Reply::BackupStore(found)) })
             }
-            To::Library(LibraryOp::List) => Box::pin(async move {
+            To::BackupStore(BackupStoreOp::List) => Box::pin(async move {
                 let mut reply = self.world.perform(call, watch).await?;
-                if let Reply::Library(LibraryAnswer::Shelf(shelf)) = &mut reply {
+                if let Reply::BackupStore(BackupStoreResponse::BackupList(backup_list)) = &mut reply {
                     let taken = self.kept.manifest.taken;
                     let older = |kept: &StoredBackup| kept.manifest.taken <= taken;
-                    let place = shelf.backups.iter().position(older).unwrap_or(shelf.backups.len());
-                    shelf.backups.insert(place, self.kept.clone());
+                    let place = backup_list.backups.iter().position(older).unwrap_or(backup_list.backups.len());
+                    backup_list.backups.insert(place, self.kept.clone());
                 }
                 Ok(reply)
             }),

@@ -2,13 +2,13 @@
 
 use std::cmp::Reverse;
 
-use super::{Library, refused, shelf};
+use super::{BackupStore, backup_list, refused};
 use crate::cluster::member::Id;
 use crate::etcd_files::salvage::{DamagedCopy, applied_index, continues};
 use crate::etcd_files::wal::Entries;
 use crate::op::CallError;
 
-impl Library {
+impl BackupStore {
     /// Selects the WAL of the first data directory and a database that it continues: the newest on these hosts, or else
     /// the newest backup. If there is none, only the first host's own database is left.
     pub(super) async fn pair_wal_with_database(
@@ -28,7 +28,7 @@ impl Library {
         let mut unreadable = None;
         let (cluster, reach) =
             (wal.identity.map(|(_, id)| Id(id)), wal.begins().unwrap_or(u64::MAX).saturating_sub(1)..=wal.last.1);
-        for kept in shelf::list(&self.folder)?.backups {
+        for kept in backup_list::list(&self.folder)?.backups {
             let manifest = &kept.manifest;
             let may_fit = manifest.source.cluster_id == cluster
                 && manifest.replay_index().is_some_and(|index| reach.contains(&index));

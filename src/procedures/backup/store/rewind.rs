@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use super::derived::Derived;
-use super::{Library, Plain, SNAPSHOT, disk_error, refused, unnamed_file, unreadable};
+use super::{BackupStore, Plain, SNAPSHOT, disk_error, refused, unnamed_file, unreadable};
 use crate::etcd_files::keys::{DatabasePart, write_rewound};
 use crate::etcd_files::manifest::Rewound;
 use crate::etcd_files::{Extracted, StoredBackup, WantedDigests, inspect};
 use crate::op::{CallError, Watch};
 
-impl Library {
+impl BackupStore {
     /// The database of a backup as of `revision`, or at its last revision. `Plain` lets other readers share a decrypted file.
     pub(crate) fn database(
         &self,

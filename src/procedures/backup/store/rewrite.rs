@@ -1,14 +1,14 @@
 //! Writes the keys of a backup into a new one, which every version of etcd can restore.
 
 use super::derived::Derived;
-use super::{Library, SNAPSHOT, disk_error, refused, shelf, unnamed_file, unreadable};
+use super::{BackupStore, SNAPSHOT, backup_list, disk_error, refused, unnamed_file, unreadable};
 use crate::etcd_files::keys::{DatabasePart, rewrite};
 use crate::etcd_files::{Extracted, StoredBackup, WantedDigests, inspect};
 use crate::op::{CallError, Watch};
 
-impl Library {
+impl BackupStore {
     pub fn holds(&self, name: &str) -> bool {
-        shelf::find(&self.folder, name).is_ok_and(|found| found.is_some())
+        backup_list::find(&self.folder, name).is_ok_and(|found| found.is_some())
     }
 
     /// The new backup is read again, and must have the same number of keys.

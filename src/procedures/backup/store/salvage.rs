@@ -4,7 +4,9 @@ use std::io::{self, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use super::fetch::{PART, PART_BOUND};
-use super::{Library, SNAPSHOT, disk_error, hosts_missing, publish, refused, shelf, unnamed_file, unreadable};
+use super::{
+    BackupStore, SNAPSHOT, backup_list, disk_error, hosts_missing, publish, refused, unnamed_file, unreadable,
+};
 use crate::base::directory;
 use crate::cluster::member::Id;
 use crate::etcd_files::data_dir::DATABASE;
@@ -12,8 +14,8 @@ use crate::etcd_files::salvage::{DamagedCopy, SalvagedBackup, salvage};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::wal::SegmentName;
 use crate::etcd_files::{BackupSource, How, Manifest, StoredBackup, WantedDigests, inspect};
+use crate::op::backup_store::{Damaged, Salvage};
 use crate::op::host::Command;
-use crate::op::library::{Damaged, Salvage};
 use crate::op::{self, CallError, Fault, Watch};
 use crate::transport::host::Hosts;
 
@@ -22,7 +24,7 @@ const LEAST: u64 = 4 << 10;
 /// A part that cannot be read is divided into this many smaller ones.
 const PARTS: u64 = 16;
 
-impl Library {
+impl BackupStore {
     /// Copies the files first, as far as their disks can be read. Nothing is written to their directories.
     pub(super) async fn salvage(
         &self,
@@ -79,7 +81,7 @@ impl Library {
         let mut wrecks = Vec::new();
         for from in &wanted.from {
             wrecks.push(match (&from.host, hosts) {
-                (None, _) => match shelf::outside(Path::new(&from.data)).ok().flatten() {
+                (None, _) => match backup_list::outside(Path::new(&from.data)).ok().flatten() {
                     Some(kept) if kept.manifest.encrypted.is_some() || kept.manifest.form.is_archive() => {
                         tokio::task::block_in_place(|| self.open_damaged(&kept))?
                     }

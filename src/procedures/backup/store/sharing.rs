@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::Access;
 
-use super::shelf;
-use super::{CHECK_FILE_SERVER, Library, STORE_TIMEOUT, off_site, on_disk, refused, undo_records};
+use super::backup_list;
+use super::{BackupStore, CHECK_FILE_SERVER, STORE_TIMEOUT, off_site, on_disk, refused, undo_records};
 use crate::base::directory::{self, Directory};
 use crate::base::files::{create_private_dir, existing_folder, read_limited, scratch_dir, write_private};
 use crate::base::group::Group;
@@ -29,7 +29,7 @@ pub struct NoAccess {
     pub hint: String,
 }
 
-impl Library {
+impl BackupStore {
     /// `None`: the store is private.
     fn group(&self) -> Result<Option<Group>, NoAccess> {
         let Some(name) = &self.group else { return Ok(None) };
@@ -114,7 +114,7 @@ impl Library {
         let names = directory.names()?;
         for name in names.iter().filter_map(|name| name.to_str()) {
             let entry = directory.entry(name);
-            let manifest = || shelf::stored_manifest(entry.path().parent()?, name).ok()?;
+            let manifest = || backup_list::stored_manifest(entry.path().parent()?, name).ok()?;
             if [off_site::RECORD, off_site::LOCK].contains(&name)
                 || name.starts_with(undo_records::KEY_LIST_PREFIX)
                 || manifest().is_some_and(|manifest| manifest.cluster == self.cluster)
@@ -127,7 +127,7 @@ impl Library {
 
     /// The text of the accepted state, if there is one.
     pub fn accepted_state(&self) -> Option<Vec<u8>> {
-        read_limited(&self.folder.join(ACCEPTED), shelf::LONGEST).ok()
+        read_limited(&self.folder.join(ACCEPTED), backup_list::LONGEST).ok()
     }
 
     pub fn set_accepted_state(&self, text: &[u8]) -> Result<(), CallError> {
@@ -140,7 +140,7 @@ impl Library {
 
 /// Returns the cluster's directory in its backup store, and guards all later access to it against links.
 pub fn register(cluster: &ClusterConfig) -> Option<PathBuf> {
-    cluster.library().inspect(|path| directory::register_store(path, cluster.backups.group.is_some()))
+    cluster.backup_store_dir().inspect(|path| directory::register_store(path, cluster.backups.group.is_some()))
 }
 
 /// Where a temporary etcd keeps its data. etcd and its tools follow links, so they never run in a shared store.
@@ -162,7 +162,7 @@ pub fn link_or_copy(backup: &StoredBackup, target: &Path) -> std::io::Result<Pat
         std::os::unix::fs::symlink(source, target)?;
     } else {
         create_private_dir(target).map_err(std::io::Error::other)?;
-        for name in [backup.manifest.file.as_str(), shelf::MANIFEST] {
+        for name in [backup.manifest.file.as_str(), backup_list::MANIFEST] {
             std::io::copy(&mut directory::open(source.join(name))?, &mut directory::create_new(&target.join(name))?)?;
         }
     }

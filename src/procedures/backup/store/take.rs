@@ -5,20 +5,20 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{Library, SNAPSHOT, disk_error, publish, unreadable};
+use super::{BackupStore, SNAPSHOT, disk_error, publish, unreadable};
 use crate::base::directory;
 use crate::cluster::member::Id;
 use crate::etcd_files::{
     BackupSource, Damage, Form, How, Inspected, Manifest, WantedDigests, blake3_of, inspect, inspect_archive,
 };
+use crate::op::backup_store::TakeSnapshot;
 use crate::op::etcd::StatusAnswer;
-use crate::op::library::TakeSnapshot;
 use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
 use crate::transport::etcd::Etcd;
 
 const WHAT: &str = "take a snapshot";
 
-impl Library {
+impl BackupStore {
     /// Streams the snapshot, reads it back, and only then gives the backup its name.
     pub(super) async fn take(
         &self,

@@ -7,10 +7,10 @@ use crate::base::files::write_private;
 use crate::base::hash::{Sha256, hex};
 use crate::etcd_files::manifest::tests::sample;
 use crate::op::Unwatched;
-use crate::op::library::Add;
+use crate::op::backup_store::Add;
 
-fn library(folder: &Path) -> Library {
-    Library {
+fn backup_store(folder: &Path) -> BackupStore {
+    BackupStore {
         folder: folder.to_owned(),
         cluster: "c".to_owned(),
         group: None,
@@ -32,7 +32,7 @@ fn put(folder: &Path, name: &str, second: i64) {
     manifest.blake3 = Some(blake3::hash(&content).to_hex().to_string());
     manifest.reader = Some(READER);
     std::fs::create_dir_all(folder.join(name)).unwrap();
-    write_private(&folder.join(name).join(shelf::MANIFEST), &take::to_json(&manifest)).unwrap();
+    write_private(&folder.join(name).join(backup_list::MANIFEST), &take::to_json(&manifest)).unwrap();
     write_private(&folder.join(name).join("snapshot.db"), &content).unwrap();
 }
 
@@ -48,12 +48,12 @@ async fn a_backup_that_rotted_is_found_damaged_and_not_chosen_again() {
     let root = tempfile::tempdir().unwrap();
     put(root.path(), "old", 1);
     put(root.path(), "new", 2);
-    let library = library(root.path());
+    let backup_store = backup_store(root.path());
     let newest = || {
-        let shelf = list(root.path()).unwrap();
-        shelf.newest_verified(None, Timestamp::MAX).unwrap().manifest.name.clone()
+        let backup_list = list(root.path()).unwrap();
+        backup_list.newest_verified(None, Timestamp::MAX).unwrap().manifest.name.clone()
     };
-    let damage = async |name: &str| library.find_checked(name).await.unwrap().unwrap().manifest.damage;
+    let damage = async |name: &str| backup_store.find_checked(name).await.unwrap().unwrap().manifest.damage;
     assert_eq!((damage("new").await, newest().as_str()), (None, "new"));
     rot(root.path(), "new");
     assert!(damage("new").await.is_some());
@@ -64,10 +64,10 @@ async fn a_backup_that_rotted_is_found_damaged_and_not_chosen_again() {
 #[test]
 fn a_backup_of_etcdops_from_elsewhere_keeps_what_is_known_of_it() {
     let (root, usb) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let library = library(root.path());
+    let backup_store = backup_store(root.path());
     let add = |from: &Path, name: &str, reuse: bool| {
         let from = from.display().to_string();
-        library.add(&Add { name: name.to_owned(), from, reuse, ..Add::default() }, &Unwatched)
+        backup_store.add(&Add { name: name.to_owned(), from, reuse, ..Add::default() }, &Unwatched)
     };
     put(usb.path(), "a", 1);
     put(usb.path(), "b", 2);
@@ -88,7 +88,7 @@ fn a_backup_of_etcdops_from_elsewhere_keeps_what_is_known_of_it() {
     assert!(damaged.message.contains("it is damaged"), "{damaged}");
     assert_eq!(damaged.fault, Fault::Garbage, "the command can name the way to salvage it");
     let from = usb.path().join("c").display().to_string();
-    let shown = library.preview(&Add { name: "c".to_owned(), from, ..Add::default() }).unwrap_err();
+    let shown = backup_store.preview(&Add { name: "c".to_owned(), from, ..Add::default() }).unwrap_err();
     assert_eq!(shown.message, damaged.message, "a plan that is only shown does not trust it either");
     assert_eq!(list(root.path()).unwrap().backups.len(), 2);
 }
@@ -96,7 +96,7 @@ fn a_backup_of_etcdops_from_elsewhere_keeps_what_is_known_of_it() {
 #[test]
 fn an_expired_undo_record_stays_while_an_unfinished_undo_needs_it() {
     let root = tempfile::tempdir().unwrap();
-    let store = library(root.path());
+    let store = backup_store(root.path());
     for name in ["needed", "unused"] {
         put(&store.undo_records().folder, name, 1);
     }

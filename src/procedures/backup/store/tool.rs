@@ -8,7 +8,7 @@ use super::boot::tools::{place, version_of};
 use super::unreadable;
 use crate::base::hash::sha256_reader;
 use crate::op::CallError;
-use crate::op::library::LocalTool;
+use crate::op::backup_store::LocalTool;
 
 /// The binary with this name in `dir`, or else on `$PATH`, if it runs and reports its version.
 pub(super) async fn find(name: &str, folder: Option<&Path>) -> Result<Option<LocalTool>, CallError> {

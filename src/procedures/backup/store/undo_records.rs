@@ -6,7 +6,7 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{Library, SNAPSHOT, disk_error, publish, refused, shelf, unnamed_file};
+use super::{BackupStore, SNAPSHOT, backup_list, disk_error, publish, refused, unnamed_file};
 use crate::base::clock;
 use crate::base::draft::FolderDraft;
 use crate::base::id::RunId;
@@ -24,12 +24,12 @@ pub(crate) const KEY_RECORD_AGE: Duration = Duration::from_hours(14 * 24);
 
 /// An undo record that is being written.
 pub(crate) struct UndoDraft {
-    records: Library,
+    records: BackupStore,
     draft: FolderDraft,
     run: RunId,
 }
 
-impl Library {
+impl BackupStore {
     /// The directory of this cluster in the backup store.
     pub(crate) fn directory(&self) -> &Path {
         &self.folder
@@ -42,7 +42,7 @@ impl Library {
 
     /// The records of the runs that can be undone, newest first.
     pub fn undoable(&self) -> Vec<StoredBackup> {
-        shelf::list(&self.undo_records().folder).map(|shelf| shelf.backups).unwrap_or_default()
+        backup_list::list(&self.undo_records().folder).map(|backup_list| backup_list.backups).unwrap_or_default()
     }
 
     /// Deletes old records, and begins the record of a run. `None`: the run already has one.

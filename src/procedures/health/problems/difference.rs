@@ -5,7 +5,7 @@ use super::{Evidence, and_list, sides};
 use crate::base::clock::rfc3339;
 use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
-use crate::etcd_files::Shelf;
+use crate::etcd_files::BackupList;
 use crate::findings::problem::{Code, Problem, critical, notice, warning};
 use crate::observe::compare::{Comparison, EqualMembers};
 use crate::observe::hashes::voters;
@@ -22,7 +22,7 @@ pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Pr
         return earlier(evidence);
     }
     let mut problem = current(evidence, raised_by)?;
-    if let Some(hint) = sides::hint(evidence, &Shelf::default()) {
+    if let Some(hint) = sides::hint(evidence, &BackupList::default()) {
         problem.text.push_str(if sides::is_leader_rolled_back(evidence) {
             " The leader was rolled back, and its followers have newer data."
         } else {

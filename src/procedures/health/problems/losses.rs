@@ -5,7 +5,7 @@ use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberState;
-use crate::etcd_files::Shelf;
+use crate::etcd_files::BackupList;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::losses::{Lost, UnexplainedLoss};
 use crate::observe::record::LastKnown;
@@ -176,5 +176,5 @@ fn add_again(cluster: &ClusterConfig, record: &LastKnown, names: &[String]) -> H
 
 /// The choice between the sides if a member may still have the old data.
 fn bring_back(evidence: &Evidence, otherwise: Hint) -> Hint {
-    sides::hint(evidence, &Shelf::default()).unwrap_or_else(|| otherwise.line(accept()))
+    sides::hint(evidence, &BackupList::default()).unwrap_or_else(|| otherwise.line(accept()))
 }

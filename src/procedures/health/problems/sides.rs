@@ -5,7 +5,7 @@ use super::{Evidence, and_list};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::observed::Standing;
-use crate::etcd_files::Shelf;
+use crate::etcd_files::BackupList;
 use crate::observe::losses::{Lost, UnexplainedLoss};
 use crate::op::comparison::votes;
 use crate::step::sides::Side;
@@ -34,7 +34,7 @@ pub(super) fn is_leader_rolled_back(evidence: &Evidence) -> bool {
 }
 
 /// The backups that `store` still lacks, then one option for each side.
-pub(super) fn hint(evidence: &Evidence, store: &Shelf) -> Option<Hint> {
+pub(super) fn hint(evidence: &Evidence, store: &BackupList) -> Option<Hint> {
     if is_leader_rolled_back(evidence) {
         return Some(etcdops("recover").into());
     }

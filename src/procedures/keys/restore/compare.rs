@@ -16,7 +16,7 @@ use crate::etcd_files::StoredBackup;
 use crate::etcd_files::keys::{DatabasePart, Keys, Mark};
 use crate::op::etcd::COMPACTED;
 use crate::op::keys::{CompareKeys, KeyState, KeysCompared};
-use crate::op::{CallError, LibraryAnswer};
+use crate::op::{BackupStoreResponse, CallError};
 use crate::procedures::keys::argument::{Resolved, resolve};
 use crate::procedures::keys::history::{HistoryQuery, row_at};
 use crate::procedures::keys::lookup::Among;
@@ -34,7 +34,7 @@ impl KeyRestorer<'_> {
         self,
         compare: &CompareKeys,
         member: AskedMember<'_>,
-    ) -> Result<LibraryAnswer, CallError> {
+    ) -> Result<BackupStoreResponse, CallError> {
         self.forget_old_lists();
         member.watch.line("reads the backup");
         let kept = block_in_place(|| self.source(&compare.backup, compare.undo, WHAT))?;
@@ -53,7 +53,7 @@ impl KeyRestorer<'_> {
                 }
                 Ok(mut found) => {
                     found.warnings.extend(warning);
-                    return Ok(LibraryAnswer::KeysCompared(Box::new(KeysCompared { selection, ..found })));
+                    return Ok(BackupStoreResponse::KeysCompared(Box::new(KeysCompared { selection, ..found })));
                 }
             }
         }

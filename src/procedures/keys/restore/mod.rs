@@ -28,8 +28,8 @@ use crate::base::ownership::{self, Kind};
 use crate::base::{clock, directory};
 use crate::etcd_files::StoredBackup;
 use crate::op::keys::{KeyContent, KeyState, KeysRestored};
-use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, LibraryAnswer, LibraryOp, Watch};
-use crate::procedures::backup::store::{KEY_LIST_PREFIX, KEY_RECORD_AGE, Library, refused};
+use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdAnswer, EtcdOp, Fault, Watch};
+use crate::procedures::backup::store::{BackupStore, KEY_LIST_PREFIX, KEY_RECORD_AGE, refused};
 use crate::transport::etcd::Etcd;
 
 const READ: &str = "read keys";
@@ -39,21 +39,21 @@ const NAMES: usize = 20;
 
 /// Restores keys from the backups of one cluster.
 #[derive(Clone, Copy)]
-pub struct KeyRestorer<'a>(pub &'a Library);
+pub struct KeyRestorer<'a>(pub &'a BackupStore);
 
 impl KeyRestorer<'_> {
     /// Returns `None` if `op` is not a key operation. `timeout` applies to each response.
     pub async fn perform(
         self,
-        op: &LibraryOp,
+        op: &BackupStoreOp,
         etcd: &Etcd,
         bound: Duration,
         watch: &dyn Watch,
-    ) -> Option<Result<LibraryAnswer, CallError>> {
+    ) -> Option<Result<BackupStoreResponse, CallError>> {
         let member = |endpoint| AskedMember { etcd, endpoint, bound, watch };
         let answer = match op {
-            LibraryOp::CompareKeys(compare) => self.compare(compare, member(&compare.endpoint)).await,
-            LibraryOp::RestoreKeys(restore) => self.write(restore, member(&restore.endpoint)).await,
+            BackupStoreOp::CompareKeys(compare) => self.compare(compare, member(&compare.endpoint)).await,
+            BackupStoreOp::RestoreKeys(restore) => self.write(restore, member(&restore.endpoint)).await,
             _ => return None,
         };
         self.0.share_own_entries();

@@ -12,7 +12,7 @@ use tokio::task::block_in_place;
 use super::handling::{Handling, uid_of};
 use super::list::{Difference, KeyChangeList, ListDraft};
 use super::tally::{Names, Tally};
-use super::{AskedMember, Library, MOST_AT_ONCE, refused};
+use super::{AskedMember, BackupStore, MOST_AT_ONCE, refused};
 use crate::base::counted::counted;
 use crate::base::format;
 use crate::base::id::RunId;
@@ -52,12 +52,12 @@ fn digest(value: &[u8]) -> String {
 
 /// Saves the undo record of a run, before its first write. A resumed run keeps its record.
 pub(super) async fn save(
-    library: &Library,
+    backup_store: &BackupStore,
     run: &RunId,
     (mut list, values): (KeyChangeList, &KeyValues<'_, DatabasePart>),
     member: AskedMember<'_>,
 ) -> Result<(), CallError> {
-    let Some(draft) = library.begin_undo_record(run)? else { return Ok(()) };
+    let Some(draft) = backup_store.begin_undo_record(run)? else { return Ok(()) };
     let failed = |error: std::io::Error| draft.error(&error);
     let mut record = Record { writer: draft.new_file().and_then(Writer::new).map_err(failed)?, keys: 0 };
     loop {

@@ -13,7 +13,7 @@ use crate::base::printable::key_text;
 use crate::etcd_files::keys::KeyValues;
 use crate::etcd_files::kubernetes::Edition;
 use crate::op::keys::{KeysRestored, RestoreKeys};
-use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, LibraryAnswer, THIS_MACHINE};
+use crate::op::{BackupStoreResponse, CallError, EtcdAnswer, EtcdOp, Fault, THIS_MACHINE};
 
 const WHAT: &str = "write keys";
 /// The number of refused transactions after which an object that keeps changing is no longer retried.
@@ -24,11 +24,11 @@ impl KeyRestorer<'_> {
         self,
         restore: &RestoreKeys,
         member: AskedMember<'_>,
-    ) -> Result<LibraryAnswer, CallError> {
+    ) -> Result<BackupStoreResponse, CallError> {
         let folder = self.list_folder(&restore.run);
         let mut progress = KeyChangeList::progress(&folder);
         if progress.complete {
-            return Ok(LibraryAnswer::KeysRestored(progress.restored));
+            return Ok(BackupStoreResponse::KeysRestored(progress.restored));
         }
         let mut list = self.list_of(restore)?;
         if list.digest()? != restore.list {
@@ -67,7 +67,7 @@ impl KeyRestorer<'_> {
         progress.complete = true;
         KeyChangeList::keep(&folder, &progress)?;
         list.remove();
-        Ok(LibraryAnswer::KeysRestored(progress.restored))
+        Ok(BackupStoreResponse::KeysRestored(progress.restored))
     }
 
     fn list_of(self, restore: &RestoreKeys) -> Result<KeyChangeList, CallError> {

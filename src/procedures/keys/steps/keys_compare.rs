@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::hint::etcdops;
 use crate::etcd_files::keys::Selection;
 use crate::op::keys::{CompareKeys, KeysCompared};
-use crate::op::{LibraryOp, Observations, Query};
+use crate::op::{BackupStoreOp, Observations, Query};
 use crate::procedures::keys::command::revert;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, majority, unknown};
 
@@ -119,7 +119,7 @@ impl Action for KeysCompare {
                 "cannot restore keys: etcd refuses writes while a CORRUPT alarm is active. Next: etcdops alarms",
             );
         }
-        let found: &KeysCompared = observations.read(&Query::Library(LibraryOp::CompareKeys(CompareKeys {
+        let found: &KeysCompared = observations.read(&Query::BackupStore(BackupStoreOp::CompareKeys(CompareKeys {
             backup: self.backup.clone(),
             undo: self.undo,
             revision: self.revision,

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::counted::counted;
 use crate::op::keys::{KeysRestored, RestoreKeys};
-use crate::op::{Call, CallError, EtcdOp, LibraryAnswer, LibraryOp, Observations, Reply, To};
+use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallError, EtcdOp, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, membership, not_yet, unknown};
 
 /// Applies the differences that `keys.compare` found. A transaction commits only if its keys have not changed since.
@@ -79,7 +79,7 @@ impl Action for KeysRestore {
         let To::Etcd { endpoint, .. } = membership::through_leader(context, observations, EtcdOp::Status)?.to else {
             return None;
         };
-        Some(context.call(To::Library(LibraryOp::RestoreKeys(RestoreKeys {
+        Some(context.call(To::BackupStore(BackupStoreOp::RestoreKeys(RestoreKeys {
             backup: self.backup.clone(),
             undo: self.undo,
             run: context.run.clone(),
@@ -96,7 +96,7 @@ impl Action for KeysRestore {
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
         match reply {
-            Reply::Library(LibraryAnswer::KeysRestored(restored)) => Some(output(restored)),
+            Reply::BackupStore(BackupStoreResponse::KeysRestored(restored)) => Some(output(restored)),
             _ => None,
         }
     }

@@ -71,12 +71,12 @@ fn cold(cluster: Id, applied: u64, last: u64) -> Manifest {
     manifest
 }
 
-fn shelf(manifest: Manifest) -> Shelf {
-    Shelf { backups: vec![StoredBackup::new(manifest, String::new())], broken: Vec::new() }
+fn backup_list(manifest: Manifest) -> BackupList {
+    BackupList { backups: vec![StoredBackup::new(manifest, String::new())], broken: Vec::new() }
 }
 
-fn going(found: &[CopiesOnHost], observed: &Observed, shelf: &Shelf) -> Vec<String> {
-    let fates = decide(found, observed, shelf);
+fn going(found: &[CopiesOnHost], observed: &Observed, backup_list: &BackupList) -> Vec<String> {
+    let fates = decide(found, observed, backup_list);
     fates.into_iter().filter(|fate| fate.goes).map(|fate| fate.copy.path).collect()
 }
 
@@ -87,7 +87,7 @@ fn the_newest_copy_that_nothing_covers_stays() {
         on("etcd-2", vec![copy("/b.old", OLD, 60), copy("/c.old", NEW, 60)]),
         on("etcd-3", vec![copy("/d.old", OLD, 60)]),
     ];
-    let none = Shelf::default();
+    let none = BackupList::default();
     // The cluster was restored: it has another ID, and less than the old data.
     assert_eq!(going(&found, &serving(NEW, 70), &none), ["/a.old", "/c.old", "/d.old"]);
     assert_eq!(going(&found, &serving(NEW, 59), &none), ["/a.old", "/d.old"]);
@@ -95,16 +95,16 @@ fn the_newest_copy_that_nothing_covers_stays() {
     without_quorum.quorum_proved = false;
     assert_eq!(going(&found, &without_quorum, &none), ["/a.old", "/d.old"]);
 
-    assert_eq!(going(&found, &serving(NEW, 70), &shelf(backup(OLD, 60))).len(), 4);
+    assert_eq!(going(&found, &serving(NEW, 70), &backup_list(backup(OLD, 60))).len(), 4);
     let damaged = Manifest { damage: Some("page 3".to_owned()), ..backup(OLD, 60) };
-    assert_eq!(going(&found, &serving(NEW, 70), &shelf(damaged)).len(), 3);
+    assert_eq!(going(&found, &serving(NEW, 70), &backup_list(damaged)).len(), 3);
 }
 
 /// This holds even if the backup claims to have every key.
 #[test]
 fn a_salvaged_backup_and_one_made_from_another_do_not_cover_a_whole_copy() {
     let found = [on("etcd-1", vec![copy("/a.old", OLD, 50)])];
-    let going_with = |manifest: Manifest| going(&found, &serving(NEW, 70), &shelf(manifest));
+    let going_with = |manifest: Manifest| going(&found, &serving(NEW, 70), &backup_list(manifest));
     assert_eq!(going_with(backup(OLD, 60)), ["/a.old"]);
     assert_eq!(going_with(Manifest { salvaged: Some(Box::default()), ..backup(OLD, 60) }), [""; 0]);
     let extracted = Extracted { from: "a".to_owned(), logical: true, ..Extracted::default() };
@@ -120,10 +120,10 @@ fn after_a_forced_start_members_and_backups_do_not_cover_what_was_there_before()
     let forced = members([1, 12, 13], OLD, 900);
     let mut later = Manifest { taken: Timestamp::MAX, ..backup(OLD, 900) };
     later.content.members = [1, 12, 13].map(member).into();
-    assert_eq!(going(&found, &forced, &Shelf::default()), ["/since.old"]);
-    assert_eq!(going(&found, &forced, &shelf(later)), ["/since.old"]);
+    assert_eq!(going(&found, &forced, &BackupList::default()), ["/since.old"]);
+    assert_eq!(going(&found, &forced, &backup_list(later)), ["/since.old"]);
     let earlier = Manifest { taken: Timestamp::MAX, ..backup(OLD, 55) };
-    assert_eq!(going(&found, &forced, &shelf(earlier)).len(), 2, "taken when the old members served");
+    assert_eq!(going(&found, &forced, &backup_list(earlier)).len(), 2, "taken when the old members served");
 }
 
 #[test]
@@ -131,8 +131,8 @@ fn copies_of_members_that_were_replaced_one_after_another_go() {
     let second = with(copy("/b.old", OLD, 60), |held| held.voters = vec![Id(1), Id(12), Id(3)]);
     let found = [on("etcd-2", vec![copy("/a.old", OLD, 50)]), on("etcd-3", vec![second])];
     let now = members([1, 12, 13], OLD, 900);
-    assert_eq!(going(&found, &now, &Shelf::default()), ["/a.old", "/b.old"]);
-    assert_eq!(going(&found[..1], &now, &Shelf::default()), [""; 0], "a forced start looks the same");
+    assert_eq!(going(&found, &now, &BackupList::default()), ["/a.old", "/b.old"]);
+    assert_eq!(going(&found[..1], &now, &BackupList::default()), [""; 0], "a forced start looks the same");
 }
 
 /// A leader that was cut off kept writing, and the others have elected another one.
@@ -141,7 +141,7 @@ fn entries_that_were_never_committed_do_not_cover_later_ones() {
     let cut_off = copy("/a.old", OLD, 60);
     let elected = with(copy("/b.old", OLD, 58), |held| held.last_term = 3);
     let found = [on("etcd-1", vec![cut_off]), on("etcd-2", vec![elected])];
-    assert_eq!(going(&found, &serving(NEW, 900), &Shelf::default()), [""; 0]);
+    assert_eq!(going(&found, &serving(NEW, 900), &BackupList::default()), [""; 0]);
 }
 
 /// The same settings give the same IDs.
@@ -152,12 +152,12 @@ fn a_cluster_that_began_again_does_not_cover_the_old_data() {
     for state in &mut restored.members {
         state.revision = Some(400);
     }
-    assert_eq!(going(&found, &restored, &Shelf::default()), [""; 0], "its log is too short for its revision");
+    assert_eq!(going(&found, &restored, &BackupList::default()), [""; 0], "its log is too short for its revision");
     let elected_often = [on("etcd-1", vec![with(copy("/a.old", OLD, 50), |held| held.last_term = 7)])];
-    assert_eq!(going(&elected_often, &serving(OLD, 60), &Shelf::default()), [""; 0], "its term is lower");
+    assert_eq!(going(&elected_often, &serving(OLD, 60), &BackupList::default()), [""; 0], "its term is lower");
     // The reverse: the directory received writes, and then the cluster was restored from an earlier backup.
     let written_since = [on("etcd-1", vec![OldCopy { changed: 300, ..copy("/a.old", OLD, 50) }])];
-    assert_eq!(going(&written_since, &serving(NEW, 900), &shelf(backup(OLD, 900))), [""; 0]);
+    assert_eq!(going(&written_since, &serving(NEW, 900), &backup_list(backup(OLD, 900))), [""; 0]);
 }
 
 /// It has what was written after etcd had begun again without its data.
@@ -166,15 +166,19 @@ fn data_that_was_replaced_by_older_data_stays() {
     let replaced = |path| OldCopy { dead_end: true, run: Some("r".to_owned()), ..copy(path, OLD, 50) };
     let found =
         [on("etcd-1", vec![replaced("/a.old")]), on("etcd-2", vec![replaced("/b.old"), copy("/c.old", OLD, 40)])];
-    assert_eq!(going(&found, &serving(OLD, 900), &Shelf::default()), ["/b.old", "/c.old"]);
-    assert_eq!(going(&found, &serving(NEW, 900), &Shelf::default()), ["/b.old"], "it does not cover other data either");
-    assert_eq!(going(&found, &serving(OLD, 900), &shelf(cold(OLD, 49, 50))).len(), 3);
+    assert_eq!(going(&found, &serving(OLD, 900), &BackupList::default()), ["/b.old", "/c.old"]);
+    assert_eq!(
+        going(&found, &serving(NEW, 900), &BackupList::default()),
+        ["/b.old"],
+        "it does not cover other data either"
+    );
+    assert_eq!(going(&found, &serving(OLD, 900), &backup_list(cold(OLD, 49, 50))).len(), 3);
 }
 
 #[test]
 fn a_cold_copy_covers_all_of_its_log() {
     let found = [on("etcd-1", vec![copy("/a.old", OLD, 50)])];
-    let going_with = |manifest| going(&found, &serving(NEW, 900), &shelf(manifest));
+    let going_with = |manifest| going(&found, &serving(NEW, 900), &backup_list(manifest));
     assert_eq!(going_with(cold(OLD, 40, 50)), ["/a.old"]);
     assert_eq!(going_with(cold(OLD, 40, 49)), [""; 0]);
     assert_eq!(going_with(backup(OLD, 40)), [""; 0]);
@@ -182,11 +186,11 @@ fn a_cold_copy_covers_all_of_its_log() {
 
 /// For a single-member cluster, nothing else shows that the old data is redundant.
 #[test]
-fn old_data_that_the_library_has_taken_in_goes() {
+fn old_data_in_the_backup_store_is_removed() {
     let alone = with(copy("/a.old", OLD, 50), |held| held.voters = vec![Id(1)]);
     let found = [on("etcd-1", vec![OldCopy { changed: 5000, ..alone }])];
-    assert_eq!(going(&found, &serving(OLD, 900), &Shelf::default()), [""; 0]);
-    assert_eq!(going(&found, &serving(OLD, 900), &shelf(cold(OLD, 49, 50))), ["/a.old"]);
+    assert_eq!(going(&found, &serving(OLD, 900), &BackupList::default()), [""; 0]);
+    assert_eq!(going(&found, &serving(OLD, 900), &backup_list(cold(OLD, 49, 50))), ["/a.old"]);
 }
 
 #[test]
@@ -195,7 +199,7 @@ fn a_copy_without_any_key_goes() {
         held.revision = 1;
         held.sound_database = true;
     });
-    assert_eq!(going(&[on("etcd-1", vec![blank])], &serving(NEW, 900), &Shelf::default()), ["/a.old"]);
+    assert_eq!(going(&[on("etcd-1", vec![blank])], &serving(NEW, 900), &BackupList::default()), ["/a.old"]);
 }
 
 #[test]
@@ -209,9 +213,9 @@ fn programs_and_broken_uploads_go_once_their_run_is_over() {
     let found = [on("etcd-1", vec![sent, replaced, busy, data, part])];
     let mut observed = serving(OLD, 50);
     let gone = ["/r/files/b.db.etcdops-part", "/r/files/etcd-3.5.35"];
-    assert_eq!(going(&found, &observed, &Shelf::default()), gone, "etcd may need the replaced ones");
+    assert_eq!(going(&found, &observed, &BackupList::default()), gone, "etcd may need the replaced ones");
     observed.members[0].host = Some("etcd-1".to_owned());
-    let all = going(&found, &observed, &Shelf::default());
+    let all = going(&found, &observed, &BackupList::default());
     assert_eq!(all, [gone[0], gone[1], "/r/programs-before-3.5.35"]);
 }
 
@@ -226,6 +230,6 @@ fn what_is_in_use_or_cannot_be_read_stays_and_a_log_goes_with_its_data() {
     let unfinished = OldCopy { path: "/srv/.etcdops-x".to_owned(), ..log.clone() };
     let copies = vec![used, torn, log, lone, unfinished, copy("/data.etcdops-1.old", OLD, 50)];
     let found = [on("etcd-1", copies)];
-    let going = going(&found, &serving(OLD, 50), &Shelf::default());
+    let going = going(&found, &serving(OLD, 50), &BackupList::default());
     assert_eq!(going, ["/data.etcdops-1.old", "/srv/.etcdops-x", "/wal.etcdops-1.old"]);
 }

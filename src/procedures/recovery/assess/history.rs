@@ -8,7 +8,7 @@ use super::backups::{BackupCandidate, BackupRevision, BackupStanding};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::Remembered;
-use crate::etcd_files::Shelf;
+use crate::etcd_files::BackupList;
 
 /// The last observed state of a cluster, and its backups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl History {
     }
 
     /// Uses the last observed state and the backup store.
-    pub fn with_store(cluster: &ClusterConfig, known: &Remembered, store: &Shelf, now: Timestamp) -> Self {
+    pub fn with_store(cluster: &ClusterConfig, known: &Remembered, store: &BackupList, now: Timestamp) -> Self {
         let candidates = BackupCandidate::all(store, cluster, known, now);
         let others = BackupRevision::newest_of_each_cluster(store, now);
         Self::of(known).with_backups(candidates.iter().map(BackupCandidate::revision).chain(others))

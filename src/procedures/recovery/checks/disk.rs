@@ -10,7 +10,7 @@ use crate::base::size;
 use crate::cluster::host::Host;
 use crate::host::service::DiskState;
 use crate::op::host::OldDataState;
-use crate::op::{self, Answered, CallError, LibraryOp, Observations, Query};
+use crate::op::{self, Answered, BackupStoreOp, CallError, Observations, Query};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 
@@ -37,8 +37,9 @@ pub struct DiskSpace {
     #[schemars(extend("x-bytes" = true))]
     pub programs: f64,
     /// The space needed in the backup store on this machine.
+    #[serde(rename = "library")]
     #[schemars(extend("x-bytes" = true))]
-    pub library: f64,
+    pub backup_store: f64,
     /// The path to check for `free`. Default: the host's data directory.
     pub path: Option<String>,
     /// The `all` output of a `service.inspect` fact, which supplies the data and WAL paths. Default: the inventory's
@@ -142,14 +143,14 @@ impl DiskSpace {
     /// The missing space for backups on this machine.
     #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
     fn here(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Option<String>, String> {
-        if self.library <= 0.0 {
+        if self.backup_store <= 0.0 {
             return Ok(None);
         }
-        let free = *observations.read::<u64>(&Query::Library(LibraryOp::Room))? as f64;
-        let folder = context.cluster.library();
+        let free = *observations.read::<u64>(&Query::BackupStore(BackupStoreOp::Room))? as f64;
+        let folder = context.cluster.backup_store_dir();
         let place = folder.map_or_else(String::new, |folder| format!(" in {}", folder.display()));
-        Ok((free < self.library).then(|| {
-            let (free, wanted) = (readable(free), readable(self.library));
+        Ok((free < self.backup_store).then(|| {
+            let (free, wanted) = (readable(free), readable(self.backup_store));
             format!("this machine has only {free} free for backups{place}, {wanted} needed")
         }))
     }
@@ -208,8 +209,8 @@ impl Condition for DiskSpace {
         if let Some(helper) = &self.helper {
             text.push_str(&format!(", and {helper} {} more to restore for others", readable(self.helping)));
         }
-        if self.library > 0.0 {
-            text.push_str(&format!(", and this machine {} for backups", readable(self.library)));
+        if self.backup_store > 0.0 {
+            text.push_str(&format!(", and this machine {} for backups", readable(self.backup_store)));
         }
         if let Some((keeper, folder)) = self.keeper() {
             let leaving = self.leaving.join(", ");

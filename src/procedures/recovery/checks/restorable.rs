@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
-use crate::op::library::LocalTool;
+use crate::op::backup_store::LocalTool;
 use crate::op::{self, CallError, Observations};
 use crate::procedures::recovery::assess::text::UNIT_HINT;
 use crate::procedures::recovery::steps::etcd_restore::fitting;
@@ -183,7 +183,7 @@ impl Condition for Restorable {
 mod tests {
     use super::*;
     use crate::op::host::HostAnswer;
-    use crate::op::{LibraryAnswer, Observation};
+    use crate::op::{BackupStoreResponse, Observation};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
     use crate::step::membership::tests::with_context;
@@ -277,7 +277,7 @@ mod tests {
                 sha256: String::new(),
                 version: version.parse().unwrap(),
             };
-            Observation::Library(LibraryAnswer::Tool(Some(tool)))
+            Observation::BackupStore(BackupStoreResponse::Tool(Some(tool)))
         };
         let pod = observation(&[], "3.6.4");
         let Ok(said) = judged(&[pod.clone(), lent("3.6.16")], &condition(7)) else {
@@ -289,7 +289,7 @@ mod tests {
             other => panic!("{other:?}"),
         };
         assert!(refused(&[pod.clone(), lent("3.5.35")]).contains("install etcdutl 3.6 here"));
-        let none = Observation::Library(LibraryAnswer::Tool(None));
+        let none = Observation::BackupStore(BackupStoreResponse::Tool(None));
         assert!(refused(&[pod, none]).contains("neither etcdutl nor etcdctl"));
     }
 }

@@ -70,7 +70,7 @@ mod tests {
     use crate::etcd_files::{Forced, Form};
     use crate::op::copy::DataDirState;
     use crate::op::host::HostAnswer;
-    use crate::op::{LibraryAnswer, Observation};
+    use crate::op::{BackupStoreResponse, Observation};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::WithAnswers;
     use crate::step::membership::tests::with_context;
@@ -84,7 +84,7 @@ mod tests {
         };
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
         let judged = |kept: &crate::etcd_files::StoredBackup, second: bool| {
-            let found = Observation::Library(LibraryAnswer::Found(Some(Box::new(kept.clone()))));
+            let found = Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(kept.clone()))));
             let mut verdict = None;
             with_context(|context| {
                 verdict = Some(condition.judged(context, &[found.clone(), copy(false), copy(second)]))

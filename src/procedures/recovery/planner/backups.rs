@@ -9,10 +9,10 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::restored_hosts;
 use crate::cluster::observed::Remembered;
-use crate::etcd_files::Shelf;
+use crate::etcd_files::BackupList;
 use crate::observe::READING_BOUND;
 use crate::observe::record::LastKnown;
-use crate::op::{Call, DataDirState, Fault, LibraryAnswer, LibraryOp, Reply, To, Unwatched};
+use crate::op::{BackupStoreOp, BackupStoreResponse, Call, DataDirState, Fault, Reply, To, Unwatched};
 use crate::procedures::recovery::assess::text::{dead_flags, list};
 use crate::procedures::recovery::assess::{
     Assessment, BackupCandidate, BackupRevision, Copies, History, RestoredBackup,
@@ -46,8 +46,8 @@ pub struct BackupFound {
 
 impl BackupFound {
     /// The backups to choose from: see [`BackupCandidate::all`].
-    pub fn of(shelf: &Shelf, cluster: &ClusterConfig, known: &Remembered, now: Timestamp) -> Vec<Self> {
-        let found = BackupCandidate::all(shelf, cluster, known, now).into_iter().map(|candidate| {
+    pub fn of(backup_list: &BackupList, cluster: &ClusterConfig, known: &Remembered, now: Timestamp) -> Vec<Self> {
+        let found = BackupCandidate::all(backup_list, cluster, known, now).into_iter().map(|candidate| {
             let (kept, revision) = (candidate.kept, candidate.revision());
             Self {
                 name: kept.manifest.name.clone(),
@@ -56,7 +56,7 @@ impl BackupFound {
                 revision,
                 v2: kept.manifest.is_v2_backup(),
                 doubt: candidate.doubt,
-                fell: shelf.key_loss_warning(kept),
+                fell: backup_list.key_loss_warning(kept),
                 lacks: kept.manifest.lacks(),
                 members: kept.manifest.content.members.clone(),
                 data: DataDirState {
@@ -142,7 +142,7 @@ impl Findings {
     pub async fn read_backups(
         &self,
         (cluster, record): (&ClusterConfig, Option<&LastKnown>),
-        store: &Shelf,
+        store: &BackupList,
         backups: &mut [BackupFound],
         transport: &dyn Transport,
     ) {
@@ -152,9 +152,12 @@ impl Findings {
         let assessment = self.assess(cluster, History::default());
         for backup in backups.iter_mut().filter(|backup| assessment.has_data_up_to(backup.data.revision)) {
             let Some(kept) = store.find(&backup.name) else { continue };
-            let call =
-                Call { to: To::Library(LibraryOp::RecentWrites(Box::new(kept.clone()))), timeout: READING_BOUND };
-            if let Ok(Reply::Library(LibraryAnswer::RecentWrites(writes))) = transport.perform(&call, &Unwatched).await
+            let call = Call {
+                to: To::BackupStore(BackupStoreOp::RecentWrites(Box::new(kept.clone()))),
+                timeout: READING_BOUND,
+            };
+            if let Ok(Reply::BackupStore(BackupStoreResponse::RecentWrites(writes))) =
+                transport.perform(&call, &Unwatched).await
             {
                 backup.data.recent_writes = writes;
             }

@@ -8,7 +8,7 @@ use crate::base::counted::length;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::lineage::Whose as _;
-use crate::etcd_files::{Lineage, Shelf};
+use crate::etcd_files::{BackupList, Lineage};
 use crate::observe::READING_BOUND;
 use crate::op;
 use crate::op::host::upgrade_backups::UpgradeBackup;
@@ -33,7 +33,7 @@ impl Findings {
         choices: &mut Choices,
         (host, backup): &(String, UpgradeBackup),
         cluster: &ClusterConfig,
-        (known, store): (&Remembered, &Shelf),
+        (known, store): (&Remembered, &BackupList),
         now: Timestamp,
     ) {
         let stored = backup.store_name(host);

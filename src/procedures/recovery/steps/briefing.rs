@@ -66,7 +66,7 @@ impl<'a> Briefing<'a> {
     /// The warnings for a backup that replaces all data.
     pub(super) fn replaces_data(&mut self, backup: &StoredBackup, known: &Remembered) {
         let cluster = self.context.cluster;
-        if let Some(store) = self.remains.library {
+        if let Some(store) = self.remains.backup_store {
             let lineage = Lineage::of(store, cluster, known);
             for (reason, names) in store.newer_than(&backup.manifest, &lineage, self.context.run.reference_time()) {
                 let backups = if names.len() == 1 { "backup" } else { "backups" };
@@ -107,7 +107,7 @@ impl<'a> Briefing<'a> {
                 Some(format!("{} had users or roles when it was last seen", cluster.name))
             }
             Some(Authentication::Disabled) | None => {
-                let store = self.remains.library?;
+                let store = self.remains.backup_store?;
                 let lineage = Lineage::of(store, cluster, known);
                 let newest = &store.newest_of_any_form(&lineage, self.context.run.reference_time())?.manifest;
                 let is_evidence = newest.content.auth && newest.taken > backup.manifest.taken;

@@ -39,8 +39,8 @@ impl EtcdRevokeLeases {
         if copy.unread.is_none() || !self.revoke.known().is_some_and(has_rules) {
             return Ok(&copy.leased);
         }
-        let library = observations.library()?;
-        let backup = self.backup.as_ref().and_then(|name| library.find(name));
+        let backup_store = observations.backup_list()?;
+        let backup = self.backup.as_ref().and_then(|name| backup_store.find(name));
         let backup = backup.ok_or_else(|| Undone::Conflict("Patroni's keys could not be read".to_owned()))?;
         Ok(observations.leased_keys(backup)?)
     }

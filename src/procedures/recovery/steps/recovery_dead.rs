@@ -46,7 +46,7 @@ impl Action for RecoveryDead {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let copies = observations.ask_each(&self.copies_on, &op::ReadCopy);
         let copies = copies.iter().filter_map(|(_, copy)| copy.ok());
-        let backup = self.backup.as_ref().and_then(|name| observations.library().ok()?.find(name));
+        let backup = self.backup.as_ref().and_then(|name| observations.backup_list().ok()?.find(name));
         let mut members: Vec<&Member> = Vec::new();
         for member in self.known.members.iter().chain(copies.clone().flat_map(|copy| &copy.members)) {
             if !members.contains(&member) {

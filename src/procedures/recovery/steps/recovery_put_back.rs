@@ -82,7 +82,7 @@ impl Action for RecoveryPutBack {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         // The data that a recovery has left in place may complete the old quorum.
         let known = Remembered { placement: Placement::default(), ..self.known.clone() };
-        let history = history(context, &known, observations.library().ok());
+        let history = history(context, &known, observations.backup_list().ok());
         let assessment = Assessment::ask(context.cluster, observations, &self.among, history);
         let named = self.of_cluster.as_ref().and_then(|id| id.parse().ok());
         let found = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));

@@ -46,7 +46,7 @@ impl Action for RecoveryStart {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let history = history(context, &self.known, observations.library().ok());
+        let history = history(context, &self.known, observations.backup_list().ok());
         let assessment = Assessment::ask(context.cluster, observations, &self.among, history);
         let start = assessment.start();
         let observed = observations.cluster()?;

@@ -5,9 +5,9 @@ use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::model::Model;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::summary::WriteDigest;
-use crate::etcd_files::{Shelf, StoredBackup};
+use crate::etcd_files::{BackupList, StoredBackup};
 use crate::host::service::ServiceState;
-use crate::op::{Answered, DataDirState, LibraryOp, Observations, Query};
+use crate::op::{Answered, BackupStoreOp, DataDirState, Observations, Query};
 use crate::procedures::recovery::assess::{
     Assessment, BackupCandidate, BackupRevision, History, Loss, RestoredBackup, read_copy,
 };
@@ -16,9 +16,9 @@ use crate::step::api_server::ApiServer;
 use crate::step::{StepContext, Undone};
 
 /// The last observed state of the cluster, and its backups. `backup_store` is `None` if the store is unreadable.
-pub(super) fn history(context: &StepContext<'_>, known: &Remembered, library: Option<&Shelf>) -> History {
-    match library {
-        Some(library) => History::with_store(context.cluster, known, library, context.run.reference_time()),
+pub(super) fn history(context: &StepContext<'_>, known: &Remembered, backup_store: Option<&BackupList>) -> History {
+    match backup_store {
+        Some(backup_store) => History::with_store(context.cluster, known, backup_store, context.run.reference_time()),
         None => History::of(known),
     }
 }
@@ -60,7 +60,7 @@ pub(super) struct Remains<'a> {
     /// The members that are listed now.
     pub(super) model: Model,
     /// `None`: it cannot be read.
-    pub(super) library: Option<&'a Shelf>,
+    pub(super) backup_store: Option<&'a BackupList>,
     /// One of the hosts has an API server that the recovery stops and starts.
     pub(super) has_control_plane: bool,
     seen: &'a Observations,
@@ -81,14 +81,14 @@ impl<'a> Remains<'a> {
             hosts,
             has_control_plane,
             seen: observations,
-            library: observations.library().ok(),
+            backup_store: observations.backup_list().ok(),
             model: observations.cluster()?.model(),
         })
     }
 
     pub(super) fn assess(&self, context: &StepContext<'a>, known: &Remembered) -> Assessment<'a> {
         let copies = self.hosts.iter().map(|host| (host.name, host.copy));
-        Assessment::of(context.cluster, copies, history(context, known, self.library))
+        Assessment::of(context.cluster, copies, history(context, known, self.backup_store))
     }
 
     /// How far a backup goes, and how it relates to the cluster.
@@ -99,14 +99,14 @@ impl<'a> Remains<'a> {
         kept: &StoredBackup,
     ) -> BackupRevision {
         let now = context.run.reference_time();
-        let candidates = self.library.map(|all| BackupCandidate::all(all, context.cluster, known, now));
+        let candidates = self.backup_store.map(|all| BackupCandidate::all(all, context.cluster, known, now));
         let candidate = candidates.iter().flatten().find(|candidate| candidate.kept == kept);
         candidate.map_or_else(|| BackupRevision::other(kept), BackupCandidate::revision)
     }
 
     /// The newest backup with data of the v2 API.
     pub(super) fn v2_backup(&self, context: &StepContext<'_>, known: &Remembered) -> Option<&'a StoredBackup> {
-        self.library?.newest_v2(known.cluster_id, context.run.reference_time())
+        self.backup_store?.newest_v2(known.cluster_id, context.run.reference_time())
     }
 
     /// What the restore of a backup loses.
@@ -115,7 +115,10 @@ impl<'a> Remains<'a> {
         let voters =
             UnmanagedVoters::of(context.cluster, context.dead, &assessment.copies(), known, &manifest.content.members);
         let has_v2_data = self.copies().any(|copy| copy.v2_data) || self.v2_backup(context, known).is_some();
-        let fewer_keys = self.library.filter(|_| !kept.is_forecast).and_then(|library| library.key_loss_warning(kept));
+        let fewer_keys = self
+            .backup_store
+            .filter(|_| !kept.is_forecast)
+            .and_then(|backup_store| backup_store.key_loss_warning(kept));
         let is_comparable = !kept.is_forecast && !manifest.is_altered() && manifest.salvaged.is_none();
         let data = is_comparable.then(|| self.data_of(&assessment, kept));
         assessment.backup_loss(RestoredBackup {
@@ -137,7 +140,7 @@ impl<'a> Remains<'a> {
                 !copy.there
                     || copy.running && copy.revision == revision && copy.cluster == kept.manifest.source.cluster_id
             });
-        let query = Query::Library(LibraryOp::RecentWrites(Box::new(kept.clone())));
+        let query = Query::BackupStore(BackupStoreOp::RecentWrites(Box::new(kept.clone())));
         let writes =
             (!is_idle && assessment.has_data_up_to(revision)).then(|| self.seen.read::<Vec<WriteDigest>>(&query).ok());
         DataDirState::of_database(
@@ -158,11 +161,11 @@ impl<'a> Remains<'a> {
     }
 
     pub(super) fn backups(&self) -> &'a [StoredBackup] {
-        self.library.map_or(&[], |library| &library.backups)
+        self.backup_store.map_or(&[], |backup_store| &backup_store.backups)
     }
 
     pub(super) fn backup(&self, name: &str) -> Result<&'a StoredBackup, Undone> {
-        let found = self.library.and_then(|library| library.find(name));
+        let found = self.backup_store.and_then(|backup_store| backup_store.find(name));
         found.ok_or_else(|| Undone::Conflict(format!("backup `{name}` was not found: etcdops backups list")))
     }
 

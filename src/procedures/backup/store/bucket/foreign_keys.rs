@@ -3,7 +3,7 @@
 //! `object_store` rejects a whole page if one key has a control character or a segment that is empty, `.` or `..`.
 //! All of these are valid in S3.
 
-use crate::procedures::backup::store::shelf::is_name;
+use crate::procedures::backup::store::backup_list::is_name;
 
 /// The prefix of a ListObjectsV2 request. Returns `None` for any other request.
 pub(super) fn listed_prefix(uri: &http::Uri) -> Option<String> {

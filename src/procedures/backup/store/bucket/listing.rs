@@ -11,9 +11,9 @@ use super::owned::OwnedCopy;
 use crate::base::id::RunId;
 use crate::base::ownership::{Kind, MARKER_FILE};
 use crate::etcd_files::off_site::newest_first;
-use crate::etcd_files::{Shelf, StoredBackup};
+use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::CallError;
-use crate::procedures::backup::store::shelf::{MANIFEST, is_name};
+use crate::procedures::backup::store::backup_list::{MANIFEST, is_name};
 use crate::procedures::backup::store::{ARCHIVE, Pin, SNAPSHOT, pins};
 
 /// The number of directories that are read in parallel.
@@ -22,7 +22,7 @@ const AT_ONCE: usize = 16;
 /// The contents of the cluster's directory in a bucket.
 #[derive(Default)]
 pub(in crate::procedures::backup::store) struct Listing {
-    pub(in crate::procedures::backup::store) shelf: Shelf,
+    pub(in crate::procedures::backup::store) backup_list: BackupList,
     /// The copies and unfinished uploads that etcdops owns, by name.
     pub(in crate::procedures::backup::store) owned: BTreeMap<String, OwnedCopy>,
     pub(in crate::procedures::backup::store) pins: Vec<Pin>,
@@ -36,7 +36,7 @@ impl Listing {
 
     /// Reports whether the directory `name` has a manifest that etcdops did not write.
     pub(in crate::procedures::backup::store) fn is_foreign(&self, name: &str) -> bool {
-        !self.owned.contains_key(name) && self.shelf.broken.iter().any(|(broken, _)| broken == name)
+        !self.owned.contains_key(name) && self.backup_list.broken.iter().any(|(broken, _)| broken == name)
     }
 }
 
@@ -71,13 +71,13 @@ impl ObjectBucket {
         while let Some(Directory { name, copy, owned }) = reads.try_next().await? {
             listing.owned.extend(owned.map(|owned| (name.clone(), owned)));
             match copy {
-                Some(Ok(copy)) => listing.shelf.backups.push(copy),
-                Some(Err(why)) => listing.shelf.broken.push((name, why)),
+                Some(Ok(copy)) => listing.backup_list.backups.push(copy),
+                Some(Err(why)) => listing.backup_list.broken.push((name, why)),
                 None => {}
             }
         }
-        newest_first(&mut listing.shelf.backups);
-        listing.shelf.broken.sort();
+        newest_first(&mut listing.backup_list.backups);
+        listing.backup_list.broken.sort();
         Ok(listing)
     }
 

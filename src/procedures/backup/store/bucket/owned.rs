@@ -13,7 +13,7 @@ use crate::base::id::RunId;
 use crate::base::ownership::{Kind, MARKER_FILE};
 use crate::op::{CallError, Fault};
 use crate::procedures::backup::store::Pin;
-use crate::procedures::backup::store::shelf::{MANIFEST, is_name};
+use crate::procedures::backup::store::backup_list::{MANIFEST, is_name};
 
 /// The format of upload markers.
 const SCHEMA: &str = "etcdops/upload/v1";

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::etcd_files::manifest::tests::sample;
-use crate::etcd_files::{Shelf, StoredBackup};
+use crate::etcd_files::{BackupList, StoredBackup};
 use crate::observe::losses::{Lost, UnexplainedLoss};
 use crate::observe::record::LastKnown;
 
@@ -312,8 +312,8 @@ fn of_lost_data_the_backup_from_before_is_named() {
     });
     let hint = |backups: Vec<StoredBackup>| {
         let mut health = judge(&emptied);
-        let shelf = Shelf { backups, broken: Vec::new() };
-        health.with_library(&emptied, &shelf);
+        let backup_list = BackupList { backups, broken: Vec::new() };
+        health.add_backup_hints(&emptied, &backup_list);
         health.problems()[0].hint.to_string()
     };
     let after = sample("after", at("2026-11-20T11:30:00Z"));

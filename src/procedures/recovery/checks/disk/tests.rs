@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::op::host::HostAnswer;
-use crate::op::{self, HostOp, LibraryAnswer, LibraryOp, Observation, Query};
+use crate::op::{self, BackupStoreOp, BackupStoreResponse, HostOp, Observation, Query};
 use crate::step::condition::tests::WithAnswers;
 use crate::step::membership::tests::with_context;
 
@@ -17,7 +17,7 @@ fn needs(free: f64) -> DiskSpace {
         log: 0.0,
         own: 0.0,
         programs: 0.0,
-        library: 0.0,
+        backup_store: 0.0,
         path: None,
         found: Vec::new(),
         leaving: Vec::new(),
@@ -47,10 +47,11 @@ fn the_fullest_disk_decides() {
 #[test]
 fn this_machine_needs_room_for_backups() {
     with_context(|context| {
-        let disk = DiskSpace { library: 5000.0, ..needs(1000.0) };
-        assert_eq!(disk.asks(context).last(), Some(&Query::Library(LibraryOp::Room)));
+        let disk = DiskSpace { backup_store: 5000.0, ..needs(1000.0) };
+        assert_eq!(disk.asks(context).last(), Some(&Query::BackupStore(BackupStoreOp::Room)));
         let judged = |room| {
-            let observations = [has(4096, None), has(4096, None), Observation::Library(LibraryAnswer::Room(room))];
+            let observations =
+                [has(4096, None), has(4096, None), Observation::BackupStore(BackupStoreResponse::Room(room))];
             disk.judged(context, &observations)
         };
         assert!(judged(5000).is_ok());

@@ -12,7 +12,7 @@ fn with_upgrade_backup(findings: &Findings, known: &Remembered) -> Choices {
     let backup = ("etcd-1".to_owned(), UpgradeBackup { path: PATH.to_owned(), database: String::new(), taken, copy });
     let mut choices = findings.choices(&cluster(), &[], None);
     let now = "2026-11-20T00:00:00Z".parse().unwrap();
-    findings.offer_upgrade_backup(&mut choices, &backup, &cluster(), (known, &Shelf::default()), now);
+    findings.offer_upgrade_backup(&mut choices, &backup, &cluster(), (known, &BackupList::default()), now);
     choices
 }
 

@@ -9,7 +9,7 @@ use crate::base::directory::{self, Directory};
 use crate::base::files::read_limited;
 use crate::base::format;
 use crate::etcd_files::off_site::newest_first;
-use crate::etcd_files::{Manifest, Shelf, StoredBackup, manifest};
+use crate::etcd_files::{BackupList, Manifest, StoredBackup, manifest};
 use crate::op::{CallError, Fault};
 
 /// The manifest's file.
@@ -37,7 +37,7 @@ pub(super) fn is_folder(name: &str) -> bool {
 }
 
 /// All backups, the newest first. A missing directory has none.
-pub fn list(folder: &Path) -> Result<Shelf, CallError> {
+pub fn list(folder: &Path) -> Result<BackupList, CallError> {
     let failed = |error: &io::Error| {
         let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
         let why = if is_denied { format!("permission denied; {HOW_TO_SHARE}") } else { error.to_string() };
@@ -45,24 +45,24 @@ pub fn list(folder: &Path) -> Result<Shelf, CallError> {
     };
     let names = match Directory::open(folder).and_then(|directory| directory.names()) {
         Ok(names) => names,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Shelf::default()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BackupList::default()),
         Err(error) => return Err(failed(&error)),
     };
-    let mut shelf = Shelf::default();
+    let mut backup_list = BackupList::default();
     for name in names {
         let name = name.to_string_lossy();
         if !is_folder(&name) {
             continue;
         }
         match read(folder, &name) {
-            Ok(Some(kept)) => shelf.backups.push(kept),
+            Ok(Some(kept)) => backup_list.backups.push(kept),
             Ok(None) => {}
-            Err(why) => shelf.broken.push((name.into_owned(), why)),
+            Err(why) => backup_list.broken.push((name.into_owned(), why)),
         }
     }
-    newest_first(&mut shelf.backups);
-    shelf.broken.sort();
-    Ok(shelf)
+    newest_first(&mut backup_list.backups);
+    backup_list.broken.sort();
+    Ok(backup_list)
 }
 
 /// One backup; a directory without a manifest is not one.
@@ -162,8 +162,8 @@ mod tests {
     use crate::etcd_files::manifest::tests::sample;
 
     /// Makes a directory with the manifest of backup `name`, and its file with this size.
-    fn put(library: &Path, folder: &str, name: &str, size: Option<u64>) {
-        let own = library.join(folder);
+    fn put(backup_store: &Path, folder: &str, name: &str, size: Option<u64>) {
+        let own = backup_store.join(folder);
         std::fs::create_dir(&own).unwrap();
         let manifest = serde_json::to_vec(&sample(name, Timestamp::UNIX_EPOCH).manifest).unwrap();
         write_private(&own.join(MANIFEST), &manifest).unwrap();
@@ -182,12 +182,12 @@ mod tests {
         put(root.path(), "whole", "whole", Some(20_512));
         put(root.path(), "short", "short", Some(512));
         put(root.path(), "bare", "bare", None);
-        let shelf = list(root.path()).unwrap();
-        let damage = |name: &str| shelf.find(name).unwrap().manifest.damage.as_deref();
+        let backup_list = list(root.path()).unwrap();
+        let damage = |name: &str| backup_list.find(name).unwrap().manifest.damage.as_deref();
         assert_eq!(damage("whole"), None);
         assert_eq!(damage("short"), Some("it has 512 bytes, not 20512"));
         assert_eq!(damage("bare"), Some("the file is gone"));
-        let newest = shelf.newest_verified(None, Timestamp::MAX).unwrap();
+        let newest = backup_list.newest_verified(None, Timestamp::MAX).unwrap();
         assert_eq!(newest.manifest.name, "whole");
     }
 
@@ -209,10 +209,10 @@ mod tests {
         put(root.path(), "before the upgrade", "b", None);
         put(root.path(), ".hidden", "c", None);
         std::fs::create_dir(root.path().join("notes of ours")).unwrap();
-        let shelf = list(root.path()).unwrap();
-        assert!(shelf.backups.is_empty(), "{shelf:?}");
-        let [(name, why)] = shelf.broken.as_slice() else {
-            panic!("{shelf:?}");
+        let backup_list = list(root.path()).unwrap();
+        assert!(backup_list.backups.is_empty(), "{backup_list:?}");
+        let [(name, why)] = backup_list.broken.as_slice() else {
+            panic!("{backup_list:?}");
         };
         assert_eq!(name, "before the upgrade");
         assert!(why.contains("belongs to backup b: rename the directory to match"), "{why}");

@@ -8,11 +8,11 @@ use crate::cluster::version::Version;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
 use crate::etcd_files::summary::WriteDigest;
-use crate::etcd_files::{Agreement, BackupSource, Form, Shelf, StoredBackup};
+use crate::etcd_files::{Agreement, BackupList, BackupSource, Form, StoredBackup};
 
 /// An operation on the backup store of the transport's cluster.
 #[derive(Clone, Debug, PartialEq)]
-pub enum LibraryOp {
+pub enum BackupStoreOp {
     // Queries.
     /// All backups.
     List,
@@ -142,7 +142,7 @@ pub struct Add {
     pub reuse: bool,
 }
 
-impl LibraryOp {
+impl BackupStoreOp {
     pub fn is_change(&self) -> bool {
         !matches!(
             self,
@@ -191,8 +191,8 @@ impl LibraryOp {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum LibraryAnswer {
-    Shelf(Shelf),
+pub enum BackupStoreResponse {
+    BackupList(BackupList),
     Found(Option<Box<StoredBackup>>),
     Leased(Box<Leased>),
     RecentWrites(Vec<WriteDigest>),

@@ -3,11 +3,11 @@
 use super::etcdctl_words;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::ClusterConfig;
-use crate::op::LibraryOp;
+use crate::op::BackupStoreOp;
 
-pub(super) fn manual(cluster: &ClusterConfig, op: &LibraryOp) -> String {
-    let folder = cluster.library().map_or_else(String::new, |path| path.display().to_string());
-    let LibraryOp::Take(take) = op else {
+pub(super) fn manual(cluster: &ClusterConfig, op: &BackupStoreOp) -> String {
+    let folder = cluster.backup_store_dir().map_or_else(String::new, |path| path.display().to_string());
+    let BackupStoreOp::Take(take) = op else {
         return format!("# {} in {}", op.what(), quote(&folder));
     };
     let own = format!("{folder}/{}", take.name);

@@ -46,7 +46,7 @@ impl StoredBackup {
 
 /// Everything that the backup store has of one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shelf {
+pub struct BackupList {
     /// The newest first.
     pub backups: Vec<StoredBackup>,
     /// Directories whose manifest cannot be read, with the reason.
@@ -65,7 +65,7 @@ impl Manifest {
     }
 }
 
-impl Shelf {
+impl BackupList {
     pub fn find(&self, name: &str) -> Option<&StoredBackup> {
         self.backups.iter().find(|kept| kept.manifest.name == name)
     }
@@ -208,8 +208,8 @@ mod tests {
         let mut cold = sample("cold", at(10));
         cold.manifest.form = Form::DataDir;
         let own = sample("own", at(7));
-        let shelf = Shelf { backups: vec![cold, other, damaged, own], broken: Vec::new() };
-        let found = |id| shelf.newest_verified(id, at(10)).map(|kept| kept.manifest.name.as_str());
+        let backup_list = BackupList { backups: vec![cold, other, damaged, own], broken: Vec::new() };
+        let found = |id| backup_list.newest_verified(id, at(10)).map(|kept| kept.manifest.name.as_str());
         assert_eq!(found(Some(Id(0x1a))), Some("own"));
         assert_eq!(found(None), Some("other"));
         assert_eq!(found(Some(Id(0x3c))), None);
@@ -221,9 +221,9 @@ mod tests {
         let mut copy = sample("b-no-auth", now);
         let extracted = copy.manifest.extracted.get_or_insert_default();
         (extracted.from, extracted.auth_disabled) = ("b".to_owned(), true);
-        let shelf = Shelf { backups: vec![copy], ..Shelf::default() };
-        assert_eq!(shelf.newest_of_any_form(None, now), None);
-        assert_eq!(shelf.without_auth_from("b"), shelf.backups.first());
+        let backup_list = BackupList { backups: vec![copy], ..BackupList::default() };
+        assert_eq!(backup_list.newest_of_any_form(None, now), None);
+        assert_eq!(backup_list.without_auth_from("b"), backup_list.backups.first());
     }
 
     #[test]
@@ -234,10 +234,14 @@ mod tests {
         let extracted = rewound.manifest.extracted.get_or_insert_default();
         extracted.from = "b".to_owned();
         extracted.rewound = Some(crate::etcd_files::manifest::Rewound { revision: 7, source_revision: 9 });
-        let mut shelf = Shelf { backups: vec![history, rewound, sample("b", at(8))], ..Shelf::default() };
-        assert_eq!([shelf.newest_verified(None, at(10)), shelf.furthest(None, at(10))], [shelf.find("b"); 2]);
-        shelf.backups.pop();
-        assert_eq!([shelf.newest_of_any_form(None, at(10)), shelf.extracted_from("b")], [None; 2]);
+        let mut backup_list =
+            BackupList { backups: vec![history, rewound, sample("b", at(8))], ..BackupList::default() };
+        assert_eq!(
+            [backup_list.newest_verified(None, at(10)), backup_list.furthest(None, at(10))],
+            [backup_list.find("b"); 2]
+        );
+        backup_list.backups.pop();
+        assert_eq!([backup_list.newest_of_any_form(None, at(10)), backup_list.extracted_from("b")], [None; 2]);
     }
 
     #[test]
@@ -246,13 +250,15 @@ mod tests {
         let mut foreign = sample("foreign", at(9));
         foreign.manifest.source.cluster_id = None;
         let own = sample("own", at(7));
-        let mut shelf = Shelf { backups: vec![foreign, own], broken: Vec::new() };
-        let found = |shelf: &Shelf, id| shelf.newest_verified(id, at(10)).map(|kept| kept.manifest.name.clone());
-        assert_eq!(found(&shelf, Some(Id(0x1a))).as_deref(), Some("own"));
-        assert_eq!(found(&shelf, None).as_deref(), Some("own"));
-        assert_eq!(found(&shelf, Some(Id(0x2b))).as_deref(), Some("foreign"));
-        shelf.backups.pop();
-        assert_eq!(found(&shelf, Some(Id(0x1a))).as_deref(), Some("foreign"));
+        let mut backup_list = BackupList { backups: vec![foreign, own], broken: Vec::new() };
+        let found = |backup_list: &BackupList, id| {
+            backup_list.newest_verified(id, at(10)).map(|kept| kept.manifest.name.clone())
+        };
+        assert_eq!(found(&backup_list, Some(Id(0x1a))).as_deref(), Some("own"));
+        assert_eq!(found(&backup_list, None).as_deref(), Some("own"));
+        assert_eq!(found(&backup_list, Some(Id(0x2b))).as_deref(), Some("foreign"));
+        backup_list.backups.pop();
+        assert_eq!(found(&backup_list, Some(Id(0x1a))).as_deref(), Some("foreign"));
     }
 
     /// The data disk was not mounted, and etcd founded its cluster again, with the same ID.
@@ -267,8 +273,8 @@ mod tests {
         let mut foreign = reaching("foreign", 5, 900);
         foreign.manifest.source.cluster_id = Some(Id(0x2b));
         let backups = vec![reaching("empty", 9, 1), foreign, reaching("full", 4, 500), reaching("older", 3, 500)];
-        let shelf = Shelf { backups, broken: Vec::new() };
-        let found = |time| shelf.furthest(Some(Id(0x1a)), at(time)).map(|kept| kept.manifest.name.as_str());
+        let backup_list = BackupList { backups, broken: Vec::new() };
+        let found = |time| backup_list.furthest(Some(Id(0x1a)), at(time)).map(|kept| kept.manifest.name.as_str());
         assert_eq!(found(10), Some("full"));
         assert_eq!(found(4), Some("older"));
         assert_eq!(found(3), None);
@@ -278,21 +284,21 @@ mod tests {
     #[test]
     fn a_backup_from_the_future_is_the_last_choice() {
         let at = |minute: i64| Timestamp::from_second(minute * 60).unwrap();
-        let mut shelf = Shelf {
+        let mut backup_list = BackupList {
             backups: vec![sample("ahead", at(525_600)), sample("askew", at(9)), sample("old", at(1))],
             broken: Vec::new(),
         };
-        let found = |shelf: &Shelf| {
-            let found = shelf.newest_verified(None, at(0)).unwrap();
+        let found = |backup_list: &BackupList| {
+            let found = backup_list.newest_verified(None, at(0)).unwrap();
             (found.manifest.name.clone(), found.manifest.age(at(0)))
         };
-        assert_eq!(found(&shelf).0, "askew", "the clocks of two machines differ a little");
-        shelf.backups.truncate(1);
-        assert_eq!(found(&shelf), ("ahead".to_owned(), "an unknown time".to_owned()));
-        shelf.backups.push(sample("old", at(1)));
-        for kept in &mut shelf.backups {
+        assert_eq!(found(&backup_list).0, "askew", "the clocks of two machines differ a little");
+        backup_list.backups.truncate(1);
+        assert_eq!(found(&backup_list), ("ahead".to_owned(), "an unknown time".to_owned()));
+        backup_list.backups.push(sample("old", at(1)));
+        for kept in &mut backup_list.backups {
             kept.manifest.salvaged = Some(Box::default());
         }
-        assert_eq!(found(&shelf).0, "old", "they all have holes");
+        assert_eq!(found(&backup_list).0, "old", "they all have holes");
     }
 }

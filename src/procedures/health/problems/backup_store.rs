@@ -2,13 +2,14 @@
 
 use super::{from_backup, sides};
 use crate::base::hint::{Hint, etcdops};
-use crate::etcd_files::Shelf;
+use crate::etcd_files::BackupList;
 use crate::observe::Evidence;
 use crate::procedures::health::verdict::Health;
 
 /// After a loss of data, names the backup from before it.
-pub(crate) fn complete(health: &mut Health, evidence: &Evidence, shelf: &Shelf) {
-    if let Some((unsaved, hint)) = sides::hint(evidence, &Shelf::default()).zip(sides::hint(evidence, shelf)) {
+pub(crate) fn complete(health: &mut Health, evidence: &Evidence, backup_list: &BackupList) {
+    if let Some((unsaved, hint)) = sides::hint(evidence, &BackupList::default()).zip(sides::hint(evidence, backup_list))
+    {
         for problem in health.problems_mut().filter(|problem| problem.hint == unsaved) {
             problem.hint = hint.clone();
         }
@@ -16,7 +17,7 @@ pub(crate) fn complete(health: &mut Health, evidence: &Evidence, shelf: &Shelf) 
     let Some(record) = &evidence.lost else { return };
     // A backup that was taken after the loss has only the present state.
     let lost_at = record.findings.iter().filter_map(|finding| finding.found.parse().ok());
-    let kept = lost_at.min().and_then(|at| shelf.furthest(record.cluster_id, at));
+    let kept = lost_at.min().and_then(|at| backup_list.furthest(record.cluster_id, at));
     let way = match kept {
         Some(kept) => from_backup(Some(&kept.manifest.name)),
         None => Hint::when(
