@@ -16,7 +16,9 @@ use crate::connect::RealTransport;
 use crate::engine::run::consent::{Question, QuestionKind};
 use crate::observe::{Depth, observe};
 use crate::op::{self, Unwatched};
-use crate::procedures::maintenance::old_copies::{CopyDecision, ask, decide, find_put_back, mark_other_histories};
+use crate::procedures::maintenance::old_data_dirs::{
+    CleanupDecision, ask, decide, find_put_back, mark_other_histories,
+};
 use crate::session::calls::{fetch_backup_list, on_host};
 use crate::session::confirm::confirm;
 use crate::session::settings::Settings;
@@ -60,7 +62,7 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
     } else if !fates.is_empty() {
         ui.data(&clean_view::table(&fates).render(ui.paint(), ui.screen.data_columns));
     }
-    let going: Vec<&CopyDecision> = fates.iter().filter(|fate| fate.goes).collect();
+    let going: Vec<&CleanupDecision> = fates.iter().filter(|fate| fate.goes).collect();
     if going.is_empty() {
         ui.say("Nothing to delete.");
         return Ok(Exit::Done);
@@ -85,13 +87,13 @@ pub(super) async fn offer(
         return Ok(());
     }
     let mut fates = examine(context, settings, transport, hosts, true).await?;
-    fates.retain(|fate| fate.copy.run.as_deref() == Some(run.as_str()));
+    fates.retain(|fate| fate.data_dir.run.as_deref() == Some(run.as_str()));
     let ui = &context.ui;
     for fate in &fates {
-        let (host, copy) = (&fate.host, &fate.copy);
-        ui.warn(&format!("{host} still has {} ({}): {}", copy.path, bytes(copy.size), fate.why));
+        let (host, data_dir) = (&fate.host, &fate.data_dir);
+        ui.warn(&format!("{host} still has {} ({}): {}", data_dir.path, bytes(data_dir.size), fate.why));
     }
-    let going: Vec<&CopyDecision> = fates.iter().filter(|fate| fate.goes).collect();
+    let going: Vec<&CleanupDecision> = fates.iter().filter(|fate| fate.goes).collect();
     if going.is_empty() {
         return Ok(());
     }
@@ -115,20 +117,20 @@ async fn remove(
     context: &Context,
     settings: &Settings,
     transport: &RealTransport,
-    (hosts, going): (&[Host], &[&CopyDecision]),
+    (hosts, going): (&[Host], &[&CleanupDecision]),
     yes: bool,
 ) -> Result<Exit, Failure> {
     for fate in going.iter().filter(|fate| fate.put_back) {
-        let place = format!("{}:{}", fate.host, fate.copy.path);
+        let place = format!("{}:{}", fate.host, fate.data_dir.path);
         let then = if yes { "--yes keeps it." } else { "Deleting it removes that option." };
         context.ui.warn(&format!("`etcdops recover --put-back` could start etcd from {place}. {then}"));
     }
-    let going: Vec<&CopyDecision> = going.iter().copied().filter(|fate| !(yes && fate.put_back)).collect();
+    let going: Vec<&CleanupDecision> = going.iter().copied().filter(|fate| !(yes && fate.put_back)).collect();
     if going.is_empty() {
         context.ui.say("Nothing was removed.");
         return Ok(Exit::Done);
     }
-    let total = going.iter().map(|fate| fate.copy.size).sum();
+    let total = going.iter().map(|fate| fate.data_dir.size).sum();
     let question = Question {
         text: format!(
             "Permanently delete {} ({}) from the hosts of {}?",
@@ -136,18 +138,18 @@ async fn remove(
             bytes(total),
             settings.cluster.name
         ),
-        detail: going.iter().map(|fate| format!("{}: {}", fate.host, fate.copy.path)).collect(),
+        detail: going.iter().map(|fate| format!("{}: {}", fate.host, fate.data_dir.path)).collect(),
         kind: QuestionKind::Typed(settings.cluster.name.clone()),
     };
     confirm(context, &question, yes, "nothing was removed").await?;
     if !yes {
         // A member or a backup may have been lost while the prompt was open.
         let again = examine(context, settings, transport, hosts, false).await?;
-        let still = |fate: &&&CopyDecision| {
-            again.iter().any(|now| now.goes && (&now.host, &now.copy.path) == (&fate.host, &fate.copy.path))
+        let still = |fate: &&&CleanupDecision| {
+            again.iter().any(|now| now.goes && (&now.host, &now.data_dir.path) == (&fate.host, &fate.data_dir.path))
         };
         if let Some(changed) = going.iter().find(|fate| !still(fate)) {
-            let place = format!("{}:{}", changed.host, changed.copy.path);
+            let place = format!("{}:{}", changed.host, changed.data_dir.path);
             return Err(Failure::refused(format!("cannot delete {place}: it is no longer safe to delete"))
                 .cause("nothing was removed")
                 .hint("to see why: etcdops clean --plan"));
@@ -164,7 +166,7 @@ async fn examine(
     transport: &RealTransport,
     hosts: &[Host],
     aloud: bool,
-) -> Result<Vec<CopyDecision>, Failure> {
+) -> Result<Vec<CleanupDecision>, Failure> {
     let cluster = &settings.cluster;
     let all: Vec<&Host> = cluster.hosts.iter().collect();
     let (mut found, observed, listed, units) = tokio::join!(
@@ -193,13 +195,13 @@ async fn examine(
     Ok(fates)
 }
 
-async fn delete(context: &Context, transport: &RealTransport, going: &[&CopyDecision]) -> Result<Exit, Failure> {
+async fn delete(context: &Context, transport: &RealTransport, going: &[&CleanupDecision]) -> Result<Exit, Failure> {
     let mut on: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for fate in going {
-        on.entry(&fate.host).or_default().push(fate.copy.path.clone());
+        on.entry(&fate.host).or_default().push(fate.data_dir.path.clone());
     }
     let removals = on.into_iter().map(async |(host, paths)| {
-        let call = on_host(host, op::RemoveCopies { paths }, REMOVAL);
+        let call = on_host(host, op::RemoveOldDataDirs { paths }, REMOVAL);
         transport.perform(&call, &Unwatched).await
     });
     let failures: Vec<String> =

@@ -197,8 +197,10 @@ async fn carry_out(
             Box::pin(survivor_then_restore::run(restorer, args, host.as_deref())).await
         }
         Method::Backup(source) => Box::pin(from_backup::run(restorer, args, &source)).await,
-        Method::Copy(host) if args.disable_auth => Box::pin(disable_auth::run(restorer, args, host.as_deref())).await,
-        Method::Copy(host) => Box::pin(from_copy::run(restorer, args, host.as_deref())).await,
+        Method::DataDir(host) if args.disable_auth => {
+            Box::pin(disable_auth::run(restorer, args, host.as_deref())).await
+        }
+        Method::DataDir(host) => Box::pin(from_copy::run(restorer, args, host.as_deref())).await,
         Method::Salvage(hosts) => Box::pin(salvage::run(restorer, args, &hosts)).await,
     }
 }

@@ -302,9 +302,9 @@ pub fn see<'a>(
             Query::BackupStore(op) => To::BackupStore(op.clone()),
         };
         let timeout = match query {
-            Query::Host { op: HostOp::ReadCopy(_), .. } => READING_BOUND,
+            Query::Host { op: HostOp::ReadDataDir(_), .. } => READING_BOUND,
             Query::Bastion { patient: true, .. }
-            | Query::Host { op: HostOp::Stat(_) | HostOp::ReadWholeCopy(_), .. } => HASHING_BOUND,
+            | Query::Host { op: HostOp::Stat(_) | HostOp::VerifyDataDir(_), .. } => HASHING_BOUND,
             // The listener and the hosts that connect to it must run at the same time.
             Query::Host { op: HostOp::PeerListen(_) | HostOp::PeerReach(_), .. } => bound.max(HOST_QUERY_TIMEOUT),
             _ => bound,

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use super::Reply;
 use super::backup_store::{BackupStoreResponse, LocalTool};
 use super::comparison::Comparison;
-use super::copy::DataDirState;
+use super::data_dir::DataDirState;
 use super::error::{CallError, Fault};
 use super::etcd::EtcdAnswer;
 use super::host::inspect_control_plane::ControlPlaneState;
@@ -112,7 +112,7 @@ answers! {
     Report: Observation::Health(observed) => observed,
     BackupList: Observation::BackupStore(BackupStoreResponse::BackupList(observed)) => observed,
     Sent: Observation::BackupStore(BackupStoreResponse::Sent(observed)) => observed,
-    Vec<OffSiteCopies>: Observation::BackupStore(BackupStoreResponse::Copies(observed)) => observed,
+    Vec<OffSiteCopies>: Observation::BackupStore(BackupStoreResponse::OffSiteCopies(observed)) => observed,
     Option<Box<StoredBackup>>: Observation::BackupStore(BackupStoreResponse::Found(observed)) => observed,
     Option<LocalTool>: Observation::BackupStore(BackupStoreResponse::Tool(observed)) => observed,
     KeysCompared: Observation::BackupStore(BackupStoreResponse::KeysCompared(observed)) => observed,
@@ -127,7 +127,7 @@ host_answers! {
     Clock(ClockState),
     Config(ConfigState, in Box<ConfigState>),
     ControlPlane(ControlPlaneState, in Box<ControlPlaneState>),
-    Copy(DataDirState, in Box<DataDirState>),
+    DataDir(DataDirState, in Box<DataDirState>),
     Detached(DetachedState),
     Disk(DiskState),
     Frozen(bool),
@@ -135,7 +135,7 @@ host_answers! {
     Leftovers(LeftoversState),
     Log(LogState),
     Marker(Option<Marker>),
-    OldCopies(OldDataDirList),
+    OldDataDirs(OldDataDirList),
     OldData(OldDataState),
     Part(FilePart),
     Peer(PeerState),

@@ -34,7 +34,7 @@ pub enum BackupStoreOp {
     /// This machine's last record of the off-site copies.
     Sent,
     /// Lists the current copies in every off-site location.
-    Copies,
+    OffSiteCopies,
 
     // Changes.
     /// Streams a snapshot from one endpoint into the store, and renames it into place once its hash is verified. The
@@ -155,7 +155,7 @@ impl BackupStoreOp {
                 | Self::CompareKeys(_)
                 | Self::Tool { .. }
                 | Self::Sent
-                | Self::Copies
+                | Self::OffSiteCopies
         )
     }
 
@@ -170,7 +170,7 @@ impl BackupStoreOp {
             Self::Room => "check the disk space for backups".to_owned(),
             Self::Tool { name } => format!("look for {name} on this machine"),
             Self::Sent => "read the record of off-site copies".to_owned(),
-            Self::Copies => "list the copies".to_owned(),
+            Self::OffSiteCopies => "list the copies".to_owned(),
             Self::Send { .. } => "sync the off-site copies".to_owned(),
             Self::Bring { name } => format!("fetch backup {name}"),
             Self::Take(_) | Self::SaveHistory(_) => "take a snapshot".to_owned(),
@@ -201,7 +201,7 @@ pub enum BackupStoreResponse {
     KeysRestored(KeysRestored),
     Tool(Option<LocalTool>),
     Sent(Sent),
-    Copies(Vec<OffSiteCopies>),
+    OffSiteCopies(Vec<OffSiteCopies>),
     Done,
 }
 

@@ -3,13 +3,13 @@
 
 pub mod append_journal;
 pub mod append_wal;
+pub mod archive_data_dir;
 pub mod arm_lease;
 pub mod carry;
 pub mod certificates;
 pub mod check_flags;
 pub mod clear_marker;
 pub mod clock;
-pub mod cold_copy;
 pub mod command;
 pub mod delete_data;
 pub mod detached;
@@ -32,8 +32,8 @@ pub mod log;
 pub mod make_certificates;
 pub mod make_directories;
 pub mod move_aside;
-pub mod old_copies;
 pub mod old_data;
+pub mod old_data_dirs;
 pub mod own;
 pub mod peer;
 pub mod peer_listen;
@@ -43,14 +43,14 @@ pub mod put_back;
 pub mod put_file;
 pub mod raise_revision;
 pub mod read_config;
-pub mod read_copy;
+pub mod read_data_dir;
 pub mod read_journal;
 pub mod read_marker;
 pub mod read_part;
 pub mod reboot;
 pub mod reconfigure;
 pub mod reload;
-pub mod remove_copies;
+pub mod remove_old_data_dirs;
 pub mod rename;
 pub mod renew_certificates;
 pub mod restart;
@@ -96,8 +96,8 @@ pub use command::{Command, RunOutput};
 pub use detached::DetachedState;
 pub use find_authority::{AuthorityKey, CaState};
 pub use log::LogState;
-pub use old_copies::{OldCopy, OldDataDirList};
 pub use old_data::OldDataState;
+pub use old_data_dirs::{OldDataDir, OldDataDirList};
 pub use peer::{PeerProof, PeerState};
 pub use read_part::FilePart;
 pub use reboot::BOOT_ID;
@@ -252,13 +252,13 @@ operations! {
         issue_certificate::IssueCertificate,
         leftovers::Leftovers,
         log::Log,
-        old_copies::OldCopies,
+        old_data_dirs::ListOldDataDirs,
         old_data::OldData,
         peer_listen::PeerListen,
         peer_reach::PeerReach,
         read_config::ReadConfig,
-        read_copy::ReadCopy,
-        read_copy::ReadWholeCopy,
+        read_data_dir::ReadDataDir,
+        read_data_dir::VerifyDataDir,
         read_journal::ReadJournal,
         read_marker::ReadMarker,
         read_part::ReadPart,
@@ -277,7 +277,7 @@ operations! {
         arm_lease::ArmLease,
         carry::Carry,
         clear_marker::ClearMarker,
-        cold_copy::ColdCopy,
+        archive_data_dir::ArchiveDataDir,
         delete_data::DeleteData,
         disarm_lease::DisarmLease,
         discard::Discard,
@@ -295,7 +295,7 @@ operations! {
         reboot::Reboot,
         reconfigure::Reconfigure,
         reload::Reload,
-        remove_copies::RemoveCopies,
+        remove_old_data_dirs::RemoveOldDataDirs,
         rename::Rename,
         renew_certificates::RenewCertificates,
         restart::Restart,

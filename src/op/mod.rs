@@ -4,7 +4,7 @@
 pub mod answer;
 pub mod backup_store;
 pub mod comparison;
-pub mod copy;
+pub mod data_dir;
 pub mod error;
 pub mod etcd;
 pub mod host;
@@ -15,7 +15,7 @@ pub mod query;
 
 pub use answer::{Answer, answer_in};
 pub use backup_store::{BackupStoreOp, BackupStoreResponse};
-pub use copy::{DataDirState, MemberRole};
+pub use data_dir::{DataDirState, MemberRole};
 pub use error::{ALLOW_FORWARDING, CallError, FIND_OUT, Fault, THIS_MACHINE};
 pub use etcd::{EtcdAnswer, EtcdOp};
 pub use host::all::*;

@@ -4,8 +4,8 @@ use super::{Context, Exit, Failure, adopt, folders};
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::event::RunOutcome;
-use crate::engine::run::copies::{self, Relation};
 use crate::engine::run::journal::FileJournal;
+use crate::engine::run::journal_copies::{self, Relation};
 use crate::engine::run::operator;
 use crate::engine::run::store::{Store, Stored};
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -16,21 +16,21 @@ use crate::transport::{Transport, ask_host};
 pub(crate) struct AdoptedRun {
     pub(crate) stored: Stored,
     /// The host's copy that will replace the local journal, if any.
-    copy: Option<String>,
+    host_journal: Option<String>,
     /// The length of the local journal in bytes when it was read.
     known: u64,
 }
 
 impl AdoptedRun {
     pub(crate) fn own(stored: Stored) -> Self {
-        Self { known: stored.bytes, stored, copy: None }
+        Self { known: stored.bytes, stored, host_journal: None }
     }
 
     /// Stores the journal locally and locks it. Fails if the local journal has grown since it was read, which can
     /// happen during a prompt.
     pub(crate) fn open(&self) -> Result<FileJournal, Failure> {
         Store::new(folders::runs())
-            .open(&self.stored.id, self.known, self.copy.as_deref())
+            .open(&self.stored.id, self.known, self.host_journal.as_deref())
             .map_err(|error| Failure::of(Exit::Refused, &error).cause("nothing was changed"))
     }
 }
@@ -61,8 +61,8 @@ pub(crate) async fn find_run(
     let wrong = |error| Failure::of(Exit::Refused, &error);
     // The named host must respond. It has no journal if it was unreachable when the run began, so fall back to other
     // hosts.
-    let named = read_copy(host, run, transport).await?;
-    let mut found = read_copies(cluster, run, Some(host), transport).await;
+    let named = read_host_journal(host, run, transport).await?;
+    let mut found = read_host_journals(cluster, run, Some(host), transport).await;
     if let Some(named) = named {
         found.insert(0, (host.to_owned(), named));
     }
@@ -73,16 +73,16 @@ pub(crate) async fn find_run(
             None => Ok(None),
         };
     };
-    let Some((best, others)) = copies::longest(host, &found) else {
+    let Some((best, others)) = journal_copies::longest(host, &found) else {
         return Err(Failure::bug("the copy that was just read is gone"));
     };
     if !others.is_empty() {
         context.ui.warn(&format!("the journal copies on {} differ. Using the copy on {host}.", others.join(", ")));
     }
-    match local.as_deref().map(|local| copies::relation(local, best)) {
+    match local.as_deref().map(|local| journal_copies::relation(local, best)) {
         None | Some(Relation::Lags) => Ok(Some(AdoptedRun {
             stored: restrict_to_inventory(Store::parsed(best).map_err(wrong)?, cluster)?,
-            copy: Some(best.to_owned()),
+            host_journal: Some(best.to_owned()),
             known: local.map_or(0, |local| local.len() as u64),
         })),
         Some(Relation::Same | Relation::Leads) => Ok(Some(AdoptedRun::own(store.load(run).map_err(wrong)?))),
@@ -118,16 +118,16 @@ fn restrict_to_inventory(mut stored: Stored, own: &ClusterConfig) -> Result<Stor
 /// Fails if a host's journal is ahead of ours or has diverged, which means that another process resumed the run.
 pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &dyn Transport) -> Result<(), Failure> {
     let stored = &run.stored;
-    let own = match &run.copy {
+    let own = match &run.host_journal {
         Some(text) => Some(text.clone()),
         None => Store::new(folders::runs()).text(&stored.id).map_err(|error| Failure::of(Exit::Refused, &error))?,
     };
     let own = own.unwrap_or_default();
-    for (host, copy) in read_copies(&stored.plan.cluster, &stored.id, None, transport).await {
-        match copies::relation(&own, &copy) {
+    for (host, copy) in read_host_journals(&stored.plan.cluster, &stored.id, None, transport).await {
+        match journal_copies::relation(&own, &copy) {
             Relation::Same | Relation::Leads => {}
             Relation::Lags => {
-                if let Ok(later) = Store::parsed(copies::whole(&copy)) {
+                if let Ok(later) = Store::parsed(journal_copies::whole(&copy)) {
                     refuse_if_running(&later)?;
                 }
                 return Err(Failure::refused(format!(
@@ -189,20 +189,21 @@ pub(crate) fn refuse_if_running(stored: &Stored) -> Result<(), Failure> {
 }
 
 /// Reads the run's journal from all reachable hosts other than `except`.
-pub(super) async fn read_copies(
+pub(super) async fn read_host_journals(
     cluster: &ClusterConfig,
     run: &RunId,
     but: Option<&str>,
     transport: &dyn Transport,
 ) -> Vec<(String, String)> {
     let hosts = cluster.hosts.iter().filter(|host| Some(host.name.as_str()) != but);
-    let asked = hosts.map(|host| async move { (host.name.clone(), read_copy(&host.name, run, transport).await) });
+    let asked =
+        hosts.map(|host| async move { (host.name.clone(), read_host_journal(&host.name, run, transport).await) });
     let answers = futures_util::future::join_all(asked).await;
     let found = answers.into_iter().filter_map(|(host, copy)| Some((host, copy.ok()??)));
     found.collect()
 }
 
-async fn read_copy(host: &str, run: &RunId, transport: &dyn Transport) -> Result<Option<String>, Failure> {
+async fn read_host_journal(host: &str, run: &RunId, transport: &dyn Transport) -> Result<Option<String>, Failure> {
     Ok(ask_host(host, op::ReadJournal { run: run.clone() }, transport, HOST_QUERY_TIMEOUT).await?)
 }
 
@@ -210,10 +211,10 @@ async fn read_copy(host: &str, run: &RunId, transport: &dyn Transport) -> Result
 pub(crate) async fn newer_record(stored: &Stored, transport: &dyn Transport) -> Option<Stored> {
     let store = Store::new(folders::runs());
     let own = store.text(&stored.id).ok()??;
-    let found = adopt::read_copies(&stored.plan.cluster, &stored.id, None, transport).await;
-    let longer = found.iter().map(|(_, copy)| copies::whole(copy));
+    let found = adopt::read_host_journals(&stored.plan.cluster, &stored.id, None, transport).await;
+    let longer = found.iter().map(|(_, copy)| journal_copies::whole(copy));
     // The last records on this machine may have reached no host before another bastion took over.
-    let longer = longer.filter(|copy| match copies::relation(&own, copy) {
+    let longer = longer.filter(|copy| match journal_copies::relation(&own, copy) {
         Relation::Lags => true,
         Relation::Forks(common) => common > 0,
         Relation::Same | Relation::Leads => false,
@@ -221,7 +222,7 @@ pub(crate) async fn newer_record(stored: &Stored, transport: &dyn Transport) -> 
     let longest = longer.max_by_key(|copy| copy.len())?;
     let later = Store::parsed(longest).ok()?;
     let is_over = later.state.abandoned || later.state.ended == Some(RunOutcome::Done);
-    let goes_on = copies::relation(&own, longest) == Relation::Lags;
+    let goes_on = journal_copies::relation(&own, longest) == Relation::Lags;
     if !is_over && !goes_on {
         return None;
     }

@@ -83,7 +83,7 @@ pub async fn install(
     }
     unattended::check_settings(&settings)?;
     if task == TimerTask::Backup {
-        unattended::check_copy_credentials(context, &settings)?;
+        unattended::check_off_site_credentials(context, &settings)?;
         // Files that cannot be read now would also fail at night, unnoticed.
         let _ = context.connect(&settings).await?;
     }
@@ -270,10 +270,14 @@ async fn show_and_confirm(
         return Ok(false);
     }
     if !Path::new(BOOTED).exists() {
-        return Err(Failure::refused("systemd is not running on this machine; nothing was changed").hint(match work.task {
-            TimerTask::Backup => "let cron call `etcdops backup --yes`: its exit code and its output show the result",
-            TimerTask::Rehearse => "let cron call `etcdops rehearse`: its exit code and its output show the result",
-        }));
+        return Err(Failure::refused("systemd is not running on this machine; nothing was changed").hint(
+            match work.task {
+                TimerTask::Backup => {
+                    "let cron call `etcdops backup --yes`: its exit code and its output show the result"
+                }
+                TimerTask::Rehearse => "let cron call `etcdops rehearse`: its exit code and its output show the result",
+            },
+        ));
     }
     confirm_yes_no(context, question, Vec::new(), options.yes, "nothing was changed").await?;
     Ok(true)

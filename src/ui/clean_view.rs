@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use super::table::{Cell, Column, Table};
 use crate::base::size::bytes;
 use crate::cluster::host::ClusterConfig;
-use crate::procedures::maintenance::old_copies::CopyDecision;
+use crate::procedures::maintenance::old_data_dirs::CleanupDecision;
 
-pub fn table(fates: &[CopyDecision]) -> Table {
+pub fn table(fates: &[CleanupDecision]) -> Table {
     let mut table = Table::new([
         Column::Name("HOST"),
         Column::Name("PATH"),
@@ -18,8 +18,8 @@ pub fn table(fates: &[CopyDecision]) -> Table {
     for fate in fates {
         table.row([
             Cell::new(fate.host.as_str()),
-            Cell::new(fate.copy.path.as_str()),
-            Cell::new(bytes(fate.copy.size)),
+            Cell::new(fate.data_dir.path.as_str()),
+            Cell::new(bytes(fate.data_dir.size)),
             Cell::fate(!fate.goes),
             Cell::new(fate.why.as_str()),
         ]);
@@ -27,15 +27,15 @@ pub fn table(fates: &[CopyDecision]) -> Table {
     table
 }
 
-pub fn json(cluster: &ClusterConfig, fates: &[CopyDecision]) -> Value {
+pub fn json(cluster: &ClusterConfig, fates: &[CleanupDecision]) -> Value {
     let rows: Vec<Value> = fates
         .iter()
         .map(|fate| {
             json!({
                 "host": fate.host,
-                "path": fate.copy.path,
-                "size": fate.copy.size,
-                "run": fate.copy.run,
+                "path": fate.data_dir.path,
+                "size": fate.data_dir.size,
+                "run": fate.data_dir.run,
                 "keep": !fate.goes,
                 "why": fate.why,
                 "put_back": fate.put_back,

@@ -26,7 +26,7 @@ use crate::engine::runbook::catalogue::{Catalogue, RunbookOrigin};
 use crate::engine::runbook::parse::parse;
 use crate::etcd_files::manifest::tests::sample as kept;
 use crate::findings::problem::{Code, Problem, Severity};
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 use crate::op::{CallError, Fault};
 use crate::procedures::backup::retention::BackupDecision;
 use crate::procedures::health::verdict::{ClusterVerdict, Health, Quorum};
@@ -147,15 +147,17 @@ fn read_only_views() {
 #[test]
 fn backups_and_recovery() {
     let fate = BackupDecision { name: NAME.to_owned(), keep: true, why: NAME.to_owned() };
-    let copy = DataDirState {
+    let data_dir = DataDirState {
         there: true,
         damage: vec![NAME.to_owned()],
         alarms: vec![NAME.to_owned()],
         ..DataDirState::default()
     };
     let error = CallError::new(Fault::Refused, "read", NAME, NAME);
-    let found =
-        Findings { copies: vec![(NAME.to_owned(), Ok(copy)), (NAME.to_owned(), Err(error))], ..Findings::default() };
+    let found = Findings {
+        data_dirs: vec![(NAME.to_owned(), Ok(data_dir)), (NAME.to_owned(), Err(error))],
+        ..Findings::default()
+    };
     let choice = |refused: Option<&str>| Choice {
         loss: Loss { other: vec![OtherLoss::OnlyOnVoters(vec![NAME.to_owned()])], ..Loss::default() },
         refused: refused.map(|host| Obstacle::NothingStopped(vec![host.to_owned()])),

@@ -9,46 +9,46 @@ pub use self::menu::{Listing, checking, menu_rows, nothing_to_recover, question,
 use super::Ui;
 use crate::cluster::host::ClusterConfig;
 use crate::op::CallError;
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 use crate::procedures::health::verdict::{ClusterVerdict, Quorum};
 use crate::procedures::recovery::planner::{Choices, Findings};
 
-fn state(copy: &DataDirState) -> &'static str {
-    if !copy.there {
+fn state(data_dir: &DataDirState) -> &'static str {
+    if !data_dir.there {
         "empty"
-    } else if copy.intact() {
+    } else if data_dir.intact() {
         "intact"
     } else {
         "damaged"
     }
 }
 
-fn copy_document((host, copy): &(String, Result<DataDirState, CallError>)) -> Value {
-    let read = copy.as_ref().ok();
-    let data = read.filter(|copy| copy.there);
-    let lines = |pick: fn(&DataDirState) -> &Vec<String>| read.map_or(&[][..], |copy| pick(copy).as_slice());
+fn data_dir_document((host, data_dir): &(String, Result<DataDirState, CallError>)) -> Value {
+    let read = data_dir.as_ref().ok();
+    let data = read.filter(|data_dir| data_dir.there);
+    let lines = |pick: fn(&DataDirState) -> &Vec<String>| read.map_or(&[][..], |data_dir| pick(data_dir).as_slice());
     json!({
         "host": host,
         "state": read.map_or("unreachable", state),
-        "member_id": data.map(|copy| copy.member),
-        "cluster_id": data.map(|copy| copy.cluster),
-        "part": data.map(|copy| copy.part),
-        "running": read.map(|copy| copy.running),
-        "fenced": read.map(|copy| copy.fenced),
-        "data_dir": read.map(|copy| &copy.data_dir),
-        "term": data.map(|copy| copy.term),
-        "commit": data.map(|copy| copy.commit),
-        "consistent_index": data.map(|copy| copy.consistent_index),
-        "last_term": data.map(|copy| copy.last_term),
-        "last_index": data.map(|copy| copy.last_index),
+        "member_id": data.map(|data_dir| data_dir.member),
+        "cluster_id": data.map(|data_dir| data_dir.cluster),
+        "part": data.map(|data_dir| data_dir.part),
+        "running": read.map(|data_dir| data_dir.running),
+        "fenced": read.map(|data_dir| data_dir.fenced),
+        "data_dir": read.map(|data_dir| &data_dir.data_dir),
+        "term": data.map(|data_dir| data_dir.term),
+        "commit": data.map(|data_dir| data_dir.commit),
+        "consistent_index": data.map(|data_dir| data_dir.consistent_index),
+        "last_term": data.map(|data_dir| data_dir.last_term),
+        "last_index": data.map(|data_dir| data_dir.last_index),
         "uncommitted": data.map(DataDirState::uncommitted),
-        "revision": data.map(|copy| copy.revision),
-        "db_size": data.map(|copy| copy.db_size),
-        "v2_data": data.map(|copy| copy.v2_data),
-        "alarms": lines(|copy| &copy.alarms),
-        "damage": lines(|copy| &copy.damage),
-        "notes": lines(|copy| &copy.notes),
-        "cause": copy.as_ref().err().map(|error| &error.message),
+        "revision": data.map(|data_dir| data_dir.revision),
+        "db_size": data.map(|data_dir| data_dir.db_size),
+        "v2_data": data.map(|data_dir| data_dir.v2_data),
+        "alarms": lines(|data_dir| &data_dir.alarms),
+        "damage": lines(|data_dir| &data_dir.damage),
+        "notes": lines(|data_dir| &data_dir.notes),
+        "cause": data_dir.as_ref().err().map(|error| &error.message),
     })
 }
 
@@ -65,7 +65,7 @@ pub fn json(
         "cluster": cluster.name,
         "verdict": verdict,
         "quorum": quorum,
-        "copies": found.copies.iter().map(copy_document).collect::<Vec<_>>(),
+        "copies": found.data_dirs.iter().map(data_dir_document).collect::<Vec<_>>(),
         "choices": choices.all,
         "recommended": choices.recommended.map(|at| &choices.all[at].method),
         "recommended_command": choices.preferred().map(|choice| &choice.command),

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use etcdops::cluster::host::{Become, ClusterConfig, Host, Service, ServiceKind, Shell};
 use etcdops::cluster::member::Id;
-use etcdops::op::copy::{DataDirState, MemberRole};
+use etcdops::op::data_dir::{DataDirState, MemberRole};
 use etcdops::op::host::HostAnswer;
 use etcdops::op::{self, Unwatched};
 use etcdops::transport::host::Hosts;
@@ -44,8 +44,8 @@ fn hosts_of(cluster: &Etcds) -> Hosts {
 
 async fn read(hosts: &Hosts, name: &str) -> DataDirState {
     let bound = Duration::from_secs(60);
-    match hosts.perform(name, &op::ReadCopy.into(), None, bound, &Unwatched).await.unwrap() {
-        HostAnswer::Copy(copy) => *copy,
+    match hosts.perform(name, &op::ReadDataDir.into(), None, bound, &Unwatched).await.unwrap() {
+        HostAnswer::DataDir(data_dir) => *data_dir,
         other => panic!("{other:?}"),
     }
 }
@@ -98,21 +98,28 @@ async fn the_copies_of_killed_members_are_read_on_every_version() {
         }
         cluster.kill(0);
         cluster.kill(1);
-        let mut copies = Vec::new();
+        let mut data_dirs = Vec::new();
         for (name, id) in &ids {
-            let copy = read(&hosts, name).await;
-            assert!(copy.intact() && !copy.running, "{version} {name}: {copy:?}");
-            assert_eq!(copy.member, Some(*id), "{version} {name}");
-            assert_eq!((copy.part, copy.voters.len()), (MemberRole::Voter, 3), "{version} {name}: {copy:?}");
-            assert!(copy.last_index >= copy.committed() && copy.last_term <= copy.term, "{version} {name}: {copy:?}");
-            assert!(!copy.v2_data && copy.sound_database, "{version} {name}: {copy:?}");
-            let own = copy.own().unwrap_or_else(|| panic!("{version} {name}: {copy:?}"));
+            let data_dir = read(&hosts, name).await;
+            assert!(data_dir.intact() && !data_dir.running, "{version} {name}: {data_dir:?}");
+            assert_eq!(data_dir.member, Some(*id), "{version} {name}");
+            assert_eq!(
+                (data_dir.part, data_dir.voters.len()),
+                (MemberRole::Voter, 3),
+                "{version} {name}: {data_dir:?}"
+            );
+            assert!(
+                data_dir.last_index >= data_dir.committed() && data_dir.last_term <= data_dir.term,
+                "{version} {name}: {data_dir:?}"
+            );
+            assert!(!data_dir.v2_data && data_dir.sound_database, "{version} {name}: {data_dir:?}");
+            let own = data_dir.own().unwrap_or_else(|| panic!("{version} {name}: {data_dir:?}"));
             assert_eq!(own.name, *name, "{version}");
-            assert!(copy.peer_url().is_some_and(|url| url.starts_with("http://127.0.0.1:")), "{version}: {own:?}");
-            assert!(copy.consistent_index > 50 && copy.revision > 50, "{version} {name}: {copy:?}");
-            copies.push(copy);
+            assert!(data_dir.peer_url().is_some_and(|url| url.starts_with("http://127.0.0.1:")), "{version}: {own:?}");
+            assert!(data_dir.consistent_index > 50 && data_dir.revision > 50, "{version} {name}: {data_dir:?}");
+            data_dirs.push(data_dir);
         }
-        let of = |name: &str| copies[ids.iter().position(|(known, _)| known == name).unwrap()].clone();
+        let of = |name: &str| data_dirs[ids.iter().position(|(known, _)| known == name).unwrap()].clone();
         assert!(of("e3").rank() < of("e1").rank() && of("e3").rank() < of("e2").rank(), "{version}");
         assert!(of("e1").uncommitted() <= 1 && of("e1").committed() > 60, "{version}: {:?}", of("e1"));
         assert_eq!(of("e1").cluster, of("e3").cluster);

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use etcdops::op::host::{CertificateState, CertificatesState, OldCopy};
+use etcdops::op::host::{CertificateState, CertificatesState, OldDataDir};
 use etcdops::procedures::certs::listing::Overview;
-use etcdops::procedures::maintenance::old_copies::CopyDecision;
+use etcdops::procedures::maintenance::old_data_dirs::CleanupDecision;
 use etcdops::ui::screen::Screen;
 use etcdops::ui::{OutputOptions, Ui, backups_view, certs_view, clean_view};
 use jiff::{SignedDuration, Timestamp};
@@ -157,9 +157,9 @@ fn certificates() {
 #[test]
 fn old_data() {
     let decisions = [("etcd-1", true, "backup nightly has all of its data"), ("etcd-2", false, "contains no database")];
-    let decisions = decisions.map(|(host, goes, why)| CopyDecision {
+    let decisions = decisions.map(|(host, goes, why)| CleanupDecision {
         host: host.to_owned(),
-        copy: OldCopy { path: "/var/lib/etcd.old".to_owned(), size: 412 << 20, ..OldCopy::default() },
+        data_dir: OldDataDir { path: "/var/lib/etcd.old".to_owned(), size: 412 << 20, ..OldDataDir::default() },
         goes,
         why: why.to_owned(),
         put_back: false,

@@ -8,11 +8,11 @@ const FORCE_NEW_CLUSTER: &str = "ETCD_FORCE_NEW_CLUSTER=true\n";
 impl World {
     /// Stops etcd, and replaces its data directory with the one that the host has in `earlier`.
     pub fn restore_disk_image(&self, host: &str, earlier: &Self) {
-        let image = earlier.touch(host, |state, place| state.copies[state.copy_in_place(place).unwrap()].clone());
+        let image = earlier.touch(host, |state, place| state.data_dirs[state.current_data(place).unwrap()].clone());
         self.stop_etcd(host);
         self.touch(host, |state, place| {
-            let copy = state.copy_in_place(place).unwrap();
-            state.copies[copy] = image;
+            let data = state.current_data(place).unwrap();
+            state.data_dirs[data] = image;
         });
     }
 
@@ -76,8 +76,8 @@ impl World {
     pub fn hosts_without_writes(&self, until: u64) -> Vec<String> {
         let state = self.state();
         let wanted = || state.acknowledged.iter().map(|(number, _)| number).filter(|number| **number <= until);
-        let lacks = |copy: usize| wanted().any(|number| !state.copies[copy].applied.writes.contains(number));
-        let hosts = state.hosts.iter().filter(|host| host.process.as_ref().is_some_and(|process| lacks(process.copy)));
+        let lacks = |data: usize| wanted().any(|number| !state.data_dirs[data].applied.writes.contains(number));
+        let hosts = state.hosts.iter().filter(|host| host.process.as_ref().is_some_and(|process| lacks(process.data)));
         hosts.map(|host| host.name.clone()).collect()
     }
 }

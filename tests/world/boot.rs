@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::data::{Applied, Change, DataCopy, Entry};
+use super::data::{Applied, Change, Entry, MemberData};
 use super::next_start::DataFile;
 use super::shared::Shared;
 use super::state::{FileEntry, Process, State};
@@ -64,7 +64,7 @@ impl State {
         unit.invocation = Some(format!("{:08x}{:08x}", host + 1, unit.starts));
         let settings = self.unit_settings(host);
         match self.prepare(host, &settings) {
-            Ok((copy, stuck)) => self.run_process(host, settings, copy, stuck),
+            Ok((member_data, stuck)) => self.run_process(host, settings, member_data, stuck),
             Err((status, words)) => {
                 self.say(host, words);
                 self.hosts[host].unit.failed = status != 0;
@@ -75,12 +75,12 @@ impl State {
         self.settle();
     }
 
-    fn run_process(&mut self, host: usize, settings: BTreeMap<String, Setting>, copy: usize, stuck: bool) {
+    fn run_process(&mut self, host: usize, settings: BTreeMap<String, Setting>, member_data: usize, stuck: bool) {
         self.next_pid += 1;
         let (pid, now) = (self.next_pid, self.now);
         let get = |key: &str| settings.get(key).map_or("", |setting| setting.value.as_str());
         let debug = get("log-level") == "debug" || get("debug") == "true";
-        let data = &self.copies[copy];
+        let data = &self.data_dirs[member_data];
         let (cluster, member) = (data.cluster, data.member);
         let version = self.hosts[host].version;
         self.hosts[host].trusted = self.hosts[host].trusts_at_start();
@@ -98,7 +98,7 @@ impl State {
             peer_urls: listens("listen-peer-urls"),
             client_urls: listens("listen-client-urls"),
             settings: settings.into(),
-            copy,
+            data: member_data,
             member,
             cluster,
             joined: false,
@@ -140,12 +140,12 @@ impl State {
         if !there && self.hosts[host].closed_around(&path, "etcd:etcd") {
             return fail(1, &format!("cannot access data directory: mkdir {path}: permission denied"));
         }
-        let existing = self.hosts[host].files.get(&path).and_then(|entry| entry.copy);
-        if let Some(copy) = existing {
+        let existing = self.hosts[host].files.get(&path).and_then(|entry| entry.data);
+        if let Some(member_data) = existing {
             let forced = (get("force-new-cluster") == "true").then(|| get("snapshot-count") == "1");
             // A setting with which etcd runs, but never serves.
             let hangs = get("auth-token") == "hangs";
-            return self.load(host, copy, forced).map(|(copy, stuck)| (copy, stuck || hangs));
+            return self.load(host, member_data, forced).map(|(member_data, stuck)| (member_data, stuck || hangs));
         }
         let listed = if get("discovery-srv").is_empty() {
             initial_cluster(get("initial-cluster"))
@@ -156,15 +156,15 @@ impl State {
             let words = format!("couldn't find local name \"{}\" in the initial cluster configuration", get("name"));
             return fail(1, &words);
         };
-        let copy = if get("initial-cluster-state") == "existing" {
-            self.copy_of_joiner(host, &listed, mine)?
+        let member_data = if get("initial-cluster-state") == "existing" {
+            self.data_of_joiner(host, &listed, mine)?
         } else {
-            self.copy_of_founder(host, &listed, mine, get("initial-cluster-token"))?
+            self.data_of_founder(host, &listed, mine, get("initial-cluster-token"))?
         };
-        self.copies.push(copy);
-        let place = self.copies.len() - 1;
+        self.data_dirs.push(member_data);
+        let place = self.data_dirs.len() - 1;
         let entry = self.hosts[host].files.entry(path).or_insert_with(|| FileEntry::dir("etcd:etcd"));
-        entry.copy = Some(place);
+        entry.data = Some(place);
         Ok((place, false))
     }
 
@@ -178,40 +178,41 @@ impl State {
     }
 
     /// `forced`: as a cluster of its own, and whether etcd writes a raft snapshot then.
-    fn load(&mut self, host: usize, copy: usize, forced: Option<bool>) -> Result<(usize, bool), Refusal> {
+    fn load(&mut self, host: usize, member_data: usize, forced: Option<bool>) -> Result<(usize, bool), Refusal> {
         let version = self.hosts[host].version;
-        match self.deleted.get(&copy) {
+        match self.deleted.get(&member_data) {
             Some(DataFile::Wal) => return Err((1, "member has already been bootstrapped".to_owned())),
             Some(DataFile::Database) => return Err((2, "panic: snapshot file doesn't exist".to_owned())),
             None => {}
         }
-        if self.damaged.contains(&copy) {
+        if self.damaged.contains(&member_data) {
             return Err((1, "failed to read WAL, cannot be repaired: crc mismatch".to_owned()));
         }
-        if let Some(why) = self.unfit(copy, version) {
+        if let Some(why) = self.unfit(member_data, version) {
             return Err((1, why));
         }
-        let data = &mut self.copies[copy];
+        let data = &mut self.data_dirs[member_data];
         let cleans = version >= Version::new(3, 5, 26) && version < Version::new(3, 6, 0);
         data.forgot |= cleans && data.version < Version::new(3, 5, 0) && data.raft_snapshot == 0;
         if let Some(snapshot) = forced {
             data.force(snapshot);
-            if self.unpacked.remove(&copy) {
+            if self.unpacked.remove(&member_data) {
                 let (cluster, kept) = (data.cluster, &data.applied.writes);
                 self.acknowledged.retain(|(number, by)| *by != cluster || kept.binary_search(number).is_ok());
             }
         }
-        let taken = self.hosts.iter().any(|other| other.process.as_ref().is_some_and(|process| process.copy == copy));
-        Ok((copy, taken))
+        let taken =
+            self.hosts.iter().any(|other| other.process.as_ref().is_some_and(|process| process.data == member_data));
+        Ok((member_data, taken))
     }
 
     /// A member that joins asks the others who they are, and must find itself among them.
-    fn copy_of_joiner(
+    fn data_of_joiner(
         &self,
         host: usize,
         listed: &BTreeMap<String, Vec<String>>,
         mine: &[String],
-    ) -> Result<DataCopy, Refusal> {
+    ) -> Result<MemberData, Refusal> {
         let Some((cluster, known)) = self.ask_peers(host, listed, mine) else {
             return Err((
                 1,
@@ -235,7 +236,7 @@ impl State {
             return Err((1, words));
         }
         let own = known.iter().find(|member| same(mine, &member.peer_urls)).map_or(0, |member| member.id.0);
-        Ok(DataCopy {
+        Ok(MemberData {
             cluster,
             member: own,
             term: 0,
@@ -250,13 +251,13 @@ impl State {
         })
     }
 
-    fn copy_of_founder(
+    fn data_of_founder(
         &self,
         host: usize,
         listed: &BTreeMap<String, Vec<String>>,
         mine: &[String],
         token: &str,
-    ) -> Result<DataCopy, Refusal> {
+    ) -> Result<MemberData, Refusal> {
         if let Some((_, known)) = self.ask_peers(host, listed, mine)
             && let Some(member) = known.iter().find(|member| same(mine, &member.peer_urls))
             && member.started()
@@ -277,7 +278,7 @@ impl State {
         (0..self.hosts.len()).filter(|other| *other != host).find_map(|other| {
             let process = self.hosts[other].process.as_ref()?;
             let listens = urls.iter().any(|url| process.serves_peers(url));
-            let members = &self.copies[process.copy].applied.members;
+            let members = &self.data_dirs[process.data].applied.members;
             (listens && self.hosts_reach(host, other) && !members.is_empty() && !process.stuck)
                 .then(|| (process.cluster, members.values().cloned().collect()))
         })
@@ -300,7 +301,7 @@ pub(super) fn founder(
     mine: &[String],
     token: &str,
     version: etcdops::cluster::version::Version,
-) -> DataCopy {
+) -> MemberData {
     let members: Vec<Member> = listed
         .values()
         .map(|urls| Member {
@@ -318,7 +319,7 @@ pub(super) fn founder(
     let entries: Vec<Entry> =
         sorted.into_iter().map(|member| Entry { term: 1, change: Change::Add(Box::new(member)) }).collect();
     let count = entries.len();
-    let mut copy = DataCopy {
+    let mut member_data = MemberData {
         cluster,
         member: own,
         term: 1,
@@ -331,8 +332,8 @@ pub(super) fn founder(
         raft_snapshot: 0,
         forgot: false,
     };
-    copy.commit_to(count);
-    copy
+    member_data.commit_to(count);
+    member_data
 }
 
 fn same(one: &[String], other: &[String]) -> bool {

@@ -122,10 +122,10 @@ impl Builder {
         let listed: BTreeMap<String, Vec<String>> =
             names[..self.voters].iter().map(|name| (name.clone(), vec![peer_url(name)])).collect();
         for (host, name) in names[..self.voters].iter().enumerate() {
-            let copy = founder(&listed, &[peer_url(name)], "etcd-cluster", self.version);
-            state.copies.push(copy);
+            let data = founder(&listed, &[peer_url(name)], "etcd-cluster", self.version);
+            state.data_dirs.push(data);
             let mut entry = FileEntry::dir("etcd:etcd");
-            entry.copy = Some(host);
+            entry.data = Some(host);
             state.place(host, DATA_DIR, entry);
         }
         for host in 0..self.voters {
@@ -153,7 +153,7 @@ impl Builder {
             now: 0,
             cluster: "sim".to_owned(),
             hosts: Vec::new(),
-            copies: Vec::new(),
+            data_dirs: Vec::new(),
             pace: self.pace,
             cuts: BTreeSet::new(),
             walled: None,

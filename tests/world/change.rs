@@ -14,7 +14,7 @@ const BOOT: u64 = 40_000;
 impl State {
     pub(super) fn change(&mut self, host: usize, op: &HostOp) -> Result<HostAnswer, (Fault, String)> {
         match op {
-            HostOp::Start(_) | HostOp::Stop(_) | HostOp::ColdCopy(_) | HostOp::Restart(_) | HostOp::Fence(_) => {
+            HostOp::Start(_) | HostOp::Stop(_) | HostOp::ArchiveDataDir(_) | HostOp::Restart(_) | HostOp::Fence(_) => {
                 self.change_unit(host, op)?;
             }
             HostOp::RestartWithout(op::RestartWithout { name }) => {
@@ -127,7 +127,9 @@ impl State {
                 self.hosts[host].unit.enabled |= *enable;
                 self.start_unit(host);
             }
-            HostOp::ColdCopy(op::ColdCopy { data_dir, to, .. }) => self.cold_copy(host, data_dir, to)?,
+            HostOp::ArchiveDataDir(op::ArchiveDataDir { data_dir, to, .. }) => {
+                self.archive_data_dir(host, data_dir, to)?
+            }
             HostOp::Stop(op::Stop { disable, start_again }) => {
                 let after = start_again.map(|after| super::milliseconds(after.0));
                 self.hosts[host].start_again = after.map(|after| self.now + after);

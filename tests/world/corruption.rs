@@ -6,7 +6,7 @@ use super::state::State;
 impl State {
     /// The damage in the database of the member that runs on the host.
     pub(super) fn damage(&self, host: usize) -> Option<u64> {
-        Some(self.copies[self.hosts[host].process.as_ref()?.copy].applied.damage)
+        Some(self.data_dirs[self.hosts[host].process.as_ref()?.data].applied.damage)
     }
 }
 
@@ -15,10 +15,10 @@ impl World {
     pub fn corrupt(&self, host: &str) {
         let mut state = self.state();
         let place = state.find(host).unwrap();
-        let own = state.hosts[place].process.as_ref().unwrap().copy;
-        state.copies[own].applied.damage = place as u64 + 1;
-        for copy in 0..state.copies.len() {
-            state.copies[copy].snapped = true;
+        let own = state.hosts[place].process.as_ref().unwrap().data;
+        state.data_dirs[own].applied.damage = place as u64 + 1;
+        for data in 0..state.data_dirs.len() {
+            state.data_dirs[data].snapped = true;
         }
     }
 

@@ -13,7 +13,7 @@ use super::shared::Shared;
 
 /// The content of a data directory.
 #[derive(Clone, Debug)]
-pub(super) struct DataCopy {
+pub(super) struct MemberData {
     pub(super) cluster: u64,
     pub(super) member: u64,
     pub(super) term: u64,
@@ -190,7 +190,7 @@ impl Applied {
     }
 }
 
-impl DataCopy {
+impl MemberData {
     /// The start with `force-new-cluster`: the log ends at its commit index, which a killed member has written before its database had the
     /// last entry (the database keeps that one), and the other members are put out. Older versions forget the learners.
     pub(super) fn force(&mut self, snapshot: bool) {

@@ -26,17 +26,17 @@ impl SimHost {
             };
         }
         let Some(entry) = self.files.get(path) else {
-            return self.database(path).map_or_else(PathState::default, |copy| PathState {
+            return self.database(path).map_or_else(PathState::default, |data| PathState {
                 kind: Some("file".to_owned()),
                 size: DATA_BYTES,
-                sha256: Some(sha256_hex(format!("database {copy}").as_bytes())),
+                sha256: Some(sha256_hex(format!("database {data}").as_bytes())),
                 ..PathState::default()
             });
         };
         let inside = format!("{path}/");
         let children = self.files.range(inside.clone()..).take_while(|(name, _)| name.starts_with(&inside));
         let size = if entry.dir {
-            entry.copy.map_or(0, |_| DATA_BYTES)
+            entry.data.map_or(0, |_| DATA_BYTES)
                 + children.clone().map(|(_, child)| child.content.len() as u64).sum::<u64>()
         } else {
             entry.content.len() as u64
@@ -48,7 +48,7 @@ impl SimHost {
             owner: entry.owner.clone(),
             is_mount: self.mounts.contains(path),
             empty: if entry.dir {
-                entry.copy.is_none() && children.clone().next().is_none()
+                entry.data.is_none() && children.clone().next().is_none()
             } else {
                 entry.content.is_empty()
             },
@@ -64,7 +64,7 @@ impl SimHost {
 
     /// The data directory whose database has this path.
     pub(super) fn database(&self, path: &str) -> Option<usize> {
-        self.files.get(path.strip_suffix("/member/snap/db")?)?.copy
+        self.files.get(path.strip_suffix("/member/snap/db")?)?.data
     }
 
     /// Directories that are not modelled are there when something is in them, or when every system has them.
@@ -199,9 +199,9 @@ impl SimHost {
         let Some(entry) = self.files.get_mut(path) else {
             return Err((Fault::Missing, format!("{path} does not exist")));
         };
-        let (owner, copy) = (entry.owner.clone(), entry.copy.take());
+        let (owner, data) = (entry.owner.clone(), entry.data.take());
         let aside = self.files.entry(inside).or_insert_with(|| FileEntry::dir(&owner));
-        aside.copy = aside.copy.or(copy);
+        aside.data = aside.data.or(data);
         Ok(())
     }
 
@@ -224,7 +224,7 @@ impl SimHost {
             return Ok(());
         };
         if let Some(entry) = self.files.get_mut(path) {
-            entry.copy = restored.copy;
+            entry.data = restored.data;
             entry.owner = restored.owner;
         }
         Ok(())
@@ -270,15 +270,15 @@ impl State {
     }
 
     /// The content of the host's data directory, with which its unit would start.
-    pub(super) fn copy_in_place(&self, host: usize) -> Option<usize> {
+    pub(super) fn current_data(&self, host: usize) -> Option<usize> {
         let path = self.unit_setting(host, "data-dir")?;
-        self.hosts[host].files.get(&path)?.copy
+        self.hosts[host].files.get(&path)?.data
     }
 
     /// Host and path of a data directory's content, wherever it is now.
-    pub(super) fn where_is(&self, copy: usize) -> Option<(usize, String)> {
+    pub(super) fn where_is(&self, data: usize) -> Option<(usize, String)> {
         self.hosts.iter().enumerate().find_map(|(place, host)| {
-            let found = host.files.iter().find(|(_, entry)| entry.copy == Some(copy));
+            let found = host.files.iter().find(|(_, entry)| entry.data == Some(data));
             found.map(|(path, _)| (place, path.clone()))
         })
     }

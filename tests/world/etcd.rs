@@ -41,7 +41,7 @@ impl State {
             return fail("no process");
         };
         let learner =
-            self.copies[process.copy].applied.members.get(&process.member).is_some_and(|member| member.learner);
+            self.data_dirs[process.data].applied.members.get(&process.member).is_some_and(|member| member.learner);
         if learner && !matches!(op, EtcdOp::Status | EtcdOp::Snapshot { .. }) {
             return fail("etcdserver: rpc not supported for learner");
         }
@@ -52,7 +52,7 @@ impl State {
         let answer = match op {
             EtcdOp::Status => return Ok(EtcdAnswer::Status(self.status(host))),
             EtcdOp::MemberList => {
-                let applied = &self.copies[process.copy].applied;
+                let applied = &self.data_dirs[process.data].applied;
                 return Ok(EtcdAnswer::Members {
                     cluster_id: Id(process.cluster),
                     members: match &self.hosts[host].old_list {
@@ -89,7 +89,7 @@ impl State {
                 return Ok(EtcdAnswer::Read {
                     auth_disabled: self.latent.auth_disabled,
                     cluster_id: Id(process.cluster),
-                    revision: self.copies[process.copy].applied.revision(),
+                    revision: self.data_dirs[process.data].applied.revision(),
                 });
             }
             EtcdOp::LinearizableRead => Err("etcdserver: request timed out".to_owned()),
@@ -129,8 +129,8 @@ impl State {
             }
             EtcdOp::Defragment => {
                 self.hosts[host].defragment(DB_SIZE + self.history)?;
-                let copy = self.hosts[host].process.as_ref().map(|process| process.copy);
-                let freed = copy.and_then(|copy| self.free_pages.remove(&copy)).unwrap_or_default();
+                let data = self.hosts[host].process.as_ref().map(|process| process.data);
+                let freed = data.and_then(|data| self.free_pages.remove(&data)).unwrap_or_default();
                 let after = DB_SIZE + self.history;
                 Ok(EtcdAnswer::Defragmented { before: after + freed, after })
             }
@@ -196,17 +196,17 @@ impl State {
         let Some(process) = &self.hosts[host].process else {
             return StatusAnswer::default();
         };
-        let copy = &self.copies[process.copy];
+        let data = &self.data_dirs[process.data];
         let version = process.version;
         let since_34 = version >= Version::new(3, 4, 0);
         let applied = match process.sync {
             Some((from, since, until)) if until > since => {
                 let leader = self.leader_of(host).and_then(|leader| self.hosts[leader].process.as_ref());
-                let goal = leader.map_or(copy.commit, |leader| self.copies[leader.copy].commit);
+                let goal = leader.map_or(data.commit, |leader| self.data_dirs[leader.data].commit);
                 let done = (self.now.min(until) - since) * goal.saturating_sub(from) as u64 / (until - since);
                 from as u64 + done
             }
-            _ => copy.commit as u64,
+            _ => data.commit as u64,
         };
         let mut errors: Vec<String> =
             self.alarms.iter().map(|(id, alarm)| format!("memberID:{id} alarm:{alarm} ")).collect();
@@ -217,17 +217,17 @@ impl State {
             cluster_id: process.cluster,
             member_id: process.member,
             version: Some(version),
-            db_size: DB_SIZE + self.history + self.free_pages.get(&process.copy).copied().unwrap_or_default(),
+            db_size: DB_SIZE + self.history + self.free_pages.get(&process.data).copied().unwrap_or_default(),
             db_size_in_use: since_34.then_some(DB_SIZE * 4 / 5 + self.history),
             db_quota: (version >= Version::new(3, 6, 0)).then_some(QUOTA),
             leader: process.leader.map(Id),
-            raft_term: copy.term,
-            raft_index: copy.commit as u64,
+            raft_term: data.term,
+            raft_index: data.commit as u64,
             raft_applied_index: since_34.then_some(applied),
-            learner: copy.applied.members.get(&process.member).is_some_and(|member| member.learner),
+            learner: data.applied.members.get(&process.member).is_some_and(|member| member.learner),
             errors: since_34.then_some(errors),
             downgrade_to: self.downgrade,
-            revision: copy.applied.revision(),
+            revision: data.applied.revision(),
             certificate_not_after: None,
             trusted_ca: self.latent.expired_ca.clone(),
         }
@@ -240,8 +240,8 @@ impl State {
         }
         self.compacted = revision;
         let freed = std::mem::take(&mut self.history);
-        for copy in 0..self.copies.len() {
-            *self.free_pages.entry(copy).or_default() += freed;
+        for data in 0..self.data_dirs.len() {
+            *self.free_pages.entry(data).or_default() += freed;
         }
     }
 
@@ -250,7 +250,7 @@ impl State {
         let Some(process) = &self.hosts[host].process else {
             return (&[], 1);
         };
-        let applied = &self.copies[process.copy].applied;
+        let applied = &self.data_dirs[process.data].applied;
         let upto = if revision == 0 {
             applied.writes.len()
         } else {
@@ -296,7 +296,7 @@ impl State {
     /// The present content of the host's member, under the digest of its snapshot.
     pub(super) fn freeze_content(&mut self, host: usize) -> Option<String> {
         let process = self.hosts[host].process.as_ref()?;
-        let applied = &self.copies[process.copy].applied;
+        let applied = &self.data_dirs[process.data].applied;
         let sha256 = sha256_hex(format!("{:x}:{:?}", process.cluster, applied.writes).as_bytes());
         let content = Snapshot {
             writes: applied.writes.clone(),
@@ -327,7 +327,7 @@ impl State {
                 self.transfer(host, Some(heir));
                 Ok(EtcdAnswer::Done)
             }
-            None if self.copies[process.copy].applied.members.get(&to).is_some_and(|member| !member.learner) => {
+            None if self.data_dirs[process.data].applied.members.get(&to).is_some_and(|member| !member.learner) => {
                 Err("etcdserver: request timed out, leader transfer took too long".to_owned())
             }
             None => Err("etcdserver: bad leader transferee".to_owned()),

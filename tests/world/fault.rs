@@ -304,7 +304,7 @@ impl State {
     /// Unexpected members come back with their data. A fence stops them, but a power switch alone does not.
     fn old_members_return(&mut self, most: usize) {
         let gone: Vec<usize> = (0..self.hosts.len())
-            .filter(|host| self.hosts[*host].process.is_none() && self.copy_in_place(*host).is_some())
+            .filter(|host| self.hosts[*host].process.is_none() && self.current_data(*host).is_some())
             .take(most)
             .collect();
         for host in gone {

@@ -21,13 +21,13 @@ impl World {
     pub fn restore_by_hand(&self, host: &str, members: &[String], token: &str, writes: &BTreeSet<u64>) {
         self.touch(host, |state, place| {
             let listed = initial_cluster(&founders(members));
-            let mut copy = founder(&listed, &[peer_url(host)], token, state.hosts[place].version);
-            copy.entries.extend(writes.iter().map(|number| Entry { term: 1, change: Change::Write(*number) }));
-            copy.commit_to(copy.entries.len());
-            let index = state.copies.len();
-            state.copies.push(copy);
+            let mut member_data = founder(&listed, &[peer_url(host)], token, state.hosts[place].version);
+            member_data.entries.extend(writes.iter().map(|number| Entry { term: 1, change: Change::Write(*number) }));
+            member_data.commit_to(member_data.entries.len());
+            let index = state.data_dirs.len();
+            state.data_dirs.push(member_data);
             let _may_be_missing = state.hosts[place].rename(DATA_DIR, &format!("{DATA_DIR}.bak{index}"));
-            state.place(place, DATA_DIR, FileEntry { copy: Some(index), ..FileEntry::dir("etcd:etcd") });
+            state.place(place, DATA_DIR, FileEntry { data: Some(index), ..FileEntry::dir("etcd:etcd") });
         });
     }
 
@@ -57,7 +57,7 @@ impl World {
     /// The writes in the data directory. `None`: the host has no data.
     pub fn writes_on(&self, host: &str) -> Option<BTreeSet<u64>> {
         self.touch(host, |state, place| {
-            Some(state.copies[state.copy_in_place(place)?].applied.writes.iter().copied().collect())
+            Some(state.data_dirs[state.current_data(place)?].applied.writes.iter().copied().collect())
         })
     }
 
@@ -72,7 +72,7 @@ impl World {
     pub fn layout(&self, host: &str) -> String {
         self.touch(host, |state, place| {
             let host = &state.hosts[place];
-            let data: Vec<_> = host.files.iter().filter_map(|(path, entry)| Some((path, entry.copy?))).collect();
+            let data: Vec<_> = host.files.iter().filter_map(|(path, entry)| Some((path, entry.data?))).collect();
             let settings = host.files.get(ENV_FILE).map(|entry| &entry.content);
             let process = host.process.as_ref().map(|process| process.pid);
             format!("{:?}\n", (process, host.unit.fenced, host.unit.enabled, settings, data))

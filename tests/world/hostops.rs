@@ -170,9 +170,9 @@ impl State {
                 let size = target.files.get(path).map_or(0, |entry| entry.content.len());
                 HostAnswer::Part(FilePart { bytes: Vec::new(), size: size as u64 })
             }
-            HostOp::ReadCopy(_) | HostOp::ReadWholeCopy(_) => match self.inspect(host).why_data_unknown() {
+            HostOp::ReadDataDir(_) | HostOp::VerifyDataDir(_) => match self.inspect(host).why_data_unknown() {
                 Some(hidden) => return Err(hidden),
-                None => HostAnswer::Copy(Box::new(self.read_copy(host))),
+                None => HostAnswer::DataDir(Box::new(self.read_data_dir(host))),
             },
             HostOp::UpgradeBackups(_) => HostAnswer::UpgradeBackups(Vec::new()),
             HostOp::RunQuery(op::RunQuery { command, .. }) => HostAnswer::Ran(self.run_command(host, command)),

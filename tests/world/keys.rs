@@ -13,7 +13,7 @@ impl State {
         let kept = self.backups.iter().find(|kept| kept.manifest.name == backup)?;
         let snapshot = self.snapshots.get(&kept.manifest.sha256)?;
         let process = self.hosts[host].process.as_ref()?;
-        let writes = &self.copies[process.copy].applied.writes;
+        let writes = &self.data_dirs[process.data].applied.writes;
         let missing = snapshot.writes.iter().copied();
         Some(missing.filter(|number| writes.binary_search(number).is_err()).collect())
     }
@@ -30,7 +30,7 @@ impl State {
     pub(super) fn compare_keys(&mut self, compare: &CompareKeys) -> Result<BackupStoreResponse, CallError> {
         let (host, missing) = self.open_keys(&compare.backup, &compare.endpoint)?;
         let process = self.hosts[host].process.as_ref();
-        let revision = process.map_or(0, |process| self.copies[process.copy].applied.revision());
+        let revision = process.map_or(0, |process| self.data_dirs[process.data].applied.revision());
         // Some of them count as overwritten, so that a plan takes a backup first.
         let changed = missing.len() as u64 / 2;
         Ok(BackupStoreResponse::KeysCompared(Box::new(KeysCompared {

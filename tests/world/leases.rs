@@ -3,7 +3,7 @@
 use prost::Message;
 
 use super::World;
-use super::data::{Change, DataCopy, Entry};
+use super::data::{Change, Entry, MemberData};
 use super::state::State;
 use etcdops::etcd_files::leased::{KeyList, Leased, Lock, Patroni};
 use etcdops::op::{self, Fault};
@@ -42,12 +42,12 @@ impl World {
     /// Whether the member on the host has applied the revocations.
     pub fn has_revoked_leases(&self, host: &str) -> bool {
         let state = self.state();
-        let copy = state.find(host).and_then(|host| state.copy_in_place(host));
-        copy.is_some_and(|copy| state.copies[copy].applied.revoked)
+        let data = state.find(host).and_then(|host| state.current_data(host));
+        data.is_some_and(|data| state.data_dirs[data].applied.revoked)
     }
 }
 
-impl DataCopy {
+impl MemberData {
     pub(super) fn last_request(&self) -> u64 {
         match self.entries.last() {
             Some(Entry { change: Change::Revoke(id), .. }) => *id,
@@ -62,17 +62,17 @@ impl State {
         if !self.hosts[host].unit.fenced {
             return Err((Fault::Refused, "etcd is not fenced here any more".to_owned()));
         }
-        let place = self.copy_in_place(host).ok_or((Fault::Missing, "the WAL segment was not found".to_owned()))?;
-        let (copy, appendix) = (&mut self.copies[place], &append.appendix);
+        let place = self.current_data(host).ok_or((Fault::Missing, "the WAL segment was not found".to_owned()))?;
+        let (data, appendix) = (&mut self.data_dirs[place], &append.appendix);
         let kept = usize::try_from(appendix.first).unwrap() - 1;
-        assert!((copy.applied.index..=copy.entries.len()).contains(&kept), "entry {} does not fit", appendix.first);
+        assert!((data.applied.index..=data.entries.len()).contains(&kept), "entry {} does not fit", appendix.first);
         let id = |request: &Vec<u8>| Request::decode(request.as_slice()).unwrap().header.unwrap().id;
         let removals = appendix.removed.iter().map(|id| Change::Remove(*id));
         let changes = removals.chain(appendix.requests.iter().map(id).map(Change::Revoke));
-        copy.term = appendix.state.term;
-        copy.entries.truncate(kept);
-        copy.entries.extend(changes.map(|change| Entry { term: appendix.state.term, change }));
-        copy.commit_to(usize::try_from(appendix.state.commit).unwrap());
+        data.term = appendix.state.term;
+        data.entries.truncate(kept);
+        data.entries.extend(changes.map(|change| Entry { term: appendix.state.term, change }));
+        data.commit_to(usize::try_from(appendix.state.commit).unwrap());
         Ok(())
     }
 }

@@ -41,10 +41,10 @@ impl State {
             BackupStoreOp::LeasedKeys(_) => return Ok(BackupStoreResponse::Leased(Box::new(self.leased.clone()))),
             BackupStoreOp::RecentWrites(kept) => {
                 let digest = &kept.manifest.sha256;
-                let archived = || self.archives.get(digest).map(|copy| &self.copies[*copy].applied.writes);
+                let archived = || self.archives.get(digest).map(|data| &self.data_dirs[*data].applied.writes);
                 let writes = self.snapshots.get(digest).map(|snapshot| &snapshot.writes).or_else(archived);
                 return Ok(BackupStoreResponse::RecentWrites(
-                    writes.map(|writes| super::copy::digests(writes)).unwrap_or_default(),
+                    writes.map(|writes| super::data_dir::digests(writes)).unwrap_or_default(),
                 ));
             }
             BackupStoreOp::Room => return Ok(BackupStoreResponse::Room(self.backup_store_free_space)),
@@ -52,7 +52,7 @@ impl State {
             BackupStoreOp::RestoreKeys(restore) => return self.restore_keys(restore),
             BackupStoreOp::Tool { name } => return Ok(BackupStoreResponse::Tool(self.lent(name))),
             BackupStoreOp::Sent => return Ok(BackupStoreResponse::Sent(self.sent.clone())),
-            BackupStoreOp::Copies => return Ok(BackupStoreResponse::Copies(Vec::new())),
+            BackupStoreOp::OffSiteCopies => return Ok(BackupStoreResponse::OffSiteCopies(Vec::new())),
             BackupStoreOp::Send { .. } => {
                 let good: Vec<StoredBackup> =
                     self.backups.iter().filter(|kept| kept.manifest.is_good()).cloned().collect();
@@ -95,10 +95,10 @@ impl State {
     }
 
     /// Makes the database of a data directory restorable under this digest.
-    fn keep_database(&mut self, copy: usize, sha256: String) {
-        let copy = &self.copies[copy];
-        let (writes, bumped) = (copy.applied.writes.clone(), copy.applied.bumped);
-        let content = Snapshot { writes, bumped, version: copy.version, alarms: self.alarms.clone() };
+    fn keep_database(&mut self, data: usize, sha256: String) {
+        let data = &self.data_dirs[data];
+        let (writes, bumped) = (data.applied.writes.clone(), data.applied.bumped);
+        let content = Snapshot { writes, bumped, version: data.version, alarms: self.alarms.clone() };
         self.snapshots.insert(sha256, content);
     }
 
@@ -106,8 +106,8 @@ impl State {
     fn extract(&mut self, from: &str, name: &str, what: &str) -> Result<(), CallError> {
         let archive = self.kept(from, what)?.clone();
         let sha256 = format!("{}-db", archive.sha256);
-        if let Some(copy) = self.archives.get(&archive.sha256).copied() {
-            self.keep_database(copy, sha256.clone());
+        if let Some(data) = self.archives.get(&archive.sha256).copied() {
+            self.keep_database(data, sha256.clone());
         }
         let extracted = Extracted {
             from: from.to_owned(),
@@ -197,7 +197,7 @@ impl State {
         let (Some(process), Some(sha256)) = (&self.hosts[host].process, frozen) else {
             return Err(refused(Fault::Refused, what, &take.endpoint, "no process"));
         };
-        let copy = &self.copies[process.copy];
+        let data = &self.data_dirs[process.data];
         let source = BackupSource {
             cluster_id: Some(Id(process.cluster)),
             member_id: Some(Id(process.member)),
@@ -210,7 +210,7 @@ impl State {
             step: take.step.clone(),
             sha256,
             source,
-            content: self.with_alarms(content(copy)),
+            content: self.with_alarms(content(data)),
             verified: Some(Verified { at: self.bastion_time(), run: take.run.clone(), digest: None, boot: None }),
             ..self.manifest(&take.name, How::Live)
         };
@@ -229,11 +229,11 @@ impl State {
             if self.hosts[host].process.is_some() {
                 self.violate(format!("the data of a member that runs was read on {name}"));
             }
-            let copy = self.hosts[host].files.get(&from.data).and_then(|entry| entry.copy);
-            found = found.or(copy);
+            let data = self.hosts[host].files.get(&from.data).and_then(|entry| entry.data);
+            found = found.or(data);
         }
-        let copy = found.ok_or_else(|| refused(Fault::Refused, what, "this machine", "no key could be read"))?;
-        let content = self.with_alarms(content(&self.copies[copy]));
+        let data = found.ok_or_else(|| refused(Fault::Refused, what, "this machine", "no key could be read"))?;
+        let content = self.with_alarms(content(&self.data_dirs[data]));
         Ok(Manifest {
             run: salvage.run.clone(),
             step: salvage.step.clone(),
@@ -253,20 +253,21 @@ impl State {
             .ok_or_else(|| refused(Fault::Connect, &what, &fetch.host, "No route to host (os error 113)"))?;
         let target = &self.hosts[host];
         let archived = match (target.files.get(&fetch.path), target.database(&fetch.path)) {
-            (Some(file), _) => file.copy,
+            (Some(file), _) => file.data,
             (None, Some(_)) if target.process.is_some() => {
                 self.violate(format!("the database of a member that runs was copied on {}", fetch.host));
                 return Err(refused(Fault::Refused, &what, &fetch.host, "etcd runs"));
             }
-            (None, Some(copy)) => Some(copy),
+            (None, Some(data)) => Some(data),
             (None, None) => return Err(refused(Fault::Missing, &what, &fetch.host, "No such file or directory")),
         };
-        let content = archived.map(|copy| with_log(&self.copies[copy])).unwrap_or_default();
+        let content = archived.map(|data| with_log(&self.data_dirs[data])).unwrap_or_default();
         let content = self.with_alarms(content);
-        let identity = archived.map(|copy| (Id(self.copies[copy].member), Id(self.copies[copy].cluster)));
+        let identity = archived.map(|data| (Id(self.data_dirs[data].member), Id(self.data_dirs[data].cluster)));
         // Up to 3.4 the host's etcdctl makes a backup with IDs of its own next to it.
         let old = fetch.source.version.is_some_and(|version| version < Version::new(3, 5, 0));
-        let forced = archived.filter(|_| old && fetch.form == Form::DataDir).map(|copy| forced_ids(&self.copies[copy]));
+        let forced =
+            archived.filter(|_| old && fetch.form == Form::DataDir).map(|data| forced_ids(&self.data_dirs[data]));
         let manifest = Manifest {
             run: fetch.run.clone(),
             step: fetch.step.clone(),
@@ -291,10 +292,10 @@ impl State {
             }),
             ..self.manifest(&fetch.name, How::Cold)
         };
-        if let Some(copy) = archived.filter(|_| fetch.form == Form::Database) {
-            self.keep_database(copy, fetch.sha256.clone());
+        if let Some(data) = archived.filter(|_| fetch.form == Form::Database) {
+            self.keep_database(data, fetch.sha256.clone());
         }
-        self.archives.extend(archived.map(|copy| (fetch.sha256.clone(), copy)));
+        self.archives.extend(archived.map(|data| (fetch.sha256.clone(), data)));
         self.keep(manifest);
         Ok(())
     }
@@ -302,20 +303,20 @@ impl State {
 
 impl State {
     /// The present content, in a separate file.
-    pub(super) fn cold_copy(&mut self, host: usize, data_dir: &str, to: &str) -> Result<(), Trouble> {
+    pub(super) fn archive_data_dir(&mut self, host: usize, data_dir: &str, to: &str) -> Result<(), Trouble> {
         if self.hosts[host].process.is_some() {
             return Err((Fault::Refused, "etcd runs: a copy of it would be torn".to_owned()));
         }
         self.hosts[host].space_for(to)?;
-        let found = self.hosts[host].files.get(data_dir).and_then(|entry| entry.copy);
-        let Some(copy) = found else {
+        let found = self.hosts[host].files.get(data_dir).and_then(|entry| entry.data);
+        let Some(data) = found else {
             return Err((Fault::Missing, format!("{data_dir} is not there")));
         };
-        let copy = self.copies[copy].clone();
-        let text = format!("{:x}:{:?}", copy.member, copy.applied.writes);
-        self.copies.push(copy);
+        let data = self.data_dirs[data].clone();
+        let text = format!("{:x}:{:?}", data.member, data.applied.writes);
+        self.data_dirs.push(data);
         let mut file = FileEntry::file(&text, "root:root");
-        file.copy = Some(self.copies.len() - 1);
+        file.data = Some(self.data_dirs.len() - 1);
         file.modified = Some(self.host_time(host).as_second());
         self.place(host, to, file);
         Ok(())
@@ -323,25 +324,25 @@ impl State {
 }
 
 /// As `etcdctl backup` gives them: others than any that a cluster had.
-pub(super) fn forced_ids(copy: &super::data::DataCopy) -> Forced {
-    Forced { member_id: Id(copy.member ^ 0x5a5a), cluster_id: Id(copy.cluster ^ 0x5a5a) }
+pub(super) fn forced_ids(data: &super::data::MemberData) -> Forced {
+    Forced { member_id: Id(data.member ^ 0x5a5a), cluster_id: Id(data.cluster ^ 0x5a5a) }
 }
 
 /// The content of a whole data directory.
-fn with_log(copy: &super::data::DataCopy) -> BackupContent {
-    let log_end = Position { term: copy.last_term(), index: copy.entries.len() as u64 };
-    BackupContent { log_end: Some(log_end), ..content(copy) }
+fn with_log(data: &super::data::MemberData) -> BackupContent {
+    let log_end = Position { term: data.last_term(), index: data.entries.len() as u64 };
+    BackupContent { log_end: Some(log_end), ..content(data) }
 }
 
-fn content(copy: &super::data::DataCopy) -> BackupContent {
+fn content(data: &super::data::MemberData) -> BackupContent {
     BackupContent {
-        revision: copy.applied.revision(),
-        term: Some(copy.last_term()),
-        applied_index: copy.applied.index as u64,
-        keys: copy.applied.writes.len() as u64,
-        entries: copy.applied.writes.len() as u64,
+        revision: data.applied.revision(),
+        term: Some(data.last_term()),
+        applied_index: data.applied.index as u64,
+        keys: data.applied.writes.len() as u64,
+        entries: data.applied.writes.len() as u64,
         database_size: SIZE - 32,
-        members: copy.applied.members.values().cloned().collect(),
+        members: data.applied.members.values().cloned().collect(),
         ..BackupContent::default()
     }
 }

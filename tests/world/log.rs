@@ -18,7 +18,7 @@ impl State {
             if !process.leads {
                 continue;
             }
-            let (source, id) = (process.copy, process.member);
+            let (source, id) = (process.data, process.member);
             let now = self.now;
             for follower in 0..self.hosts.len() {
                 if !self.follows(follower, leader, id) {
@@ -33,7 +33,7 @@ impl State {
                     moved = true;
                 }
                 if peer.in_sync {
-                    let target = peer.copy;
+                    let target = peer.data;
                     moved |= self.hand_over(source, target);
                 }
             }
@@ -52,32 +52,32 @@ impl State {
 
     /// Makes the log `target` equal to the log `source`.
     fn hand_over(&mut self, source: usize, target: usize) -> bool {
-        let Ok([source, copy]) = self.copies.get_disjoint_mut([source, target]) else {
+        let Ok([source, data]) = self.data_dirs.get_disjoint_mut([source, target]) else {
             return false;
         };
-        if source.snapped && copy.entries.is_empty() {
-            copy.entries = source.entries.clone();
-            copy.applied = source.applied.clone();
-            (copy.commit, copy.snapped) = (source.commit, true);
+        if source.snapped && data.entries.is_empty() {
+            data.entries = source.entries.clone();
+            data.applied = source.applied.clone();
+            (data.commit, data.snapped) = (source.commit, true);
             return true;
         }
         let leader = &source.entries;
-        let have = copy.entries.len();
-        let fits = have <= leader.len() && (have == 0 || copy.entries[have - 1] == leader[have - 1]);
+        let have = data.entries.len();
+        let fits = have <= leader.len() && (have == 0 || data.entries[have - 1] == leader[have - 1]);
         if fits && have == leader.len() {
             return false;
         }
         if fits {
-            copy.entries.extend_from_slice(&leader[have..]);
+            data.entries.extend_from_slice(&leader[have..]);
         } else {
-            let common = copy.entries.iter().zip(leader.iter()).take_while(|(a, b)| a == b).count();
-            if common < copy.commit {
+            let common = data.entries.iter().zip(leader.iter()).take_while(|(a, b)| a == b).count();
+            if common < data.commit {
                 self.violations.push(format!(
                     "committed entries of member {:x} from {common} on were replaced by others",
-                    copy.member
+                    data.member
                 ));
             }
-            copy.entries = leader.clone();
+            data.entries = leader.clone();
         }
         true
     }
@@ -88,15 +88,15 @@ impl State {
             .iter()
             .filter_map(|voter| self.hosts[*voter].process.as_ref())
             .filter(|process| process.in_sync)
-            .map(|process| self.copies[process.copy].entries.len())
+            .map(|process| self.data_dirs[process.data].entries.len())
             .collect();
         matches.sort_unstable_by_key(|length| Reverse(*length));
-        let before = self.copies[source].commit;
+        let before = self.data_dirs[source].commit;
         if let Some(index) = matches.get(needed(voters) - 1) {
             let index = *index;
-            self.copies[source].commit_to(index);
+            self.data_dirs[source].commit_to(index);
         }
-        let index = self.copies[source].commit;
+        let index = self.data_dirs[source].commit;
         let mut moved = index > before;
         for follower in 0..self.hosts.len() {
             if !self.follows(follower, leader, id) {
@@ -104,10 +104,10 @@ impl State {
             }
             let peer = self.hosts[follower].process.as_ref();
             if let Some(peer) = peer.filter(|peer| peer.in_sync) {
-                let copy = peer.copy;
-                let had = self.copies[copy].commit;
-                self.copies[copy].commit_to(index);
-                moved |= self.copies[copy].commit > had;
+                let data = peer.data;
+                let had = self.data_dirs[data].commit;
+                self.data_dirs[data].commit_to(index);
+                moved |= self.data_dirs[data].commit > had;
             }
         }
         moved
@@ -127,12 +127,12 @@ impl State {
         let Some(process) = &self.hosts[leader].process else {
             return false;
         };
-        let copy = process.copy;
-        let term = self.copies[copy].term;
-        self.copies[copy].entries.push(Entry { term, change });
-        let index = self.copies[copy].entries.len();
+        let data = process.data;
+        let term = self.data_dirs[data].term;
+        self.data_dirs[data].entries.push(Entry { term, change });
+        let index = self.data_dirs[data].entries.len();
         self.settle_log();
-        self.copies[copy].commit >= index
+        self.data_dirs[data].commit >= index
     }
 
     /// The log only; the rest follows with the next `settle`.
@@ -158,7 +158,7 @@ impl State {
             let name = process.setting("name").unwrap_or_default().to_owned();
             let urls: Vec<String> =
                 process.setting("advertise-client-urls").unwrap_or_default().split(',').map(str::to_owned).collect();
-            let Some(known) = self.copies[process.copy].applied.members.get(&id) else {
+            let Some(known) = self.data_dirs[process.data].applied.members.get(&id) else {
                 continue;
             };
             if (known.name != name || known.client_urls != urls) && !self.propose(host, Change::Publish(id, name, urls))

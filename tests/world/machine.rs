@@ -19,7 +19,7 @@ impl State {
         }
         target.leases.clear();
         if let Some(process) = process {
-            self.copies[process.copy].ahead = true;
+            self.data_dirs[process.data].ahead = true;
         }
         for job in target.jobs.values_mut() {
             if matches!(job.state, DetachedState::Running { .. }) {

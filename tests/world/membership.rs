@@ -45,7 +45,7 @@ impl State {
         let version = process.version;
         // 3.3 does not know the field and adds a voter.
         let learner = learner && version.has_learners();
-        let applied = &self.copies[process.copy].applied;
+        let applied = &self.data_dirs[process.data].applied;
         if !learner {
             let started = applied.voters().filter(|member| member.started()).count();
             let enlarged = applied.voter_count() + 1;
@@ -89,7 +89,7 @@ impl State {
             return Err(NOT_FOUND.to_owned());
         };
         let own = process.member;
-        let applied = &self.copies[process.copy].applied;
+        let applied = &self.data_dirs[process.data].applied;
         let Some(member) = applied.members.get(&id) else {
             return Err(NOT_FOUND.to_owned());
         };
@@ -122,7 +122,7 @@ impl State {
             return Err(NOT_FOUND.to_owned());
         };
         let version = process.version;
-        let applied = &self.copies[process.copy].applied;
+        let applied = &self.data_dirs[process.data].applied;
         let Some(member) = applied.members.get(&id) else {
             return Err(NOT_FOUND.to_owned());
         };
@@ -150,7 +150,7 @@ impl State {
         let Some(process) = &self.hosts[leader].process else {
             return Err("etcdserver: no leader".to_owned());
         };
-        let applied = &self.copies[process.copy].applied;
+        let applied = &self.data_dirs[process.data].applied;
         let Some(member) = applied.members.get(&id) else {
             return Err(NOT_FOUND.to_owned());
         };

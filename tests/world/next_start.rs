@@ -15,7 +15,7 @@ pub enum DataFile {
 impl State {
     /// What the inspection finds of a host's data files. They are listed only after an accident.
     pub(super) fn needs(&self, host: usize) -> Needs {
-        let stored = self.copy_in_place(host).and_then(|copy| self.deleted.get(&copy)).map(|deleted| {
+        let stored = self.current_data(host).and_then(|data| self.deleted.get(&data)).map(|deleted| {
             let (has_db, has_wal) = (*deleted != DataFile::Database, *deleted != DataFile::Wal);
             let stray = |is_there: bool| (!is_there).then(|| StrayFile { path: String::new(), deleted: true });
             let open = OpenFiles { db: has_db, wal: has_wal, stray_db: stray(has_db), stray_wal: stray(has_wal) };
@@ -30,8 +30,8 @@ impl World {
     /// Deletes a file of the member's data. A running etcd keeps it open, and cannot start again.
     pub fn delete_data_file(&self, host: &str, file: DataFile) {
         let mut state = self.state();
-        let copy = state.copy_in_place(state.find(host).unwrap()).expect("the host has data");
-        state.deleted.insert(copy, file);
+        let data = state.current_data(state.find(host).unwrap()).expect("the host has data");
+        state.deleted.insert(data, file);
     }
 
     /// Changes the peer listener to https in the settings, but not in the member list.

@@ -11,16 +11,16 @@ const PACKED: u64 = 21 << 20;
 
 impl State {
     /// An archive of the directory on a disk: by its digest.
-    fn archived(&self, copy: usize) -> String {
-        let copy = &self.copies[copy];
+    fn archived(&self, data: usize) -> String {
+        let data = &self.data_dirs[data];
         let text = format!(
             "{:x} {:x} {} {} {} {:?}",
-            copy.cluster,
-            copy.member,
-            copy.term,
-            copy.commit,
-            copy.entries.len(),
-            copy.applied.writes
+            data.cluster,
+            data.member,
+            data.term,
+            data.commit,
+            data.entries.len(),
+            data.applied.writes
         );
         format!("sha256:{}", sha256_hex(text.as_bytes()))
     }
@@ -32,7 +32,7 @@ impl State {
                 refused: Some(format!("{data_dir}/member/wal is a symbolic link")),
                 ..OldDataState::default()
             },
-            Some(entry) if entry.copy.is_some() => {
+            Some(entry) if entry.data.is_some() => {
                 OldDataState { holds: true, packed: PACKED, data_used: PACKED, log_used: 0, refused: None }
             }
             _ => OldDataState::default(),
@@ -55,7 +55,7 @@ impl State {
             return Ok(());
         };
         self.stopped_for_good(host)?;
-        let Some(copy) = self.hosts[host].files.get(data_dir).and_then(|entry| entry.copy) else {
+        let Some(data) = self.hosts[host].files.get(data_dir).and_then(|entry| entry.data) else {
             return Err((Fault::Missing, format!("{data_dir} is not there")));
         };
         let Some(other) = self.find(to) else {
@@ -64,7 +64,7 @@ impl State {
         if let Some(trouble) = self.shell_trouble(other, "take in what is sent") {
             return Err((trouble.fault, format!("{to}: {}", trouble.message)));
         }
-        let archive = self.archived(copy);
+        let archive = self.archived(data);
         let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
         if !self.hosts[other].files.get(folder).is_some_and(|entry| entry.dir) {
             return Err((Fault::Missing, format!("the folder {folder} is not there")));
@@ -91,22 +91,22 @@ impl State {
             return Err((Fault::Refused, format!("{kept} is not what was sent any more")));
         }
         self.stopped_for_good(host)?;
-        let copy = self.hosts[host].files.get(data_dir).and_then(|entry| entry.copy);
-        if copy.is_some_and(|copy| self.archived(copy) != format!("sha256:{sha256}")) {
+        let data = self.hosts[host].files.get(data_dir).and_then(|entry| entry.data);
+        if data.is_some_and(|data| self.archived(data) != format!("sha256:{sha256}")) {
             return Err((Fault::Refused, format!("{data_dir} is not any more what was sent")));
         }
         if let Some(entry) = self.hosts[host].files.get_mut(data_dir) {
-            entry.copy = None;
+            entry.data = None;
         }
         Ok(())
     }
 
     /// Data without a data directory is complete in an archive on a host, or in the backup store.
-    pub(super) fn lies_archived(&self, copy: usize) -> bool {
-        if self.archives.iter().any(|(_, fetched)| *fetched == copy) {
+    pub(super) fn lies_archived(&self, data: usize) -> bool {
+        if self.archives.iter().any(|(_, fetched)| *fetched == data) {
             return true;
         }
-        let archive = self.archived(copy);
+        let archive = self.archived(data);
         let mut files = self.hosts.iter().flat_map(|host| host.files.values());
         files.any(|entry| !entry.dir && entry.content == archive)
     }
@@ -144,7 +144,7 @@ impl super::World {
     pub fn has_old_data(&self, host: &str) -> bool {
         self.touch(host, |state, place| {
             let mut files = state.hosts[place].files.iter();
-            files.any(|(path, entry)| entry.dir && path.contains(".etcdops-") && entry.copy.is_some())
+            files.any(|(path, entry)| entry.dir && path.contains(".etcdops-") && entry.data.is_some())
         })
     }
 

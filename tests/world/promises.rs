@@ -67,11 +67,11 @@ impl State {
     fn unfenced(&self) -> Vec<String> {
         let leader = self.hosts.iter().filter_map(|host| host.process.as_ref()).find(|process| process.leads);
         let Some(leader) = leader else { return Vec::new() };
-        let removed = &self.copies[leader.copy].applied.removed;
+        let removed = &self.data_dirs[leader.data].applied.removed;
         let comes_back = |place: &usize| {
             let host = &self.hosts[*place];
-            let copy = self.copy_in_place(*place);
-            let old = copy.is_some_and(|copy| removed.contains(&self.copies[copy].member));
+            let data = self.current_data(*place);
+            let old = data.is_some_and(|data| removed.contains(&self.data_dirs[data].member));
             host.up && old && host.unit.enabled && !host.unit.fenced
         };
         let hosts = (0..self.hosts.len()).filter(comes_back);
@@ -81,7 +81,7 @@ impl State {
     fn find_missing_writes(&self) -> Vec<u64> {
         let leader = self.hosts.iter().filter_map(|host| host.process.as_ref()).find(|process| process.leads);
         let Some(leader) = leader else { return Vec::new() };
-        let kept = &self.copies[leader.copy].applied.writes;
+        let kept = &self.data_dirs[leader.data].applied.writes;
         // Writes that another cluster acknowledged were given up with it: a restore starts a new one, and its plan says so.
         let own = self.acknowledged.iter().filter(|(_, by)| *by == leader.cluster).map(|(number, _)| *number);
         own.filter(|number| kept.binary_search(number).is_err()).collect()
@@ -104,10 +104,10 @@ impl World {
         state.watch();
         let mut broken = state.violations.clone();
         broken.extend(state.lost_writes());
-        for copy in 0..state.copies.len() {
+        for data in 0..state.data_dirs.len() {
             // It may only be deleted if another host has all of it.
-            if state.where_is(copy).is_none() && !state.lies_archived(copy) {
-                broken.push(format!("the data of member {:x} is nowhere any more", state.copies[copy].member));
+            if state.where_is(data).is_none() && !state.lies_archived(data) {
+                broken.push(format!("the data of member {:x} is nowhere any more", state.data_dirs[data].member));
             }
         }
         broken

@@ -49,7 +49,7 @@ impl State {
         let (Some(mine), Some(theirs)) = (&self.hosts[one].process, &self.hosts[other].process) else {
             return false;
         };
-        let applied = &self.copies[mine.copy].applied;
+        let applied = &self.data_dirs[mine.data].applied;
         if applied.members.is_empty() {
             return true;
         }
@@ -104,7 +104,7 @@ impl State {
                     return false;
                 };
                 let near = other == host || (self.talks(host) && self.talks(other) && self.hosts_reach(host, other));
-                near && peer.cluster == cluster && self.copies[peer.copy].applied.removed.contains(&member)
+                near && peer.cluster == cluster && self.data_dirs[peer.data].applied.removed.contains(&member)
             });
             if told {
                 self.exit(
@@ -123,7 +123,7 @@ impl State {
         let chokes = |host: &usize| {
             let process = self.hosts[*host].process.as_ref();
             process.is_some_and(|process| {
-                let illegible = self.copies[process.copy].applied.illegible;
+                let illegible = self.data_dirs[process.data].applied.illegible;
                 illegible.is_some_and(|member| member != process.member)
             })
         };
@@ -151,14 +151,14 @@ impl State {
         let Some(process) = &self.hosts[host].process else {
             return (Vec::new(), 0);
         };
-        let applied = &self.copies[process.copy].applied;
+        let applied = &self.data_dirs[process.data].applied;
         let connected = applied.voters().filter_map(|voter| self.linked_host(host, voter.id.0)).collect();
         (connected, applied.voter_count())
     }
 
     pub(super) fn is_voter(&self, host: usize) -> bool {
         self.hosts[host].process.as_ref().is_some_and(|process| {
-            self.copies[process.copy].applied.members.get(&process.member).is_some_and(|member| !member.learner)
+            self.data_dirs[process.data].applied.members.get(&process.member).is_some_and(|member| !member.learner)
         })
     }
 
@@ -171,10 +171,9 @@ impl State {
             let (connected, voters) = self.connected_voters(host);
             let outranked = self.hosts[host].process.as_ref().is_some_and(|mine| {
                 mine.links.keys().any(|other| {
-                    self.hosts[*other]
-                        .process
-                        .as_ref()
-                        .is_some_and(|peer| peer.leads && self.copies[peer.copy].term > self.copies[mine.copy].term)
+                    self.hosts[*other].process.as_ref().is_some_and(|peer| {
+                        peer.leads && self.data_dirs[peer.data].term > self.data_dirs[mine.data].term
+                    })
                 })
             });
             if connected.len() < needed(voters) || !self.is_voter(host) || outranked {
@@ -209,7 +208,7 @@ impl State {
                 .keys()
                 .copied()
                 .filter(|other| self.hosts[*other].process.as_ref().is_some_and(|peer| peer.leads))
-                .max_by_key(|other| self.hosts[*other].process.as_ref().map(|peer| self.copies[peer.copy].term));
+                .max_by_key(|other| self.hosts[*other].process.as_ref().map(|peer| self.data_dirs[peer.data].term));
             let id = leader.and_then(|other| self.hosts[other].process.as_ref().map(|peer| peer.member));
             if id == process.leader {
                 continue;
@@ -228,19 +227,19 @@ impl State {
         let (Some(mine), Some(theirs)) = (&self.hosts[host].process, &self.hosts[leader].process) else {
             return;
         };
-        let (copy, source, member, was_in_sync) = (mine.copy, theirs.copy, mine.member, mine.in_sync);
-        let (have, want) = (self.copies[copy].entries.len(), self.copies[source].entries.len());
-        let known = self.copies[source].applied.members.get(&member);
+        let (data, source, member, was_in_sync) = (mine.data, theirs.data, mine.member, mine.in_sync);
+        let (have, want) = (self.data_dirs[data].entries.len(), self.data_dirs[source].entries.len());
+        let known = self.data_dirs[source].applied.members.get(&member);
         if have == 0 && known.is_some_and(etcdops::cluster::member::Member::started) {
             let line = format!(
                 "tocommit({}) is out of range [lastIndex(0)]. Was the raft log corrupted, truncated, or lost?",
-                self.copies[source].commit
+                self.data_dirs[source].commit
             );
             self.exit(host, 2, &line);
             return;
         }
-        let committed = self.copies[copy].commit;
-        if self.copies[source].entries.get(..committed) != self.copies[copy].entries.get(..committed) {
+        let committed = self.data_dirs[data].commit;
+        if self.data_dirs[source].entries.get(..committed) != self.data_dirs[data].entries.get(..committed) {
             self.violate(format!("the leader contradicts committed entries of member {member:x}"));
             self.exit(host, 2, "panic: entry conflict with committed entry");
             return;
@@ -252,8 +251,8 @@ impl State {
         } else {
             self.pace.resync
         };
-        let (now, term) = (self.now, self.copies[source].term);
-        self.copies[copy].term = term;
+        let (now, term) = (self.now, self.data_dirs[source].term);
+        self.data_dirs[data].term = term;
         if let Some(process) = &mut self.hosts[host].process {
             process.leader = id;
             process.in_sync = takes == 0;
@@ -264,8 +263,8 @@ impl State {
     /// The last log entry of the process on `host`.
     fn log_rank(&self, host: usize) -> (u64, usize) {
         self.hosts[host].process.as_ref().map_or((0, 0), |process| {
-            let copy = &self.copies[process.copy];
-            (copy.last_term(), copy.entries.len())
+            let data = &self.data_dirs[process.data];
+            (data.last_term(), data.entries.len())
         })
     }
 
@@ -286,7 +285,7 @@ impl State {
         if process.leader.is_some() || process.stuck || !self.is_voter(host) {
             return None;
         }
-        let alone = self.copies[process.copy].applied.voter_count() == 1;
+        let alone = self.data_dirs[process.data].applied.voter_count() == 1;
         let wait = if alone { 0 } else { self.pace.election };
         Some(process.leaderless_since.max(process.started + self.pace.contact) + wait)
     }
@@ -315,21 +314,21 @@ impl State {
     /// Makes the member on `host` the leader of those that it is connected to.
     pub(super) fn crown(&mut self, host: usize) {
         let (connected, _) = self.connected_voters(host);
-        let copies: Vec<usize> = connected
+        let data_dirs: Vec<usize> = connected
             .iter()
-            .filter_map(|voter| self.hosts[*voter].process.as_ref().map(|process| process.copy))
+            .filter_map(|voter| self.hosts[*voter].process.as_ref().map(|process| process.data))
             .collect();
-        let term = 1 + copies.iter().map(|copy| self.copies[*copy].term).max().unwrap_or(0);
-        for copy in copies {
-            self.copies[copy].term = term;
+        let term = 1 + data_dirs.iter().map(|data| self.data_dirs[*data].term).max().unwrap_or(0);
+        for data in data_dirs {
+            self.data_dirs[data].term = term;
         }
         if let Some(process) = &mut self.hosts[host].process {
             process.leads = true;
             process.leader = Some(process.member);
             process.in_sync = true;
             process.sync = None;
-            let copy = process.copy;
-            self.copies[copy].entries.push(Entry { term, change: Change::Noop });
+            let data = process.data;
+            self.data_dirs[data].entries.push(Entry { term, change: Change::Noop });
         }
         for other in connected {
             if other == host {

@@ -14,8 +14,8 @@ impl World {
     /// The revision of the data directory on the host.
     pub fn revision_on(&self, host: &str) -> u64 {
         let state = self.state();
-        let copy = state.find(host).and_then(|host| state.copy_in_place(host));
-        state.copies[copy.expect("the host has data")].applied.revision()
+        let data = state.find(host).and_then(|host| state.current_data(host));
+        state.data_dirs[data.expect("the host has data")].applied.revision()
     }
 }
 
@@ -24,9 +24,8 @@ impl State {
         if self.hosts[host].process.is_some() || !self.hosts[host].unit.fenced {
             return Err((Fault::Refused, "etcd runs or is not fenced: nothing was changed".to_owned()));
         }
-        let copy =
-            self.copy_in_place(host).ok_or_else(|| (Fault::Missing, "the database does not exist".to_owned()))?;
-        let applied = &mut self.copies[copy].applied;
+        let data = self.current_data(host).ok_or_else(|| (Fault::Missing, "the database does not exist".to_owned()))?;
+        let applied = &mut self.data_dirs[data].applied;
         applied.bumped += to.saturating_sub(applied.revision());
         Ok(())
     }

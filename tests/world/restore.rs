@@ -1,7 +1,7 @@
 //! A restore: a data directory of a new cluster from a snapshot.
 
 use super::boot::{founder, initial_cluster};
-use super::data::{Applied, Change, DataCopy, Entry};
+use super::data::{Applied, Change, Entry, MemberData};
 use super::disk::{STATE_ROOT, Trouble};
 use super::library::forced_ids;
 use super::state::{FileEntry, State};
@@ -37,16 +37,16 @@ impl State {
             return self.unpack(host, restore);
         }
         if restore.inside.is_some() {
-            let archived = self.archives.get(&restore.sha256).map(|copy| self.copies[*copy].clone());
+            let archived = self.archives.get(&restore.sha256).map(|data| self.data_dirs[*data].clone());
             let cold = archived.is_some();
             let packed = archived.or_else(|| self.packed.get(&restore.sha256).cloned());
-            let Some(copy) = packed.filter(|_| file.content.contains(&restore.sha256)) else {
+            let Some(data) = packed.filter(|_| file.content.contains(&restore.sha256)) else {
                 return fail(Fault::Refused, "./member: Not found in archive".to_owned());
             };
             if cold {
-                self.unpacked.insert(self.copies.len());
+                self.unpacked.insert(self.data_dirs.len());
             }
-            self.made(host, restore, copy);
+            self.made(host, restore, data);
             return Ok(());
         }
         let sent = target.files.contains_key(&restore.tool);
@@ -69,24 +69,24 @@ impl State {
             let text = format!("couldn't find local name \"{}\" in the initial cluster configuration", restore.name);
             return fail(Fault::Refused, text);
         };
-        let mut copy = founder(&listed, mine, &restore.token, snapshot.version);
+        let mut data = founder(&listed, mine, &restore.token, snapshot.version);
         let members: Vec<_> = listed.into_iter().collect();
-        copy.cluster =
+        data.cluster =
             etcdops::etcd_files::restore::cluster_id(&members, &restore.token).map_err(|why| (Fault::Refused, why))?;
         let writes = snapshot.writes.iter().copied().map(Change::Write);
         let bump = snapshot.bumped + restore.bump;
         for change in writes.chain((bump > 0).then_some(Change::Bump(bump))) {
-            copy.entries.push(Entry { term: 1, change });
+            data.entries.push(Entry { term: 1, change });
         }
-        copy.commit_to(copy.entries.len());
+        data.commit_to(data.entries.len());
         self.alarms.extend(snapshot.alarms);
-        self.made(host, restore, copy);
+        self.made(host, restore, data);
         Ok(())
     }
 
     /// The output of `etcdctl backup`: IDs of its own, one member that only knows itself, all written data.
     fn unpack(&mut self, host: usize, restore: &Restore) -> Result<(), Trouble> {
-        let archive = self.archives.get(&restore.sha256).map(|copy| &self.copies[*copy]);
+        let archive = self.archives.get(&restore.sha256).map(|data| &self.data_dirs[*data]);
         let uploaded = &self.hosts[host].files[&restore.file].content;
         let Some(archive) = archive.filter(|_| uploaded.contains(&restore.sha256)) else {
             return Err((Fault::Refused, "./v2/member: Not found in archive".to_owned()));
@@ -101,7 +101,7 @@ impl State {
         };
         let writes = archive.applied.writes.iter().map(|number| Change::Write(*number));
         let changes = std::iter::once(Change::Add(Box::new(alone))).chain(writes);
-        let mut copy = DataCopy {
+        let mut data = MemberData {
             cluster: ids.cluster_id.0,
             member: ids.member_id.0,
             term: 1,
@@ -114,20 +114,20 @@ impl State {
             raft_snapshot: 0,
             forgot: false,
         };
-        copy.commit_to(copy.entries.len());
-        self.made(host, restore, copy);
+        data.commit_to(data.entries.len());
+        self.made(host, restore, data);
         Ok(())
     }
 
-    fn made(&mut self, host: usize, restore: &Restore, copy: DataCopy) {
+    fn made(&mut self, host: usize, restore: &Restore, data: MemberData) {
         let entry = if restore.pack {
             let digest = sha256_hex(restore.stamp().as_bytes());
-            self.packed.insert(digest.clone(), copy);
+            self.packed.insert(digest.clone(), data);
             FileEntry::file(&format!("sha256:{digest}"), "root:root")
         } else {
-            self.copies.push(copy);
+            self.data_dirs.push(data);
             let mut entry = FileEntry::dir("etcd:etcd");
-            entry.copy = Some(self.copies.len() - 1);
+            entry.data = Some(self.data_dirs.len() - 1);
             entry
         };
         let files = &mut self.hosts[host].files;

@@ -37,7 +37,7 @@ impl SimHost {
             // As the inventory names it.
             data_dir: Some(DATA_DIR.to_owned()),
             data_dir_exists: left.is_some(),
-            data_dir_empty: left.is_some_and(|entry| entry.copy.is_none()),
+            data_dir_empty: left.is_some_and(|entry| entry.data.is_none()),
             ..ServiceState::default()
         }
     }
@@ -177,7 +177,7 @@ impl State {
     /// The process is killed from outside; systemd starts it again (`Restart=on-abnormal`) after a moment.
     pub(super) fn kill_process(&mut self, host: usize) {
         if let Some(process) = &self.hosts[host].process {
-            self.copies[process.copy].ahead = true;
+            self.data_dirs[process.data].ahead = true;
         }
         self.exit(host, 137, "main process exited, code=killed, status=9/KILL");
         self.settle();
@@ -204,7 +204,7 @@ impl State {
         let value = |name: &str| settings.get(name).map(|setting| setting.value.clone());
         let data_dir = value("data-dir");
         let entry = data_dir.as_ref().and_then(|path| target.files.get(path));
-        let empty = entry.is_some_and(|entry| entry.copy.is_none());
+        let empty = entry.is_some_and(|entry| entry.data.is_none());
         let (active, sub) = states(target);
         let process = target.process.as_ref();
         let service = ServiceState {
@@ -233,16 +233,18 @@ impl State {
             }),
             data_dir_exists: entry.is_some(),
             data_dir_empty: empty,
-            data_size: entry.and_then(|entry| entry.copy).map(|_| self.received(process)),
+            data_size: entry.and_then(|entry| entry.data).map(|_| self.received(process)),
             data_disk: data_dir.as_ref().map(|path| target.disk(path)),
             defrag_left: target.defrag_left.clone(),
             data_dir_is_mount: data_dir.as_ref().is_some_and(|path| target.mounts.contains(path)),
             data_dir,
             raft_snapshot: self.last_raft_snapshot(host),
-            ids: process
-                .map(|process| process.copy)
-                .or(entry.and_then(|entry| entry.copy))
-                .map(|copy| MemberIds { cluster: Id(self.copies[copy].cluster), member: Id(self.copies[copy].member) }),
+            ids: process.map(|process| process.data).or(entry.and_then(|entry| entry.data)).map(|member_data| {
+                MemberIds {
+                    cluster: Id(self.data_dirs[member_data].cluster),
+                    member: Id(self.data_dirs[member_data].member),
+                }
+            }),
             holders: process.map(|process| format!("{} etcd", process.pid)).into_iter().collect(),
             ports_open,
             version: Some(target.version),
@@ -268,14 +270,14 @@ impl State {
 
     fn ground(&self, host: usize) -> Ground {
         let target = &self.hosts[host];
-        let holds = |path: &str| target.files.get(path).is_some_and(|entry| entry.copy.is_some());
+        let holds = |path: &str| target.files.get(path).is_some_and(|entry| entry.data.is_some());
         let folder = |key: &str| {
             let path = self.unit_setting(host, key)?;
             let filled = holds(&path);
             Some(ResolvedFolder { path, filled })
         };
         let process = target.process.as_ref();
-        let copy = self.copy_in_place(host);
+        let member_data = self.current_data(host);
         let now = |key: &str| process.and_then(|process| process.setting(key)).map(str::to_owned);
         Ground {
             data: folder("data-dir"),
@@ -283,13 +285,13 @@ impl State {
             runs_on: now("data-dir"),
             logs_to: now("wal-dir"),
             version: Some(target.version),
-            v2_request: copy
+            v2_request: member_data
                 .filter(|_| process.is_none())
-                .and_then(|copy| Some(self.old_entry(copy, target.version)?.to_owned())),
-            v2_before_upgrade: copy.and_then(|copy| {
+                .and_then(|member_data| Some(self.old_entry(member_data, target.version)?.to_owned())),
+            v2_before_upgrade: member_data.and_then(|member_data| {
                 let next = Version::new(target.version.major, target.version.minor + 1, 0);
-                let reads = self.old_entry(copy, target.version).is_none();
-                Some(self.old_entry(copy, next).filter(|_| reads)?.to_owned())
+                let reads = self.old_entry(member_data, target.version).is_none();
+                Some(self.old_entry(member_data, next).filter(|_| reads)?.to_owned())
             }),
             needs: self.needs(host),
             ..Ground::default()

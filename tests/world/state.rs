@@ -11,7 +11,7 @@ use etcdops::etcd_files::off_site::Sent;
 use etcdops::host::settings::Setting;
 use etcdops::op::host::{CertificateState, DetachedState, Marker};
 
-use super::data::{DataCopy, Snapshot};
+use super::data::{MemberData, Snapshot};
 use super::fault::{Mishap, When};
 use super::fault_schedule::News;
 use super::files::Files;
@@ -27,7 +27,7 @@ pub(super) struct State {
     pub(super) cluster: String,
     pub(super) hosts: Vec<SimHost>,
     /// Contents of data directories, like inodes: never removed, wherever a path moves.
-    pub(super) copies: Vec<DataCopy>,
+    pub(super) data_dirs: Vec<MemberData>,
     pub(super) pace: Pace,
     /// Pairs (lower, higher) of hosts that do not reach each other.
     pub(super) cuts: BTreeSet<(usize, usize)>,
@@ -104,7 +104,7 @@ pub(super) struct State {
     pub(super) deleted: BTreeMap<usize, super::next_start::DataFile>,
     pub(super) latent: super::latent::Latent,
     /// The content of each archive that a host has made for another one, by its digest.
-    pub(super) packed: Shared<BTreeMap<String, DataCopy>>,
+    pub(super) packed: Shared<BTreeMap<String, MemberData>>,
 }
 
 /// Durations, in milliseconds.
@@ -219,7 +219,7 @@ pub(super) struct Process {
     /// Its listen addresses, from its settings.
     pub(super) peer_urls: Vec<String>,
     pub(super) client_urls: Vec<String>,
-    pub(super) copy: usize,
+    pub(super) data: usize,
     pub(super) member: u64,
     pub(super) cluster: u64,
     /// It has had a leader since its start: its client port responds.
@@ -244,7 +244,7 @@ pub(super) struct FileEntry {
     pub(super) mode: String,
     pub(super) owner: String,
     /// Of a data directory: its content.
-    pub(super) copy: Option<usize>,
+    pub(super) data: Option<usize>,
     /// Of a cold copy: when it was made.
     pub(super) modified: Option<i64>,
 }
@@ -264,7 +264,7 @@ impl FileEntry {
             content: String::new(),
             mode: "700".to_owned(),
             owner: owner.to_owned(),
-            copy: None,
+            data: None,
             modified: None,
         }
     }
@@ -275,7 +275,7 @@ impl FileEntry {
             content: content.to_owned(),
             mode: "644".to_owned(),
             owner: owner.to_owned(),
-            copy: None,
+            data: None,
             modified: None,
         }
     }

@@ -133,7 +133,7 @@ impl World {
             let copies: Vec<String> = state.hosts[place]
                 .files
                 .iter()
-                .filter(|(_, entry)| entry.copy.is_some())
+                .filter(|(_, entry)| entry.data.is_some())
                 .map(|(path, _)| path.clone())
                 .collect();
             for (number, path) in copies.iter().enumerate() {
@@ -310,7 +310,7 @@ impl World {
     /// History is compacted up to the latest revision.
     pub fn compact(&self) {
         let mut state = self.state();
-        let latest = state.copies.iter().map(|copy| copy.applied.revision()).max();
+        let latest = state.data_dirs.iter().map(|member_data| member_data.applied.revision()).max();
         state.compact_to(latest.unwrap_or_default());
     }
 
@@ -336,7 +336,7 @@ impl World {
         let path = format!("/var/lib/etcdops/earlier/{name}.tar");
         self.stop_etcd(host);
         self.touch(host, |state, place| {
-            let copied = state.cold_copy(place, super::build::DATA_DIR, &path);
+            let copied = state.archive_data_dir(place, super::build::DATA_DIR, &path);
             let sha256 = state.hosts[place].stat(&path).sha256.unwrap_or_default();
             let fetch = etcdops::op::backup_store::Fetch {
                 keep_damaged: false,

@@ -29,11 +29,11 @@ impl World {
             .hosts
             .iter()
             .filter_map(|host| host.process.as_ref())
-            .max_by_key(|process| (process.leads, state.copies[process.copy].commit));
-        let at_rest = (0..state.hosts.len()).filter_map(|host| state.copy_in_place(host));
-        best.map(|process| process.copy)
-            .or_else(|| at_rest.max_by_key(|copy| state.copies[*copy].commit))
-            .map(|copy| state.copies[copy].applied.members.values().cloned().collect())
+            .max_by_key(|process| (process.leads, state.data_dirs[process.data].commit));
+        let at_rest = (0..state.hosts.len()).filter_map(|host| state.current_data(host));
+        best.map(|process| process.data)
+            .or_else(|| at_rest.max_by_key(|data| state.data_dirs[*data].commit))
+            .map(|data| state.data_dirs[data].applied.members.values().cloned().collect())
             .unwrap_or_default()
     }
 
@@ -110,7 +110,7 @@ impl World {
     }
 
     /// The backups that also have an off-site copy.
-    pub fn copies(&self) -> Vec<String> {
+    pub fn off_site_copies(&self) -> Vec<String> {
         let state = self.state();
         let there = state.sent.places.values();
         there.flat_map(|place| place.backups.clone()).collect()
@@ -165,7 +165,7 @@ impl World {
             settings.remove("initial-cluster-token");
             let _ = writeln!(text, "  settings {settings:?}");
             if let (Some(until), Some(process)) = (state.told_until, process.filter(|process| process.joined)) {
-                let applied = &state.copies[process.copy].applied;
+                let applied = &state.data_dirs[process.data].applied;
                 let kept = applied.writes.partition_point(|number| *number <= until);
                 let _ = writeln!(text, "  keys: {kept} of {until}, revision raised by {}", applied.bumped);
             }

@@ -132,8 +132,8 @@ impl State {
     }
 
     /// Why this version cannot start from the data directory: another cluster version, or entries that it cannot read.
-    pub(super) fn unfit(&self, copy: usize, version: Version) -> Option<String> {
-        let data = &self.copies[copy];
+    pub(super) fn unfit(&self, member_data: usize, version: Version) -> Option<String> {
+        let data = &self.data_dirs[member_data];
         if series(data.version) > series(version) {
             return Some("invalid downgrade; server version is lower than determined cluster version".to_owned());
         }
@@ -143,13 +143,13 @@ impl State {
         if data.forgot && version >= V3_6 {
             return Some("the member has been permanently removed from the cluster".to_owned());
         }
-        let request = self.old_entry(copy, version)?;
+        let request = self.old_entry(member_data, version)?;
         Some(format!("detected disallowed v2 WAL for stage --v2-deprecation=write-only: {request}"))
     }
 
     /// An entry after the last raft snapshot in a format that this version does not read.
-    pub(super) fn old_entry(&self, copy: usize, version: Version) -> Option<&'static str> {
-        let data = &self.copies[copy];
+    pub(super) fn old_entry(&self, member_data: usize, version: Version) -> Option<&'static str> {
+        let data = &self.data_dirs[member_data];
         let since = data.entries.get(data.raft_snapshot..).unwrap_or_default();
         let mut found = since.iter().filter_map(|entry| match entry.change {
             Change::Old { request: true } if version >= V3_6 => Some("QGET /health"),
@@ -161,8 +161,8 @@ impl State {
 
     /// The last entry that it covers.
     pub(super) fn last_raft_snapshot(&self, host: usize) -> Option<u64> {
-        let copy = self.copy_in_place(host)?;
-        Some(self.copies[copy].raft_snapshot as u64)
+        let member_data = self.current_data(host)?;
+        Some(self.data_dirs[member_data].raft_snapshot as u64)
     }
 
     /// A member that is set to write raft snapshots often does.
@@ -174,9 +174,9 @@ impl State {
             if process.setting("snapshot-count") != Some("10") {
                 continue;
             }
-            let copy = &mut self.copies[process.copy];
-            if copy.commit >= copy.raft_snapshot + 10 {
-                copy.raft_snapshot = copy.commit;
+            let member_data = &mut self.data_dirs[process.data];
+            if member_data.commit >= member_data.raft_snapshot + 10 {
+                member_data.raft_snapshot = member_data.commit;
             }
         }
     }
@@ -187,13 +187,13 @@ impl State {
             let Some(process) = self.hosts[leader].process.as_ref().filter(|process| process.leads) else {
                 continue;
             };
-            let members = &self.copies[process.copy].applied.members;
+            let members = &self.data_dirs[process.data].applied.members;
             let of = |id: u64| {
                 let mut processes = self.hosts.iter().filter_map(|host| host.process.as_ref());
                 processes.find(|one| one.member == id && one.cluster == process.cluster && one.joined)
             };
             let all: Option<Vec<(usize, Version)>> =
-                members.keys().map(|id| of(*id).map(|one| (one.copy, one.version))).collect();
+                members.keys().map(|id| of(*id).map(|one| (one.data, one.version))).collect();
             let Some(all) = all else { continue };
             let Some(lowest) = all.iter().map(|(_, version)| *version).min() else {
                 continue;
@@ -206,15 +206,15 @@ impl State {
                     lowest
                 }
             };
-            for (copy, _) in all {
-                self.copies[copy].version = target;
+            for (member_data, _) in all {
+                self.data_dirs[member_data].version = target;
             }
         }
     }
 
     /// Handles a downgrade request.
     pub(super) fn begin_downgrade(&mut self, host: usize, to: &str) -> Result<(), String> {
-        let now = self.hosts[host].process.as_ref().map(|process| self.copies[process.copy].version);
+        let now = self.hosts[host].process.as_ref().map(|process| self.data_dirs[process.data].version);
         let (Some(now), Ok(to)) = (now, to.parse::<Version>()) else {
             return Err("etcdserver: wrong downgrade target version format".to_owned());
         };
@@ -243,7 +243,7 @@ impl World {
         drop(state);
         self.pass(Duration::from_secs(30));
         // They have run for long since.
-        self.state().copies.iter_mut().for_each(|copy| copy.raft_snapshot = copy.commit);
+        self.state().data_dirs.iter_mut().for_each(|member_data| member_data.raft_snapshot = member_data.commit);
     }
 
     /// The version to which the members are still being brought back.

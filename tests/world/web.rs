@@ -35,9 +35,9 @@ impl State {
             return answer(404, "404 page not found\n");
         };
         match path {
-            "/version" => answer(200, &version_text(process.version, self.copies[process.copy].version)),
+            "/version" => answer(200, &version_text(process.version, self.data_dirs[process.data].version)),
             "/members" => {
-                let members: Vec<serde_json::Value> = self.copies[process.copy]
+                let members: Vec<serde_json::Value> = self.data_dirs[process.data]
                     .applied
                     .members
                     .values()
@@ -81,8 +81,8 @@ impl State {
                 answer(204, "")
             }
             ("GET", "/version") => {
-                let copy = process.copy;
-                answer(200, &version_text(version, self.copies[copy].version))
+                let data = process.data;
+                answer(200, &version_text(version, self.data_dirs[data].version))
             }
             ("GET", "/health") => {
                 let good = process.leader.is_some() && self.alarms.is_empty();

@@ -1,6 +1,6 @@
 //! `backups` of a cluster: the backup store, its rules, encryption and copies.
 
-use super::copies::copies;
+use super::copies::read_off_site_targets;
 use super::keep::keep;
 use super::keys;
 use super::reader::{Fields, InventoryReader, Node};
@@ -31,7 +31,9 @@ pub(super) fn backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> 
             to: to.unwrap_or_default(),
             identity: reader.given(&encrypt, "identity", InventoryReader::local_path),
         },
-        copies: reader.given(&fields, "copies", |reader, node| Some(copies(reader, node))).unwrap_or_default(),
+        copies: reader
+            .given(&fields, "copies", |reader, node| Some(read_off_site_targets(reader, node)))
+            .unwrap_or_default(),
     }
 }
 

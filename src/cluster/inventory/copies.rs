@@ -7,7 +7,7 @@ use super::reader::{InventoryReader, Node};
 use crate::cluster::host::OffSite;
 
 /// One place, or a list of them; each as text or as a mapping.
-pub(super) fn copies<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Vec<OffSite> {
+pub(super) fn read_off_site_targets<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Vec<OffSite> {
     let items = if node.value.is_array() { reader.list(node) } else { vec![node.clone()] };
     let mut found: Vec<OffSite> = Vec::new();
     for item in &items {

@@ -25,9 +25,9 @@ impl BackupCommands<'_> {
             return Ok(Vec::new());
         }
         self.context.ui.status(Some("Listing off-site copies"));
-        let answer = self.watched(BackupStoreOp::Copies, self.settings.query_timeout()).await;
+        let answer = self.watched(BackupStoreOp::OffSiteCopies, self.settings.query_timeout()).await;
         match answer.map_err(|error| Failure::of(Exit::Refused, &error))? {
-            BackupStoreResponse::Copies(copies) => Ok(copies),
+            BackupStoreResponse::OffSiteCopies(copies) => Ok(copies),
             _ => Ok(Vec::new()),
         }
     }

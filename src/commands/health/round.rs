@@ -18,7 +18,7 @@ use crate::procedures::health::examine::{self, Examined, HostAnswer, Request, ho
 use crate::procedures::health::notes::{self, Note};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::health::{leftovers, unfenced};
-use crate::procedures::maintenance::old_copies;
+use crate::procedures::maintenance::old_data_dirs;
 use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::session::accepted::Intended;
 use crate::session::remembered::{self, last_record};
@@ -94,10 +94,10 @@ pub(super) async fn examine(
     // With `-v`, further queries look for old data and for freezes by other tools.
     let is_searched = context.ui.manner.verbose > 0 && mode != Mode::InFleet && settings.knows_hosts;
     let searched: Vec<&Host> = cluster.hosts.iter().filter(|_| is_searched && transport.reaches_hosts()).collect();
-    let (Examined { mut evidence, mut health, mut hosts, record, runs }, left, old_copies) = tokio::join!(
+    let (Examined { mut evidence, mut health, mut hosts, record, runs }, left, old_data_dirs) = tokio::join!(
         preview.during(examine::examine(cluster, transport, request), transport),
         leftovers::ask(&searched, transport, bound),
-        old_copies::ask(&searched, transport, bound, false)
+        old_data_dirs::ask(&searched, transport, bound, false)
     );
     let left = if left.is_empty() { leftovers::of_answers(&hosts) } else { left };
     if let Some(record) = &record
@@ -118,14 +118,14 @@ pub(super) async fn examine(
         hosts.retain(|(host, answer)| answer.is_ok() && !has_findings(&health, host) && is_idle(&left, host));
         rounds.inspected = Some((recent.map_or(started, |(at, _)| at), hosts));
     }
-    health.add(old_copies::problems(&old_copies));
+    health.add(old_data_dirs::problems(&old_data_dirs));
     if rounds.is_first_check {
         health.report.add([CheckResult::of_cluster(Check::DataLoss, Outcome::NotChecked(no_record))]);
     }
     let remaining = Span(bound.0.saturating_sub(started.elapsed()));
     add_backups(context, settings, &evidence, &mut health, &mut rounds.backup_store, remaining).await;
     add_runs(context, settings, transport, (&evidence, &mut health), left, &runs).await;
-    let errors = old_copies.iter().filter_map(|(host, found)| Some((host, found.as_ref().err()?)));
+    let errors = old_data_dirs.iter().filter_map(|(host, found)| Some((host, found.as_ref().err()?)));
     let errors = errors.filter(|(host, _)| health.report.of(Check::Runs).all(|known| !known.hosts.contains(host)));
     let errors: Vec<_> = errors.map(|(host, error)| search_gap(&evidence, host, host_gap(error))).collect();
     health

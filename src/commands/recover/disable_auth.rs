@@ -6,7 +6,7 @@
 use serde_json::json;
 
 use super::chain::{Agreement, Restore, stopped_between_runs};
-use super::from_copy::ChosenCopy;
+use super::from_copy::ChosenDataDir;
 use super::{RecoverArgs, Restorer, survey};
 use crate::base::quote::join;
 use crate::session::act::given;
@@ -22,8 +22,8 @@ const WAL_SIZE: u64 = 128 << 20;
 pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Option<&str>) -> Result<Exit, Failure> {
     let Restorer { context, settings, .. } = *restorer;
     context.ensure_key_for_new_backups(settings).await?;
-    let before = ChosenCopy::of(restorer, &survey::copies(restorer).await?, host, &[])?;
-    if !before.copy.auth {
+    let before = ChosenDataDir::of(restorer, &survey::read_data_dirs(restorer).await?, host, &[])?;
+    if !before.data_dir.auth {
         return Err(Failure::refused(format!("cannot disable authentication: it is not enabled on {}", before.host))
             .cause("nothing was changed")
             .hint("etcdops health"));
@@ -33,7 +33,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     before.preview(&restore).await?;
     let stop = given([
         ("hosts", json!(before.with_data)),
-        ("backup_size", json!(before.copy.db_size.saturating_mul(2).saturating_add(WAL_SIZE))),
+        ("backup_size", json!(before.data_dir.db_size.saturating_mul(2).saturating_add(WAL_SIZE))),
         ("notice", json!(notice(host))),
     ]);
     restore.begin(("fence-members", &stop), None).await?;
@@ -46,8 +46,8 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
         return Ok(Exit::Done);
     }
     let halfway = |failure| stopped_between_runs(failure, STOPPED, (&again, None));
-    let found = survey::copies(restorer).await.map_err(halfway)?;
-    let chosen = ChosenCopy::of(restorer, &found, host, &before.running).map_err(halfway)?;
+    let found = survey::read_data_dirs(restorer).await.map_err(halfway)?;
+    let chosen = ChosenDataDir::of(restorer, &found, host, &before.running).map_err(halfway)?;
     let (runbook, parameters) = chosen.backup("");
     let plan = restore.proceed((runbook, &parameters)).await.map_err(halfway)?;
     restore.parameters.insert("copy_of".to_owned(), json!(chosen.host));

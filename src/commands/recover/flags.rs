@@ -22,7 +22,7 @@ impl RecoverArgs {
             self.put_back.clone().map(|hosts| Method::PutBack { hosts, of_cluster: None }),
             self.from_survivor.as_ref().map(named).map(survivor),
             self.from_backup.as_deref().map(RestoreSource::parse).map(Method::Backup),
-            self.from_copy.as_ref().map(named).map(Method::Copy),
+            self.from_copy.as_ref().map(named).map(Method::DataDir),
             self.salvage.clone().map(Method::Salvage),
         ];
         let method = selected.into_iter().flatten().next().unwrap_or(Method::Guided);
@@ -191,7 +191,10 @@ mod tests {
     #[test]
     fn a_flag_that_the_method_would_ignore_is_an_error() {
         let members = RecoverArgs { members: vec!["a".to_owned()], ..RecoverArgs::default() };
-        assert_eq!(RecoverArgs { from_copy: Some(String::new()), ..members.clone() }.method(), Ok(Method::Copy(None)));
+        assert_eq!(
+            RecoverArgs { from_copy: Some(String::new()), ..members.clone() }.method(),
+            Ok(Method::DataDir(None))
+        );
         for args in [RecoverArgs { start: true, ..members.clone() }, RecoverArgs { full: true, ..members }] {
             let error = args.method().unwrap_err().what;
             assert_eq!(error, "--members needs --from-backup, --from-copy, --salvage or --from-survivor");

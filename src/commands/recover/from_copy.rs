@@ -8,7 +8,7 @@ use super::{RecoverArgs, Restorer, survey};
 use crate::commands::logs::select_hosts;
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::StoredBackup;
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 use crate::procedures::recovery::assess::text::MENU_HINT;
 use crate::procedures::recovery::assess::{Loss, LossLimit, ReplayBase, Restorable};
 use crate::procedures::recovery::planner::Findings;
@@ -44,9 +44,9 @@ impl Capture {
     }
 }
 
-pub(super) struct ChosenCopy {
+pub(super) struct ChosenDataDir {
     pub(super) host: String,
-    pub(super) copy: DataDirState,
+    pub(super) data_dir: DataDirState,
     capture: Capture,
     /// A backup below this revision loses more than `loss`.
     promised_revision: u64,
@@ -62,11 +62,11 @@ pub(super) struct ChosenCopy {
 pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Option<&str>) -> Result<Exit, Failure> {
     let Restorer { context, settings, .. } = *restorer;
     context.ensure_key_for_new_backups(settings).await?;
-    let chosen = ChosenCopy::of(restorer, &survey::copies(restorer).await?, host, &[])?;
+    let chosen = ChosenDataDir::of(restorer, &survey::read_data_dirs(restorer).await?, host, &[])?;
     chosen.recover(Restore::new(restorer, args, &chosen.members)?).await
 }
 
-impl ChosenCopy {
+impl ChosenDataDir {
     /// Chooses the data directory on `host`, or else the newest. `shut_down`: the hosts on which this command has
     /// stopped etcd.
     pub(super) fn of(
@@ -78,14 +78,14 @@ impl ChosenCopy {
         let named = host.map(|host| select_hosts(restorer.settings, &[host.to_owned()])).transpose()?;
         let named = named.as_ref().and_then(|hosts| hosts.first());
         let assessment = survey::assess(restorer, found, named.map(|host| host.name.as_str()));
-        let copies = assessment.copies();
+        let data_dirs = assessment.data_dirs();
         let complete = assessment.database_after_shutdown(shut_down);
         let chosen = match named {
-            None => complete.or_else(|| assessment.copy_to_restore()),
-            Some(host) => copies.read.iter().find(|(name, _)| *name == host.name).copied(),
+            None => complete.or_else(|| assessment.data_dir_to_restore()),
+            Some(host) => data_dirs.read.iter().find(|(name, _)| *name == host.name).copied(),
         };
         let Some(((host, on_disk), mut restorable)) =
-            chosen.zip(chosen.and_then(|(_, copy)| assessment.restorable(copy)))
+            chosen.zip(chosen.and_then(|(_, data_dir)| assessment.restorable(data_dir)))
         else {
             let place = named.map_or("no host has".to_owned(), |host| format!("{} does not have", host.name));
             return Err(Failure::refused(format!("{place} an intact database; nothing was changed")).hint(MENU_HINT));
@@ -94,10 +94,10 @@ impl ChosenCopy {
             restorable.data.members = last_known(&restorer.settings.cluster.name).members;
             restorable.data.members.retain(|member| on_disk.voters.contains(&member.id));
         }
-        let (copy, loss) = (&restorable.data, assessment.restore_loss(on_disk));
-        let kept = assessment.highest_revision_for(copy.cluster).saturating_sub(loss.revisions);
+        let (data_dir, loss) = (&restorable.data, assessment.restore_loss(on_disk));
+        let kept = assessment.highest_revision_for(data_dir.cluster).saturating_sub(loss.revisions);
         if let Some(choice) =
-            assessment.history_choice((host, copy), &restorer.options.dead).filter(|_| named.is_none())
+            assessment.history_choice((host, data_dir), &restorer.options.dead).filter(|_| named.is_none())
         {
             return Err(Failure::refused(format!("cannot choose a database: {}", choice.saw))
                 .cause("nothing was changed")
@@ -105,18 +105,18 @@ impl ChosenCopy {
         }
         let is_complete = complete.is_some_and(|(newest, _)| newest == host);
         let alive = |wanted: fn(&DataDirState) -> bool| -> Vec<String> {
-            let hosts =
-                copies.hosts(|host, copy| wanted(copy) && !restorer.options.dead.iter().any(|dead| dead == host));
+            let hosts = data_dirs
+                .hosts(|host, data_dir| wanted(data_dir) && !restorer.options.dead.iter().any(|dead| dead == host));
             hosts.into_iter().map(str::to_owned).collect()
         };
         Ok(Self {
             host: host.to_owned(),
-            copy: copy.clone(),
+            data_dir: data_dir.clone(),
             capture: if is_complete { Capture::Database } else { Capture::of(host, &restorable) },
-            promised_revision: if copy.wal_span.is_some() { kept } else { 0 },
-            members: copies.voter_hosts(copy, &restorer.settings.cluster),
-            with_data: alive(|copy| copy.unit && (copy.there || copy.running)),
-            running: alive(|copy| copy.running),
+            promised_revision: if data_dir.wal_span.is_some() { kept } else { 0 },
+            members: data_dirs.voter_hosts(data_dir, &restorer.settings.cluster),
+            with_data: alive(|data_dir| data_dir.unit && (data_dir.there || data_dir.running)),
+            running: alive(|data_dir| data_dir.running),
             loss,
         })
     }
@@ -146,7 +146,7 @@ impl ChosenCopy {
 
     /// The backup that this data directory is expected to give.
     pub(super) fn forecast(&self, restorer: &Restorer<'_>) -> Result<StoredBackup, Failure> {
-        let mut expected = restorer.backup_store()?.expected_database(&self.host, &self.copy);
+        let mut expected = restorer.backup_store()?.expected_database(&self.host, &self.data_dir);
         let content = &mut expected.manifest.content;
         content.revision = content.revision.max(self.promised_revision);
         Ok(expected)

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::chain::{Restore, stopped_between_runs};
-use super::from_copy::ChosenCopy;
+use super::from_copy::ChosenDataDir;
 use super::survey::{self, Survey};
 use super::{RecoverArgs, Restorer};
 use crate::base::counted::counted;
@@ -91,9 +91,9 @@ pub(super) async fn check(restorer: &Restorer<'_>, survey: &mut Survey) -> Resul
         }
         let mut parameters = collect_parameters(&RecoverArgs::default(), survey, &sequence);
         let backup = match &sequence.method {
-            Some(Method::Copy(Some(host))) => {
+            Some(Method::DataDir(Some(host))) => {
                 parameters.insert("copy_of".to_owned(), json!(host));
-                Some(ChosenCopy::of(restorer, &survey.found, Some(host), &[])?.forecast(restorer)?)
+                Some(ChosenDataDir::of(restorer, &survey.found, Some(host), &[])?.forecast(restorer)?)
             }
             Some(method @ Method::Backup(_)) => method.source().and_then(|name| survey.store.find(name)).map(|kept| {
                 if Conversion::Extract.is_needed(&kept.manifest) {
@@ -196,10 +196,10 @@ async fn carry_out(
             let chosen = restorer.convert(restorer.locate(&source).await?, [Some(Conversion::Extract)]).await?;
             restorer.restore(chosen, RUNBOOK, parameters).await
         }
-        Method::Copy(host) => {
+        Method::DataDir(host) => {
             context.ensure_key_for_new_backups(settings).await?;
             let restore = Restore { restorer, args, runbook: RUNBOOK, parameters, hosts: sequence.voters.clone() };
-            ChosenCopy::of(restorer, &survey.found, host.as_deref(), &[])?.recover(restore).await
+            ChosenDataDir::of(restorer, &survey.found, host.as_deref(), &[])?.recover(restore).await
         }
         _ => restorer.act(RUNBOOK, &parameters).await,
     }?;

@@ -108,7 +108,7 @@ async fn offer(
         survey::refuse_wrong_services(restorer, found)?;
         let least = fallen.map_or(0, |fallen| fallen.now);
         if let Some(backup) =
-            found.upgrade_backup(restorer.transport).await.filter(|(_, backup)| backup.copy.revision > least)
+            found.upgrade_backup(restorer.transport).await.filter(|(_, backup)| backup.data_dir.revision > least)
         {
             let (known, store) = (found.known(survey.record.as_ref()), backup_list_of(cluster).unwrap_or_default());
             found.offer_upgrade_backup(&mut choices, &backup, cluster, (&known, &store), context.now());
@@ -161,7 +161,7 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
         ui.say(advice);
     }
     // Without credentials no login fails, so a lost password does not show in the verdict.
-    if found.copies.iter().any(|(_, copy)| copy.as_ref().is_ok_and(|copy| copy.auth)) {
+    if found.data_dirs.iter().any(|(_, data_dir)| data_dir.as_ref().is_ok_and(|data_dir| data_dir.auth)) {
         ui.hint(&lost_password_hint());
     }
     if let Some(repair) = repair {

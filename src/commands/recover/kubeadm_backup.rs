@@ -25,13 +25,13 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
         return Err(refused("it contains no etcd data that belongs to root"));
     };
     if !backup.is_usable() {
-        return Err(refused(&format!("it is corrupt ({})", backup.copy.damage.join("; "))));
+        return Err(refused(&format!("it is corrupt ({})", backup.data_dir.damage.join("; "))));
     }
     let name = backup.store_name(host);
     if backup_list_of(cluster)?.find(&name).is_none() {
         if restorer.only_previews() {
             ui.say(&format!("Without --plan, kubeadm's backup is fetched first, as {name}."));
-            let mut kept = restorer.backup_store()?.expected_database(host, &backup.copy);
+            let mut kept = restorer.backup_store()?.expected_database(host, &backup.data_dir);
             (kept.manifest.name, kept.manifest.taken) = (name, backup.taken);
             return Ok(Chosen::Previewed(Box::new(kept)));
         }
@@ -45,8 +45,8 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
             form: Form::Database,
             taken: Some(backup.taken),
             source: BackupSource {
-                cluster_id: backup.copy.cluster,
-                member_id: backup.copy.member,
+                cluster_id: backup.data_dir.cluster,
+                member_id: backup.data_dir.member,
                 host: Some(host.to_owned()),
                 ..BackupSource::default()
             },

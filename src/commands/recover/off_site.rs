@@ -58,8 +58,8 @@ pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: BackupList) ->
     if settings.cluster.backups.copies.is_empty() {
         return all;
     }
-    let copies = match call_backup_store(transport, BackupStoreOp::Copies, settings.query_timeout()).await {
-        Ok(BackupStoreResponse::Copies(copies)) => copies,
+    let copies = match call_backup_store(transport, BackupStoreOp::OffSiteCopies, settings.query_timeout()).await {
+        Ok(BackupStoreResponse::OffSiteCopies(copies)) => copies,
         _ => Vec::new(),
     };
     for place in copies {

@@ -54,11 +54,11 @@ struct ChosenHosts {
 
 /// Refused if there is an intact data directory, unless the operator names the hosts.
 async fn choose(restorer: &Restorer<'_>, from: &[Host]) -> Result<ChosenHosts, Failure> {
-    let found = survey::copies(restorer).await?;
+    let found = survey::read_data_dirs(restorer).await?;
     let assessment = survey::assess(restorer, &found, from.first().map(|host| host.name.as_str()));
-    let copies = assessment.copies();
+    let data_dirs = assessment.data_dirs();
     if let Some(host) = assessment.host_with_intact_data().filter(|_| from.is_empty()) {
-        if let Some((host, _)) = assessment.copy_to_restore().filter(|(_, copy)| !copy.intact()) {
+        if let Some((host, _)) = assessment.data_dir_to_restore().filter(|(_, data_dir)| !data_dir.intact()) {
             return Err(Failure::refused(format!(
                 "the data on {host} is corrupt, but can be restored without salvaging"
             ))
@@ -69,21 +69,21 @@ async fn choose(restorer: &Restorer<'_>, from: &[Host]) -> Result<ChosenHosts, F
             .cause("nothing was changed")
             .hint(MENU_HINT));
     }
-    let there = copies.read.iter().filter(|(_, copy)| copy.there);
+    let there = data_dirs.read.iter().filter(|(_, data_dir)| data_dir.there);
     let there = there.filter(|(host, _)| from.is_empty() || from.iter().any(|named| named.name == *host));
     let mut there: Vec<_> = there.copied().collect();
     // The most recent data directory knows the members.
-    there.sort_by_key(|(_, copy)| std::cmp::Reverse(copy.rank()));
+    there.sort_by_key(|(_, data_dir)| std::cmp::Reverse(data_dir.rank()));
     let Some((_, first)) = there.first() else {
         return Err(Failure::refused("no reachable host has data; nothing was changed").hint(MENU_HINT));
     };
     // Data of another cluster does not help.
-    let ours = there.iter().filter(|(_, copy)| copy.cluster.is_none() || copy.cluster == first.cluster);
+    let ours = there.iter().filter(|(_, data_dir)| data_dir.cluster.is_none() || data_dir.cluster == first.cluster);
     Ok(ChosenHosts {
-        has_other_data: copies.hosts(|_, copy| copy.there).len() + assessment.superseded().count()
+        has_other_data: data_dirs.hosts(|_, data_dir| data_dir.there).len() + assessment.superseded().count()
             > ours.clone().count(),
         limit: found.loss_limit(),
         hosts: ours.map(|(host, _)| (*host).to_owned()).collect(),
-        members: copies.voter_hosts(first, &restorer.settings.cluster),
+        members: data_dirs.voter_hosts(first, &restorer.settings.cluster),
     })
 }

@@ -127,7 +127,7 @@ fn goal(restorer: &Restorer<'_>) -> Goal {
 }
 
 /// Examines only the members and their data.
-pub(super) async fn copies(restorer: &Restorer<'_>) -> Result<Findings, Failure> {
+pub(super) async fn read_data_dirs(restorer: &Restorer<'_>) -> Result<Findings, Failure> {
     let Restorer { context, options, settings, transport, .. } = *restorer;
     let cluster = &settings.cluster;
     let (mut found, left) = join(

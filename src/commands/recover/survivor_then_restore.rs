@@ -14,7 +14,7 @@ const SURVIVES: &str = "the survivor is the only member, and is serving";
 pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Option<&str>) -> Result<Exit, Failure> {
     let Restorer { context, settings, .. } = *restorer;
     context.ensure_key_for_new_backups(settings).await?;
-    let found = survey::copies(restorer).await?;
+    let found = survey::read_data_dirs(restorer).await?;
     let hosts = surviving_hosts(restorer, &survey::assess(restorer, &found, host), host)?;
     // Clients may have seen revisions that the survivor lacks.
     let bump_revision = args.bump_revision.or((!args.no_bump_revision).then_some(0));
@@ -50,13 +50,16 @@ fn surviving_hosts(
     assessment: &Assessment<'_>,
     host: Option<&str>,
 ) -> Result<Vec<String>, Failure> {
-    let copy = host.map_or_else(|| assessment.survivor().map(|(_, copy)| copy), |host| assessment.copies().on(host));
-    if copy.is_some_and(|copy| copy.v2_data) && !restorer.options.accept.iter().any(|guard| guard == "v2_data") {
+    let data_dir = host
+        .map_or_else(|| assessment.survivor().map(|(_, data_dir)| data_dir), |host| assessment.data_dirs().on(host));
+    if data_dir.is_some_and(|data_dir| data_dir.v2_data)
+        && !restorer.options.accept.iter().any(|guard| guard == "v2_data")
+    {
         return Err(Failure::refused("refused; nothing was changed")
             .cause("the survivor has data of the v2 API, which a snapshot does not contain. To discard that data, add --accept v2_data")
             .hint("to keep it, omit --then-restore: etcdops recover --from-survivor"));
     }
-    let members = copy.map(|copy| copy.members.as_slice()).unwrap_or_default();
+    let members = data_dir.map(|data_dir| data_dir.members.as_slice()).unwrap_or_default();
     let hosts = members.iter().filter_map(|member| restorer.settings.cluster.host_of_member(member));
     Ok(hosts.map(|host| host.name.clone()).collect())
 }

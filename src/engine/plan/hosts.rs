@@ -19,7 +19,7 @@ pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Observat
     let listed = observed.members.iter().filter_map(|state| state.member.as_ref());
     let mut members: Vec<&Member> = listed.collect();
     // Without a quorum the member list may be outdated.
-    let assessment = (!observed.quorum_proved).then(|| assess_copies_read(request, observed, known));
+    let assessment = (!observed.quorum_proved).then(|| assess_known_data_dirs(request, observed, known));
     if let Some(assessment) = &assessment {
         members.extend(assessment.newest_members());
         members.extend(&request.remembered.members);
@@ -49,8 +49,9 @@ fn gone(request: &Request<'_>, observed: &Observed, members: &[&Member], known: 
 pub(super) fn taken(request: &Request<'_>, observed: &Observed, known: &Observations) -> Vec<String> {
     let footprint = Footprint { cluster: request.cluster, known: &observed.or_remembered(request.remembered) };
     let is_taken = |host: &&Host| {
-        let copy = known.peek::<DataDirState>(&Query::on_host(&host.name, op::ReadCopy));
-        copy.is_some_and(|copy| footprint.is_taken(host, copy)) && request.words().all(|word| word != host.name)
+        let data_dir = known.peek::<DataDirState>(&Query::on_host(&host.name, op::ReadDataDir));
+        data_dir.is_some_and(|data_dir| footprint.is_taken(host, data_dir))
+            && request.words().all(|word| word != host.name)
     };
     request.cluster.hosts.iter().filter(is_taken).map(|host| host.name.clone()).collect()
 }
@@ -66,10 +67,10 @@ fn is_away(known: &Observations, host: &str) -> bool {
 }
 
 /// Assesses the data directories that were already read, without requesting more.
-fn assess_copies_read<'a>(request: &Request<'a>, observed: &Observed, known: &'a Observations) -> Assessment<'a> {
+fn assess_known_data_dirs<'a>(request: &Request<'a>, observed: &Observed, known: &'a Observations) -> Assessment<'a> {
     let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
     let read =
-        hosts.filter_map(|host| Some((host, Ok(known.peek::<DataDirState>(&Query::on_host(host, op::ReadCopy))?))));
+        hosts.filter_map(|host| Some((host, Ok(known.peek::<DataDirState>(&Query::on_host(host, op::ReadDataDir))?))));
     Assessment::of(request.cluster, read, History::of(&observed.or_remembered(request.remembered)))
 }
 

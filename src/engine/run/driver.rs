@@ -45,7 +45,7 @@ pub struct Driver<'a, 'r> {
     pub(super) failed_hosts: FailedHosts,
     /// The first sequence number and the lines that each host's journal copy still lacks. The mutex is held while
     /// sending, so that records arrive in order.
-    missing_copies: tokio::sync::Mutex<BTreeMap<String, (u64, String)>>,
+    unsent_records: tokio::sync::Mutex<BTreeMap<String, (u64, String)>>,
     recent: recent::Recent,
 }
 
@@ -67,7 +67,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             promises: Promises::of(consent.plan()),
             outage: Outage::default(),
             failed_hosts: FailedHosts::default(),
-            missing_copies: tokio::sync::Mutex::default(),
+            unsent_records: tokio::sync::Mutex::default(),
             recent: recent::Recent::default(),
         }
     }
@@ -262,7 +262,7 @@ impl<'a, 'r> Driver<'a, 'r> {
         if self.locked.hosts.is_empty() {
             return true;
         }
-        let mut missing = self.missing_copies.lock().await;
+        let mut missing = self.unsent_records.lock().await;
         let Some((from_seq, text)) = self.recorder.take_uncopied() else {
             return missing.is_empty();
         };

@@ -3,12 +3,12 @@
 pub mod attempt;
 pub mod begin;
 pub mod consent;
-pub mod copies;
 pub mod driver;
 pub mod guard;
 mod index;
 pub mod interrupt;
 pub mod journal;
+pub mod journal_copies;
 pub mod left;
 pub mod lock;
 pub mod next;

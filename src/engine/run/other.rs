@@ -74,7 +74,7 @@ impl OtherRun {
         if let Some(stored) = own.as_ref().filter(|stored| is_current(stored)) {
             return Self::recorded(stored);
         }
-        let found = copies_of(&run, hosts, transport).await;
+        let found = fetch_journal_copies(&run, hosts, transport).await;
         // With `--from` the longest copy counts, whichever host is named.
         let longest = found.iter().max_by_key(|(_, stored)| stored.state.last_seq);
         let (progress, from) = match (found.first(), longest) {
@@ -181,13 +181,13 @@ impl EarlierRun {
 
     /// Searches the journal copies on these hosts, because another account or machine may have run the plan.
     pub async fn on_hosts(run: &RunId, hosts: &[&str], transport: &dyn Transport) -> Option<Self> {
-        let copies = copies_of(run, hosts, transport).await;
+        let copies = fetch_journal_copies(run, hosts, transport).await;
         copies.iter().find_map(|(host, stored)| Self::of(stored, Some(host)))
     }
 }
 
 /// Unreachable hosts are skipped.
-async fn copies_of<'h>(run: &RunId, hosts: &[&'h str], transport: &dyn Transport) -> Vec<(&'h str, Stored)> {
+async fn fetch_journal_copies<'h>(run: &RunId, hosts: &[&'h str], transport: &dyn Transport) -> Vec<(&'h str, Stored)> {
     let queries = hosts.iter().map(async |host| {
         let text = ask_host(host, op::ReadJournal { run: run.clone() }, transport, lock::TIME_LIMIT).await.ok()??;
         Some((*host, Store::parsed(&text).ok()?))

@@ -96,7 +96,7 @@ mod tests {
     use crate::engine::runbook::types::Runbook;
 
     #[test]
-    fn a_copy_lacks_the_header_and_nothing_else() {
+    fn strip_header_removes_only_the_header() {
         for (name, text) in EMBEDDED {
             let read = |text: &str| serde_yaml::from_str::<Runbook>(text).unwrap();
             let whole = read(text);

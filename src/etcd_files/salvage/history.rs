@@ -9,9 +9,9 @@ use prost::Message;
 use super::super::source::FileSource;
 use super::super::summary::{self, ReadingDepth, big_endian};
 use super::super::wal::Entries;
-use super::copy::{AllEntries, Copy, digest};
 use super::log::nothing_known;
 use super::replay::{Base, Replay};
+use super::replica::{AllEntries, Replica, digest};
 use super::request::{Put, RaftRequest, Txn};
 use super::state::UncertainEffect;
 
@@ -24,13 +24,13 @@ pub fn applied_index(database: &FileSource) -> Option<u64> {
 /// Whether the WAL reaches back to this intact database, and agrees with it on the entries that both have.
 pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
     let mut found = AllEntries::default();
-    let copy = Copy::read(database, 0, &mut found);
-    let stored = |bucket: &str, key: &str| copy.small.get(bucket.as_bytes())?.entries.get(key.as_bytes());
+    let replica = Replica::read(database, 0, &mut found);
+    let stored = |bucket: &str, key: &str| replica.small.get(bucket.as_bytes())?.entries.get(key.as_bytes());
     let Some(begins) = wal.begins() else { return false };
     // etcd stores the term from 3.5 on.
     let term = stored("meta", "term").and_then(|term| big_endian(term)).filter(|term| *term > 0);
-    if !(begins.saturating_sub(1).max(1)..=wal.last.1).contains(&copy.applied)
-        || term.zip(wal.term_of(copy.applied)).is_some_and(|(stored, logged)| stored != logged)
+    if !(begins.saturating_sub(1).max(1)..=wal.last.1).contains(&replica.applied)
+        || term.zip(wal.term_of(replica.applied)).is_some_and(|(stored, logged)| stored != logged)
     {
         return false;
     }
@@ -45,7 +45,7 @@ pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
     let mut replay =
         Replay::new(wal.has_whole_history(), Base { applied: u64::MAX, revision: None, known: &nothing_known });
     wal.each(begins, |index, request| {
-        if index <= copy.applied {
+        if index <= replica.applied {
             replay.apply(index, request);
             let RaftRequest { put, txn, .. } = RaftRequest::decode(request).unwrap_or_default();
             has_newest |= has_put(put.as_ref(), txn.as_ref(), &is_newest);

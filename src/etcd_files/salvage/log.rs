@@ -6,8 +6,8 @@ use super::super::key_value::KeyValue;
 use super::super::source::FileSource;
 use super::super::voters::added_members;
 use super::super::wal::Entries;
-use super::copy::{AllEntries, AppliedIndex, Copy, Latest, digest};
 use super::replay::{Base, KeyLookup, Replay};
+use super::replica::{AllEntries, AppliedIndex, Latest, Replica, digest};
 use super::request::Delete;
 use super::spans::{RevisionRange, merge};
 use super::state::{KeyState, UncertainEffect};
@@ -59,7 +59,7 @@ impl FromLog {
 
 /// The state of keys that the databases determine for certain, because no lost entry can be newer.
 struct CertainStates<'a> {
-    copies: &'a [Copy<'a>],
+    replicas: &'a [Replica<'a>],
     found: &'a AllEntries,
     lost: Vec<RevisionRange>,
     /// The revision at which the states are wanted. A more advanced replica may have later ones.
@@ -70,7 +70,7 @@ impl<'a> CertainStates<'a> {
     fn at(
         databases: AppliedIndex,
         has_gap: bool,
-        copies: &'a [Copy<'a>],
+        replicas: &'a [Replica<'a>],
         lost: &[RevisionRange],
         found: &'a AllEntries,
     ) -> Self {
@@ -81,7 +81,7 @@ impl<'a> CertainStates<'a> {
         if has_gap {
             lost.push(RevisionRange::after(found.top.0));
         }
-        Self { copies, found, lost: merge(lost), revision: databases.revision }
+        Self { replicas, found, lost: merge(lost), revision: databases.revision }
     }
 
     fn of(&self, key: &[u8]) -> Option<KeyState> {
@@ -109,7 +109,7 @@ impl<'a> CertainStates<'a> {
     /// Reads an entry again.
     fn read<T>(&self, latest: &Latest, read: impl Fn(&KeyValue<'_>) -> T) -> Option<T> {
         let mut found = None;
-        let database = &self.copies[latest.place.copy].database;
+        let database = &self.replicas[latest.place.replica].database;
         database.read_leaf(latest.place.page, &mut Vec::new(), |item| {
             if item.number == latest.place.number
                 && let Some(stored) = KeyValue::read(item.value)
@@ -136,19 +136,19 @@ impl<'a> CertainStates<'a> {
 /// Replays the log, and removes the keys from `found` that it deletes or replaces.
 pub(super) fn from_log(
     entries: &Entries<'_, FileSource>,
-    copies: &[Copy<'_>],
+    replicas: &[Replica<'_>],
     lost: &[RevisionRange],
     found: &mut AllEntries,
 ) -> FromLog {
     let begins = entries.begins().unwrap_or_default();
-    let mut databases = AppliedIndex::of(copies, begins);
+    let mut databases = AppliedIndex::of(replicas, begins);
     let has_gap = databases.index.is_none_or(|index| index + 1 < begins);
     databases.revision = databases.revision.filter(|_| !has_gap);
-    let certain = CertainStates::at(databases, has_gap, copies, lost, found);
+    let certain = CertainStates::at(databases, has_gap, replicas, lost, found);
     let known = |key: &[u8]| certain.of(key);
     let mut replay = replayed(entries, databases, found.top.0.main, &known);
     let applied = replay.base.applied;
-    let furthest = copies.iter().map(|copy| copy.applied).max().unwrap_or_default();
+    let furthest = replicas.iter().map(|replica| replica.applied).max().unwrap_or_default();
     let furthest = if applied == u64::MAX { applied } else { furthest };
     let reaches = furthest <= entries.last.1;
     let mut result = FromLog { has_gap: has_gap && !replay.whole, ..FromLog::default() };
@@ -191,7 +191,7 @@ pub(super) fn from_log(
         let before_log = databases.revision.map(|revision| revision.saturating_sub(replay.changes));
         result.covered_from = if replay.whole { Some(0) } else { before_log };
     }
-    result.members = (replay.whole && copies.is_empty()).then(|| added_members(&entries.changes));
+    result.members = (replay.whole && replicas.is_empty()).then(|| added_members(&entries.changes));
     result.added.sort_by_key(|(index, _)| *index);
     result.granted = std::mem::take(&mut replay.granted);
     result.revoked = replay.revoked.keys().copied().collect();

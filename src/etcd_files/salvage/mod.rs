@@ -5,11 +5,11 @@
 //! new database keeps only the latest value of each key, because the history would be incomplete.
 
 mod compare;
-mod copy;
 mod history;
 mod holes;
 mod log;
 mod replay;
+mod replica;
 mod report;
 mod request;
 mod spans;
@@ -28,8 +28,8 @@ use super::archive::{self, ArchiveFile};
 use super::data_dir::DATABASE;
 use super::source::FileSource;
 use super::wal::{Entries, SegmentName};
-use copy::{AllEntries, Copy};
 use log::from_log;
+use replica::{AllEntries, Replica};
 use report::{MAX_LISTED, USER_CHANGES};
 use spans::{RevisionRange, intersect, merge, subtract};
 use unreferenced::add_unreferenced;
@@ -40,7 +40,7 @@ pub(super) use write::{BUCKETS, with_digest};
 
 /// The database and WAL of one member.
 #[derive(Debug)]
-pub struct DamagedCopy {
+pub struct DamagedReplica {
     /// The host that it is from, or its path.
     pub name: String,
     /// The file `member/snap/db`, or a snapshot.
@@ -49,7 +49,7 @@ pub struct DamagedCopy {
     pub log: Vec<FileSource>,
 }
 
-impl DamagedCopy {
+impl DamagedReplica {
     /// Opens a database, a snapshot, or the archive of a data directory.
     pub fn of_file(name: &str, file: File) -> io::Result<Self> {
         let name = name.to_owned();
@@ -80,15 +80,15 @@ pub struct SalvagedBackup {
 }
 
 /// Writes a snapshot into the empty file `to`: a database, followed by its digest.
-pub fn salvage(wrecks: &[DamagedCopy], to: File) -> io::Result<SalvagedBackup> {
+pub fn salvage(wrecks: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup> {
     let mut found = AllEntries::default();
     let databases = wrecks.iter().filter_map(|wreck| wreck.database.as_ref());
-    let copies: Vec<Copy<'_>> =
-        databases.enumerate().map(|(number, source)| Copy::read(source, number, &mut found)).collect();
-    let mut lost = lost(&copies);
-    let mut keys = drop_deleted(&copies, &lost, &mut found);
+    let replicas: Vec<Replica<'_>> =
+        databases.enumerate().map(|(number, source)| Replica::read(source, number, &mut found)).collect();
+    let mut lost = lost(&replicas);
+    let mut keys = drop_deleted(&replicas, &lost, &mut found);
     if !lost.is_empty() {
-        let unreferenced = add_unreferenced(&copies, &lost, &mut found);
+        let unreferenced = add_unreferenced(&replicas, &lost, &mut found);
         lost = subtract(&lost, &unreferenced.known);
         keys.extend(unreferenced.mentioned);
     }
@@ -96,7 +96,7 @@ pub fn salvage(wrecks: &[DamagedCopy], to: File) -> io::Result<SalvagedBackup> {
     let log = logs.max_by_key(|entries| entries.last);
     let is_cut = log.as_ref().is_some_and(|entries| !entries.whole);
     let entries = log.filter(|entries| entries.begins().is_some());
-    let replayed = entries.as_ref().map(|entries| from_log(entries, &copies, &lost, &mut found));
+    let replayed = entries.as_ref().map(|entries| from_log(entries, &replicas, &lost, &mut found));
     let replayed = replayed.unwrap_or_default();
     lost = replayed.still_lost(lost);
     if is_cut || replayed.has_gap {
@@ -112,13 +112,13 @@ pub fn salvage(wrecks: &[DamagedCopy], to: File) -> io::Result<SalvagedBackup> {
     keys.retain(|key| !key.is_empty());
     keys.sort();
     keys.dedup();
-    let (counted, estimated) = count(&copies, &lost, found.top.0.main);
+    let (counted, estimated) = count(&replicas, &lost, found.top.0.main);
     let names = |keys: &[Vec<u8>]| {
         keys.iter().take(MAX_LISTED).map(|key| String::from_utf8_lossy(key).into_owned()).collect::<Vec<String>>()
     };
     let mut salvaged = Salvaged {
         from: wrecks.iter().map(|wreck| wreck.name.clone()).collect(),
-        pages: copies.iter().map(|copy| copy.damaged).sum(),
+        pages: replicas.iter().map(|replica| replica.damaged).sum(),
         missing: counted.max(keys.len() as u64),
         estimated,
         revisions: lost.iter().take(MAX_LISTED).map(RevisionRange::ends).collect(),
@@ -128,31 +128,32 @@ pub fn salvage(wrecks: &[DamagedCopy], to: File) -> io::Result<SalvagedBackup> {
         from_log: replayed.added.len() as u64,
         parts: if replayed.user_changes > 0 { vec![USER_CHANGES.to_owned()] } else { Vec::new() },
     };
-    let file = write::write(&copies, &found, &replayed, to, &mut salvaged.parts)?;
+    let file = write::write(&replicas, &found, &replayed, to, &mut salvaged.parts)?;
     let identity = entries.and_then(|entries| entries.identity);
     Ok(SalvagedBackup { file, salvaged, identity })
 }
 
 /// Finds the revisions that no replica has. The most advanced replicas determine where the history ends.
-fn lost(copies: &[Copy<'_>]) -> Vec<RevisionRange> {
-    let end = copies.iter().filter_map(|copy| copy.revisions.last()).max();
-    let applied = copies.iter().map(|copy| copy.applied).max();
+fn lost(replicas: &[Replica<'_>]) -> Vec<RevisionRange> {
+    let end = replicas.iter().filter_map(|replica| replica.revisions.last()).max();
+    let applied = replicas.iter().map(|replica| replica.applied).max();
     // A replica with the last readable revision may still be behind one whose newest entries are damaged.
-    let is_last =
-        |copy: &Copy<'_>| copy.revisions.last() == end && (copy.applied == 0 || Some(copy.applied) == applied);
-    let unknown = copies.iter().map(|copy| if is_last(copy) { &copy.gaps } else { &copy.unknown });
+    let is_last = |replica: &Replica<'_>| {
+        replica.revisions.last() == end && (replica.applied == 0 || Some(replica.applied) == applied)
+    };
+    let unknown = replicas.iter().map(|replica| if is_last(replica) { &replica.gaps } else { &replica.unknown });
     let shared = unknown.cloned().reduce(|one, other| intersect(&one, &other));
     merge(shared.unwrap_or_else(|| vec![RevisionRange::ALL]))
 }
 
 /// Removes superseded entries that another replica has compacted. Returns the keys whose latest change may be lost.
-fn drop_deleted(copies: &[Copy<'_>], lost: &[RevisionRange], found: &mut AllEntries) -> Vec<Vec<u8>> {
+fn drop_deleted(replicas: &[Replica<'_>], lost: &[RevisionRange], found: &mut AllEntries) -> Vec<Vec<u8>> {
     let mut open = Vec::new();
-    if copies.len() > 1 {
+    if replicas.len() > 1 {
         found.latest.retain(|key, latest| {
-            let droppers = copies.iter().filter(|copy| copy.has_dropped(latest.revision));
+            let droppers = replicas.iter().filter(|replica| replica.has_dropped(latest.revision));
             // The later change that made it outdated was compacted as well.
-            let Some(compacted) = droppers.map(|copy| copy.compacted).max() else { return true };
+            let Some(compacted) = droppers.map(|replica| replica.compacted).max() else { return true };
             let may_have_it = |span: &RevisionRange| {
                 span.from.main <= compacted && span.below.is_none_or(|below| below > latest.revision)
             };
@@ -166,37 +167,37 @@ fn drop_deleted(copies: &[Copy<'_>], lost: &[RevisionRange], found: &mut AllEntr
 }
 
 /// Counts the keys in the lost revisions up to `max_revision`. Also returns whether the count is an estimate.
-fn count(copies: &[Copy<'_>], lost: &[RevisionRange], top: u64) -> (u64, bool) {
-    let Some(copy) = copies.iter().max_by_key(|copy| copy.revisions.len()) else {
+fn count(replicas: &[Replica<'_>], lost: &[RevisionRange], top: u64) -> (u64, bool) {
+    let Some(replica) = replicas.iter().max_by_key(|replica| replica.revisions.len()) else {
         return (0, false);
     };
-    let compacted = copies.iter().map(|copy| copy.compacted).max().unwrap_or_default();
+    let compacted = replicas.iter().map(|replica| replica.compacted).max().unwrap_or_default();
     let (mut keys, mut estimated) = (0_u64, false);
     for span in lost.iter().filter(|span| span.from.main <= top) {
         let Some(length) = span.length() else { continue };
         // The end of a gap comes from a damaged page, and may be any number.
         let length = length.min(top - span.from.main + 1);
         let is_compacted = span.from.main <= compacted;
-        let by_revisions = if is_compacted { left_by_compaction(copy, span, length) } else { length };
+        let by_revisions = if is_compacted { left_by_compaction(replica, span, length) } else { length };
         // A restore that bumped the revision has skipped revisions, usually a billion, that never had a key.
-        let is_bumped = by_revisions > copy.capacity();
-        keys += if is_bumped { copy.estimate_from_pages(*span) } else { by_revisions };
+        let is_bumped = by_revisions > replica.capacity();
+        keys += if is_bumped { replica.estimate_from_pages(*span) } else { by_revisions };
         estimated |= is_compacted || is_bumped;
     }
     (keys, estimated)
 }
 
 /// Estimates how many of the `length` revisions in a gap a compaction has left, from the revisions around the gap.
-fn left_by_compaction(copy: &Copy<'_>, gap: &RevisionRange, length: u64) -> u64 {
+fn left_by_compaction(replica: &Replica<'_>, gap: &RevisionRange, length: u64) -> u64 {
     const AROUND: usize = 200;
-    let place = copy.revisions.partition_point(|revision| *revision < gap.from);
-    let near = &copy.revisions[place.saturating_sub(AROUND)..(place + AROUND).min(copy.revisions.len())];
+    let place = replica.revisions.partition_point(|revision| *revision < gap.from);
+    let near = &replica.revisions[place.saturating_sub(AROUND)..(place + AROUND).min(replica.revisions.len())];
     let reach = match near {
         [first, .., end] => (end.main.saturating_sub(first.main) + 1).saturating_sub(length),
         _ => 0,
     };
     let expected = u128::from(length) * near.len() as u128 / u128::from(reach.max(near.len() as u64).max(1));
     // Skipped revisions near the gap make its surroundings look almost empty.
-    let at_least = if reach > copy.capacity() { copy.estimate_from_pages(*gap) } else { 1 };
+    let at_least = if reach > replica.capacity() { replica.estimate_from_pages(*gap) } else { 1 };
     u64::try_from(expected).unwrap_or(length).max(at_least).min(length)
 }

@@ -54,16 +54,16 @@ pub(super) fn source(bytes: &[u8]) -> FileSource {
 }
 
 fn salvaged(databases: &[Vec<u8>]) -> (Values, Salvaged) {
-    let wrecks: Vec<DamagedCopy> = databases
+    let wrecks: Vec<DamagedReplica> = databases
         .iter()
-        .map(|bytes| DamagedCopy { name: "here".to_owned(), database: Some(source(bytes)), log: Vec::new() })
+        .map(|bytes| DamagedReplica { name: "here".to_owned(), database: Some(source(bytes)), log: Vec::new() })
         .collect();
     let (found, _, salvaged) = salvaged_with_logs(&wrecks);
     (found.into_iter().map(|(key, (value, _))| (key, value)).collect(), salvaged)
 }
 
 /// The new backup's keys with their values and revisions, its revision, and what it lacks.
-pub(super) fn salvaged_with_logs(wrecks: &[DamagedCopy]) -> (BTreeMap<String, (String, u64)>, u64, Salvaged) {
+pub(super) fn salvaged_with_logs(wrecks: &[DamagedReplica]) -> (BTreeMap<String, (String, u64)>, u64, Salvaged) {
     let made = salvage(wrecks, tempfile::tempfile().unwrap()).unwrap();
     let bytes = read(made.file);
     let body = &bytes[..bytes.len() - 32];
@@ -166,14 +166,14 @@ fn the_rest_of_a_truncated_file_is_salvaged() {
 }
 
 #[test]
-fn copies_with_different_damage_complete_each_other() {
+fn damaged_replicas_complete_each_other() {
     let known = values(700);
-    let mut copies = [database(&known, 9), database(&known, 9), database(&known, 9)];
-    let pages = copies[0].len() / PAGE;
+    let mut replicas = [database(&known, 9), database(&known, 9), database(&known, 9)];
+    let pages = replicas[0].len() / PAGE;
     for page in 3..pages {
-        copies[page / 30 % 3][page * PAGE..(page + 1) * PAGE].fill(0);
+        replicas[page / 30 % 3][page * PAGE..(page + 1) * PAGE].fill(0);
     }
-    let (found, salvaged) = salvaged(&copies);
+    let (found, salvaged) = salvaged(&replicas);
     assert!(found == known, "{} of {}: {salvaged:?}", found.len(), known.len());
     assert_eq!(salvaged.missing, 0);
 }

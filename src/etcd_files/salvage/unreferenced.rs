@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use super::super::key_value::Revision;
-use super::copy::{AllEntries, Copy, EntryPosition, KeyEntry};
+use super::replica::{AllEntries, EntryPosition, KeyEntry, Replica};
 use super::spans::RevisionRange;
 
 /// An entry of such a leaf.
@@ -25,12 +25,16 @@ pub(super) struct Unreferenced {
 }
 
 /// Adds the entries of unreferenced leaves that are in the lost spans.
-pub(super) fn add_unreferenced(copies: &[Copy<'_>], lost: &[RevisionRange], found: &mut AllEntries) -> Unreferenced {
+pub(super) fn add_unreferenced(
+    replicas: &[Replica<'_>],
+    lost: &[RevisionRange],
+    found: &mut AllEntries,
+) -> Unreferenced {
     let mut result = Unreferenced::default();
     let inside = |revision: Revision| lost.iter().any(|span| span.has(revision));
-    for (number, copy) in copies.iter().enumerate() {
+    for (number, replica) in replicas.iter().enumerate() {
         let mut pages: Vec<Vec<LeafEntry>> = Vec::new();
-        copy.database.unreferenced_leaves(&copy.visited, |items| {
+        replica.database.unreferenced_leaves(&replica.visited, |items| {
             let entries: Option<Vec<KeyEntry<'_>>> = items.iter().map(KeyEntry::read).collect();
             let Some(entries) = entries.filter(|entries| entries.iter().any(|entry| inside(entry.revision))) else {
                 return;
@@ -39,23 +43,23 @@ pub(super) fn add_unreferenced(copies: &[Copy<'_>], lost: &[RevisionRange], foun
                 key: entry.stored.key.into(),
                 revision: entry.revision,
                 deleted: entry.deleted,
-                place: EntryPosition { copy: number, page: item.page, number: item.number },
+                place: EntryPosition { replica: number, page: item.page, number: item.number },
             });
             pages.push(kept.collect());
         });
-        let checker = LeafChecker::new(copy, &pages);
+        let checker = LeafChecker::new(replica, &pages);
         let mut taken = Vec::new();
         for page in &pages {
             let current = checker.is_current(page, found);
             let entries = page.iter().filter(|entry| inside(entry.revision));
             let (good, old): (Vec<&LeafEntry>, Vec<&LeafEntry>) = entries
-                .partition(|entry| entry.revision.main > copy.compacted || current && checker.is_still_valid(entry));
-            result.known.extend(known_ranges(&good, copy.compacted));
+                .partition(|entry| entry.revision.main > replica.compacted || current && checker.is_still_valid(entry));
+            result.known.extend(known_ranges(&good, replica.compacted));
             let mentioned = old.iter().filter(|entry| !entry.deleted && !checker.is_outdated(entry, found));
             result.mentioned.extend(mentioned.map(|entry| entry.key.to_vec()));
             taken.extend(good.iter().map(|entry| entry.place));
         }
-        add_entries(copy, &taken, found);
+        add_entries(replica, &taken, found);
     }
     result.known.sort_unstable();
     result.mentioned.retain(|key| !found.latest.contains_key(key.as_slice()));
@@ -64,7 +68,7 @@ pub(super) fn add_unreferenced(copies: &[Copy<'_>], lost: &[RevisionRange], foun
 
 /// Distinguishes current leaves from outdated ones. After a compaction a leaf has only the last change of each key, and no deletion.
 struct LeafChecker<'a> {
-    copy: &'a Copy<'a>,
+    replica: &'a Replica<'a>,
     /// The last revision of each key in any unreferenced leaf.
     last: HashMap<&'a [u8], Revision>,
     /// The number of leaves that have an entry.
@@ -74,8 +78,8 @@ struct LeafChecker<'a> {
 }
 
 impl<'a> LeafChecker<'a> {
-    fn new(copy: &'a Copy<'a>, pages: &'a [Vec<LeafEntry>]) -> Self {
-        let old = |entry: &&LeafEntry| entry.revision.main <= copy.compacted;
+    fn new(replica: &'a Replica<'a>, pages: &'a [Vec<LeafEntry>]) -> Self {
+        let old = |entry: &&LeafEntry| entry.revision.main <= replica.compacted;
         let mut last: HashMap<&[u8], Revision> = HashMap::new();
         let mut counts: HashMap<Revision, usize> = HashMap::new();
         for entry in pages.iter().flatten().filter(old) {
@@ -84,7 +88,7 @@ impl<'a> LeafChecker<'a> {
         }
         // Leaves outside of the lost part may also have later changes of a key.
         if !last.is_empty() {
-            copy.database.unreferenced_leaves(&copy.visited, |items| {
+            replica.database.unreferenced_leaves(&replica.visited, |items| {
                 for entry in items.iter().filter_map(KeyEntry::read) {
                     if let Some(known) = last.get_mut(entry.stored.key) {
                         *known = (*known).max(entry.revision);
@@ -96,7 +100,7 @@ impl<'a> LeafChecker<'a> {
         let mut lasts: Vec<Revision> = pages.iter().filter_map(|page| Some(page.last()?.revision)).collect();
         firsts.sort_unstable();
         lasts.sort_unstable();
-        Self { copy, last, counts, firsts, lasts }
+        Self { replica, last, counts, firsts, lasts }
     }
 
     /// Whether the key was changed or deleted later.
@@ -107,7 +111,7 @@ impl<'a> LeafChecker<'a> {
     }
 
     fn is_current(&self, page: &[LeafEntry], found: &AllEntries) -> bool {
-        let compacted = self.copy.compacted;
+        let compacted = self.replica.compacted;
         let mut old = page.iter().filter(|entry| entry.revision.main <= compacted);
         !old.any(|entry| entry.deleted && entry.revision.main < compacted || self.is_outdated(entry, found))
     }
@@ -117,7 +121,7 @@ impl<'a> LeafChecker<'a> {
         let revision = entry.revision;
         let begun = self.firsts.partition_point(|first| *first <= revision);
         let versions = begun - self.lasts.partition_point(|last| *last < revision);
-        let has_branch = self.copy.branches.iter().any(|span| span.has(revision));
+        let has_branch = self.replica.branches.iter().any(|span| span.has(revision));
         has_branch && self.counts.get(&revision).is_some_and(|counts| *counts >= versions)
     }
 }
@@ -131,10 +135,10 @@ fn known_ranges(entries: &[&LeafEntry], compacted: u64) -> Vec<(Revision, Revisi
     old.into_iter().chain(new.into_iter().map(|one| (one, one))).collect()
 }
 
-fn add_entries(copy: &Copy<'_>, places: &[EntryPosition], found: &mut AllEntries) {
+fn add_entries(replica: &Replica<'_>, places: &[EntryPosition], found: &mut AllEntries) {
     let mut buffer = Vec::new();
     for page in places.chunk_by(|one, other| one.page == other.page) {
-        copy.database.read_leaf(page[0].page, &mut buffer, |item| {
+        replica.database.read_leaf(page[0].page, &mut buffer, |item| {
             let place = page.iter().find(|place| place.number == item.number);
             if let (Some(place), Some(entry)) = (place, KeyEntry::read(&item)) {
                 found.add(&entry, *place);

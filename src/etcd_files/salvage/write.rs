@@ -9,8 +9,8 @@ use prost::Message;
 
 use super::super::bolt::Writer;
 use super::super::key_value::{KeyValue, Revision};
-use super::copy::{AllEntries, Copy, EntryPosition, KEYS, SmallBucket};
 use super::log::{Added, FromLog};
+use super::replica::{AllEntries, EntryPosition, KEYS, Replica, SmallBucket};
 use super::request::Lease;
 use crate::base::hash::Sha256;
 
@@ -44,7 +44,7 @@ enum EntryToWrite<'a> {
 
 /// Writes the database. `parts` gets the names of parts other than keys that could not be read.
 pub(super) fn write(
-    copies: &[Copy<'_>],
+    replicas: &[Replica<'_>],
     found: &AllEntries,
     log: &FromLog,
     to: File,
@@ -52,7 +52,7 @@ pub(super) fn write(
 ) -> io::Result<File> {
     let entries = entries(found, log);
     let last = entries.keys().next_back().map_or(1, |(revision, _)| revision.main);
-    let mut small = small_buckets(copies, parts);
+    let mut small = small_buckets(replicas, parts);
     if let Some(members) = &log.members {
         let entries = members.iter().map(|(id, json)| (format!("{id:x}").into_bytes(), json.clone().into_bytes()));
         small.entry(b"members".to_vec()).or_default().entries.extend(entries);
@@ -64,7 +64,7 @@ pub(super) fn write(
     let mut writer = Writer::new(to)?;
     for (name, bucket) in &small {
         if name == KEYS {
-            write_keys(&mut writer, copies, &entries)?;
+            write_keys(&mut writer, replicas, &entries)?;
         }
         for (key, value) in &bucket.entries {
             writer.put(key, value)?;
@@ -105,7 +105,7 @@ fn entries<'a>(found: &'a AllEntries, log: &'a FromLog) -> BTreeMap<(Revision, b
 
 fn write_keys(
     writer: &mut Writer,
-    copies: &[Copy<'_>],
+    replicas: &[Replica<'_>],
     entries: &BTreeMap<(Revision, bool), EntryToWrite<'_>>,
 ) -> io::Result<()> {
     let mut buffer = Vec::new();
@@ -133,7 +133,7 @@ fn write_keys(
             }
             EntryToWrite::At(place) => {
                 let mut written = Err(io::Error::other("a page that was read before cannot be read any more"));
-                copies[place.copy].database.read_leaf(place.page, &mut buffer, |item| {
+                replicas[place.replica].database.read_leaf(place.page, &mut buffer, |item| {
                     if item.number == place.number {
                         written = writer.put(&key, item.value);
                     }
@@ -146,16 +146,16 @@ fn write_keys(
 }
 
 /// The small buckets, each from the most advanced replica that has it completely.
-fn small_buckets(copies: &[Copy<'_>], parts: &mut Vec<String>) -> BTreeMap<Vec<u8>, SmallBucket> {
-    let mut copies: Vec<&Copy<'_>> = copies.iter().collect();
-    copies.sort_by_key(|copy| std::cmp::Reverse(copy.applied));
-    let known = copies.iter().flat_map(|copy| copy.small.keys().cloned());
+fn small_buckets(replicas: &[Replica<'_>], parts: &mut Vec<String>) -> BTreeMap<Vec<u8>, SmallBucket> {
+    let mut replicas: Vec<&Replica<'_>> = replicas.iter().collect();
+    replicas.sort_by_key(|replica| std::cmp::Reverse(replica.applied));
+    let known = replicas.iter().flat_map(|replica| replica.small.keys().cloned());
     let names: BTreeSet<Vec<u8>> = BUCKETS.iter().map(|name| name.to_vec()).chain(known).collect();
     let mut found = BTreeMap::new();
     for name in names {
-        let held = || copies.iter().filter_map(|copy| copy.small.get(&name));
+        let held = || replicas.iter().filter_map(|replica| replica.small.get(&name));
         let best = held().find(|small| small.whole).or_else(|| held().next()).cloned();
-        let never_had = best.is_none() && copies.iter().any(|copy| copy.listed);
+        let never_had = best.is_none() && replicas.iter().any(|replica| replica.listed);
         let mut small = best.unwrap_or_default();
         small.whole |= never_had || name == KEYS;
         found.insert(name, small);

@@ -6,7 +6,7 @@ use super::script::Script;
 use crate::base::frame::encode_base64;
 use crate::cluster::host::Host;
 use crate::etcd_files::wal::Appendix;
-use crate::op::copy::WalEnd;
+use crate::op::data_dir::WalEnd;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct AppendWal {

@@ -2,7 +2,7 @@
 
 use super::script::{FILE, Script};
 use super::upgrade::SettingsEdit;
-use super::{Op, inspect_service, read_copy, write_file};
+use super::{Op, inspect_service, read_data_dir, write_file};
 use crate::cluster::host::Host;
 use crate::host::service::{manager, static_pod};
 
@@ -40,7 +40,7 @@ impl Op for Reconfigure {
             manager(host).script(),
             FILE,
             inspect_service::FUNCTIONS,
-            read_copy::FUNCTIONS,
+            read_data_dir::FUNCTIONS,
             write_file::FUNCTIONS,
             include_str!("reconfigure.sh"),
         ];

@@ -8,7 +8,7 @@ use crate::host::service::manager;
 pub const COMMAND: &str = include_str!("script/command.sh");
 pub const CONTROL_PLANE: &str =
     concat!(include_str!("../../host/service/kubelet.sh"), include_str!("script/control_plane.sh"));
-pub const COPIES: &str = include_str!("script/copies.sh");
+pub const OLD_DATA_DIRS: &str = include_str!("script/copies.sh");
 pub const DATA: &str = include_str!("script/data.sh");
 pub const FILE: &str = concat!(include_str!("script/folder.sh"), include_str!("script/file.sh"));
 pub const OWNER: &str = include_str!("script/owner.sh");

@@ -1,7 +1,7 @@
 //! Replaces etcd's binaries and settings, and restarts it. If etcd does not start, the host restores both from the run's directory.
 
 use super::script::{FILE, Script};
-use super::{FileState, check_flags, inspect_service, read_copy, write_file};
+use super::{FileState, check_flags, inspect_service, read_data_dir, write_file};
 use super::{HostPrompt, Op};
 use crate::base::frame::encode_base64;
 use crate::base::quote::{join, quote};
@@ -64,7 +64,7 @@ impl Op for Upgrade {
             manager(host).script(),
             FILE,
             inspect_service::FUNCTIONS,
-            read_copy::FUNCTIONS,
+            read_data_dir::FUNCTIONS,
             check_flags::FUNCTIONS,
             write_file::FUNCTIONS,
             SETTINGS,

@@ -42,13 +42,13 @@ pub struct UpgradeBackup {
     /// The database file in it.
     pub database: String,
     pub taken: Timestamp,
-    pub copy: DataDirState,
+    pub data_dir: DataDirState,
 }
 
 impl UpgradeBackup {
     /// Whether no damage was found in the database. kubeadm copies it while etcd runs, so it may be torn.
     pub fn is_usable(&self) -> bool {
-        self.copy.sound_database || self.copy.unread.is_some()
+        self.data_dir.sound_database || self.data_dir.unread.is_some()
     }
 
     /// The name that it gets in the backup store.

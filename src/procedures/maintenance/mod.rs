@@ -7,5 +7,5 @@
 //! - Conditions: `below_quota`, `defrag_room`, `room`, `way_back`
 
 pub mod checks;
-pub mod old_copies;
+pub mod old_data_dirs;
 pub mod steps;

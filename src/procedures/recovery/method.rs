@@ -21,7 +21,7 @@ pub enum Method {
     /// Rebuild from a survivor, back it up, and restore all members from that backup.
     SurvivorThenRestore(Option<String>),
     Backup(RestoreSource),
-    Copy(Option<String>),
+    DataDir(Option<String>),
     Salvage(Vec<String>),
 }
 
@@ -64,7 +64,7 @@ impl Flag {
     pub fn needs(self) -> Vec<&'static str> {
         let methods = [
             ("--from-backup", Method::Backup(RestoreSource::Newest)),
-            ("--from-copy", Method::Copy(None)),
+            ("--from-copy", Method::DataDir(None)),
             ("--salvage", Method::Salvage(Vec::new())),
             ("--from-survivor", Method::Survivor(None)),
             ("--then-restore", Method::SurvivorThenRestore(None)),
@@ -90,7 +90,7 @@ impl Method {
             Self::PutBack { .. } => "put-back",
             Self::Survivor(_) | Self::SurvivorThenRestore(_) => "from-survivor",
             Self::Backup(_) => "from-backup",
-            Self::Copy(_) => "from-copy",
+            Self::DataDir(_) => "from-copy",
             Self::Salvage(_) => "salvage",
         }
     }
@@ -98,7 +98,7 @@ impl Method {
     /// The one host or stored backup that the data comes from, if it is named.
     pub fn source(&self) -> Option<&str> {
         match self {
-            Self::Survivor(host) | Self::SurvivorThenRestore(host) | Self::Copy(host) => host.as_deref(),
+            Self::Survivor(host) | Self::SurvivorThenRestore(host) | Self::DataDir(host) => host.as_deref(),
             Self::Backup(RestoreSource::Named(name)) => Some(name),
             _ => None,
         }
@@ -106,10 +106,10 @@ impl Method {
 
     pub fn accepts(&self, flag: Flag) -> bool {
         let restores =
-            matches!(self, Self::Backup(_) | Self::Copy(_) | Self::Salvage(_) | Self::SurvivorThenRestore(_));
+            matches!(self, Self::Backup(_) | Self::DataDir(_) | Self::Salvage(_) | Self::SurvivorThenRestore(_));
         match flag {
             Flag::Revision => matches!(self, Self::Backup(_)),
-            Flag::DisableAuth => matches!(self, Self::Backup(_) | Self::Copy(_)),
+            Flag::DisableAuth => matches!(self, Self::Backup(_) | Self::DataDir(_)),
             Flag::ThenRestore => matches!(self, Self::Survivor(_) | Self::SurvivorThenRestore(_)),
             Flag::Logical | Flag::HostMap | Flag::OldDataTo => restores,
             Flag::Members => restores || matches!(self, Self::Survivor(_)),

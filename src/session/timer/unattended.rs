@@ -41,7 +41,7 @@ pub(super) fn check_settings(settings: &Settings) -> Result<(), Failure> {
 }
 
 /// Refuses credentials for off-site copies that come from variables of this shell.
-pub(super) fn check_copy_credentials(context: &Context, settings: &Settings) -> Result<(), Failure> {
+pub(super) fn check_off_site_credentials(context: &Context, settings: &Settings) -> Result<(), Failure> {
     const KEY: &str = "AWS_ACCESS_KEY_ID";
     let mut places = settings.cluster.backups.copies.iter();
     let uses_variables = places.any(|place| place.profile.is_none() && !place.instance_role);

@@ -12,7 +12,7 @@ use super::HostCall;
 use super::shell::Feed;
 use super::wire::{Flow, Portion};
 use crate::base::hash::Sha256Writer;
-use crate::op::host::read_copy;
+use crate::op::host::read_data_dir;
 use crate::op::host::script::{FILE, Script};
 use crate::op::{CallError, Fault};
 
@@ -29,7 +29,7 @@ pub(super) async fn copy(
     (to, path): (&HostCall<'_>, &str),
     sha256: &str,
 ) -> Result<(), CallError> {
-    let read = Script::new(&[read_copy::FUNCTIONS], "op_stream").with("path", file);
+    let read = Script::new(&[read_data_dir::FUNCTIONS], "op_stream").with("path", file);
     let receive = Script::new(&[FILE], "receive").with("path", path).with("sha256", sha256);
     let to = to.subquery(to.state, "receive the file");
     stream((from, &read), (&to, receive)).await.map(drop)

@@ -1,7 +1,7 @@
 //! Runs operations on hosts, through ssh or the local shell.
 
 mod carry;
-mod copy;
+mod data_dir;
 mod forwarder;
 mod idle;
 mod inspect;
@@ -9,8 +9,8 @@ mod inspection;
 mod lease;
 mod local;
 pub mod manual;
-mod old_copies;
 mod old_data;
+mod old_data_dirs;
 mod programs;
 mod raise_revision;
 mod received;
@@ -74,7 +74,7 @@ struct HostState {
     /// The versions of etcd's binaries, and the files that they were read from.
     programs: PlainMutex<programs::ProgramVersions>,
     /// The results for data directories, valid while their files are unchanged.
-    judged: PlainMutex<copy::Judgements>,
+    judged: PlainMutex<data_dir::Judgements>,
 }
 
 /// One call to one host.
@@ -147,7 +147,7 @@ impl Hosts {
                 Ok(HostAnswer::Part(FilePart { bytes, size }))
             }
             HostOp::UpgradeBackups(op) => request.upgrade_backups(&op.prefix).await.map(Into::into),
-            HostOp::ReadCopy(_) | HostOp::ReadWholeCopy(_) => {
+            HostOp::ReadDataDir(_) | HostOp::VerifyDataDir(_) => {
                 // An unreachable host must not delay the others for the full read timeout.
                 let first = HostCall {
                     deadline: Instant::now() + bound.min(FIRST_CONTACT),
@@ -156,12 +156,12 @@ impl Hosts {
                 };
                 let read = async {
                     let service = first.inspect().await?;
-                    if matches!(op, HostOp::ReadWholeCopy(_)) {
+                    if matches!(op, HostOp::VerifyDataDir(_)) {
                         request.verify_database(&service).await?;
                     }
-                    request.copy(service).await
+                    request.read_data_dir(service).await
                 };
-                Box::pin(read).await.map(|copy| HostAnswer::Copy(Box::new(copy)))
+                Box::pin(read).await.map(|data_dir| HostAnswer::DataDir(Box::new(data_dir)))
             }
             HostOp::Carry(op::Carry { from, file, path, sha256 }) => {
                 let owner = self.state_of(from, &request.what)?;
@@ -183,7 +183,9 @@ impl Hosts {
                 request.perform(op, tag).await
             }
             HostOp::RaiseRevision(raise) => request.raise_revision(raise).await,
-            HostOp::OldCopies(op::OldCopies { whole: true }) => old_copies::with_content(&request, op).await,
+            HostOp::ListOldDataDirs(op::ListOldDataDirs { whole: true }) => {
+                old_data_dirs::with_content(&request, op).await
+            }
             _ => request.perform(op, tag).await,
         }
     }

@@ -1,6 +1,6 @@
 //! Gives any bytes to every reader of hosts' responses, for tests.
 
-use super::copy::Listing;
+use super::data_dir::Listing;
 use super::frame::Frame;
 use super::inspect;
 use super::programs::ProgramVersions;
@@ -22,7 +22,7 @@ pub fn read_all(output: &[u8]) {
         op::Detached { tag: Tag::of(&run, "x", None, 1) }.into(),
         op::Leftovers { any_freeze: true }.into(),
         op::OldData { data_dir: path(), wal_dir: None }.into(),
-        op::OldCopies { whole: false }.into(),
+        op::ListOldDataDirs { whole: false }.into(),
         op::ReadJournal { run }.into(),
         op::RunQuery { command: Command::Argv(Vec::new()), become_root: false }.into(),
     ];

@@ -1,7 +1,7 @@
 //! The table of hosts in `recover`, and the notes below it.
 
 use crate::op::CallError;
-use crate::op::copy::{DataDirState, MemberRole};
+use crate::op::data_dir::{DataDirState, MemberRole};
 use crate::procedures::recovery::planner::Findings;
 use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
@@ -16,20 +16,20 @@ pub(super) fn render(ui: &Ui, found: &Findings) -> Vec<String> {
         columns.extend(std::iter::once(Column::Name("MEMBER")).chain(numbers));
     }
     let mut table = Table::new(columns);
-    let mut copies: Vec<_> = found.copies.iter().collect();
-    copies.sort_by_key(|(host, _)| natural_order(host));
+    let mut data_dirs: Vec<_> = found.data_dirs.iter().collect();
+    data_dirs.sort_by_key(|(host, _)| natural_order(host));
     let mut lines = Vec::new();
-    for (host, copy) in copies {
+    for (host, data_dir) in data_dirs {
         let host = text::one_line(host);
         let mut row = vec![Cell::new(host.as_str())];
-        match copy {
-            Ok(copy) => row.extend(cells(copy, verbose)),
+        match data_dir {
+            Ok(data_dir) => row.extend(cells(data_dir, verbose)),
             Err(error) if error.is_removable_obstacle() => row.push(Cell::toned("unreadable", Tone::Bad)),
             Err(_) => row.push(Cell::toned("unreachable", Tone::Bad)),
         }
         table.row(row);
         let wrapped = |note: &String| text::wrap(&format!("{host}: "), note, ui.screen.prose_width());
-        lines.extend(notes(copy.as_ref(), verbose).iter().map(wrapped));
+        lines.extend(notes(data_dir.as_ref(), verbose).iter().map(wrapped));
     }
     let table = table.render(ui.paint(), ui.screen.data_columns);
     std::iter::once(table).chain((!lines.is_empty()).then(|| lines.join("\n"))).collect()
@@ -41,54 +41,56 @@ fn natural_order(host: &str) -> (&str, usize, &str) {
     (stem, host.len(), host)
 }
 
-fn cells(copy: &DataDirState, verbose: bool) -> Vec<Cell> {
-    let (state, tone) = match (copy.there, copy.intact()) {
+fn cells(data_dir: &DataDirState, verbose: bool) -> Vec<Cell> {
+    let (state, tone) = match (data_dir.there, data_dir.intact()) {
         (false, _) => ("empty", Tone::Bad),
-        (true, true) if copy.unread.is_some() => ("unverified", Tone::Warning),
+        (true, true) if data_dir.unread.is_some() => ("unverified", Tone::Warning),
         (true, true) => ("intact", Tone::Good),
         (true, false) => ("corrupt", Tone::Bad),
     };
-    let role = match copy.part {
+    let role = match data_dir.part {
         MemberRole::Voter => None,
         MemberRole::Learner => Some("learner"),
         MemberRole::Removed => Some("removed"),
         MemberRole::Unknown => Some("role unknown"),
     };
-    let running = (copy.running && verbose).then_some("running");
-    let words = [Some(state), role.filter(|_| copy.there), running, copy.fenced.then_some("fenced")];
+    let running = (data_dir.running && verbose).then_some("running");
+    let words = [Some(state), role.filter(|_| data_dir.there), running, data_dir.fenced.then_some("fenced")];
     let mut cells = vec![Cell::toned(words.into_iter().flatten().collect::<Vec<_>>().join(", "), tone)];
-    if copy.there {
-        cells.push(Cell::new(revision(copy)));
+    if data_dir.there {
+        cells.push(Cell::new(revision(data_dir)));
     }
-    if copy.there && verbose {
-        cells.push(Cell::new(copy.member.map(|id| id.to_string()).unwrap_or_default()));
-        cells
-            .extend([copy.committed(), copy.uncommitted(), copy.last_term].map(|number| Cell::new(number.to_string())));
+    if data_dir.there && verbose {
+        cells.push(Cell::new(data_dir.member.map(|id| id.to_string()).unwrap_or_default()));
+        cells.extend(
+            [data_dir.committed(), data_dir.uncommitted(), data_dir.last_term]
+                .map(|number| Cell::new(number.to_string())),
+        );
     }
     cells
 }
 
 /// A range if the WAL has requests that the database lacks, because not every request creates a revision.
-fn revision(copy: &DataDirState) -> String {
-    match copy.store_revision().zip(copy.revision_after_start()) {
+fn revision(data_dir: &DataDirState) -> String {
+    match data_dir.store_revision().zip(data_dir.revision_after_start()) {
         None => "unknown".to_owned(),
         Some((stored, at_most)) if stored < at_most => format!("{stored}-{at_most}"),
         Some((stored, _)) => stored.to_string(),
     }
 }
 
-fn notes(copy: Result<&DataDirState, &CallError>, verbose: bool) -> Vec<String> {
-    let copy = match copy {
-        Ok(copy) => copy,
+fn notes(data_dir: Result<&DataDirState, &CallError>, verbose: bool) -> Vec<String> {
+    let data_dir = match data_dir {
+        Ok(data_dir) => data_dir,
         Err(error) if verbose || error.is_removable_obstacle() => return vec![error.message.clone()],
         Err(_) => return Vec::new(),
     };
-    let found = copy.damage.iter().chain(&copy.unread).chain(&copy.notes).chain(&copy.alarms);
+    let found = data_dir.damage.iter().chain(&data_dir.unread).chain(&data_dir.notes).chain(&data_dir.alarms);
     let mut notes: Vec<String> = found.cloned().collect();
-    if copy.v2_data {
+    if data_dir.v2_data {
         notes.push("has data of the v2 API, which snapshots do not contain".to_owned());
     }
-    if copy.is_blank() {
+    if data_dir.is_blank() {
         notes.push("has no keys, so etcd may have restarted with an empty data directory".to_owned());
     }
     notes

@@ -159,8 +159,8 @@ impl Transport for Filled<'_> {
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
         Box::pin(async move {
             let mut reply = self.0.perform(call, watch).await?;
-            if let Reply::Host(HostAnswer::Copy(copy)) = &mut reply {
-                copy.db_size = self.1;
+            if let Reply::Host(HostAnswer::DataDir(data_dir)) = &mut reply {
+                data_dir.db_size = self.1;
             }
             Ok(reply)
         })

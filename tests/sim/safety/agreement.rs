@@ -130,7 +130,10 @@ fn assert_same_result(choice: &Choice, plan: &Plan, found: &Findings, context: &
     match choice.method.name() {
         "start" => {
             let runs = |host: &&str| {
-                found.copies.iter().any(|(name, copy)| name == host && copy.as_ref().is_ok_and(|copy| copy.running))
+                found
+                    .data_dirs
+                    .iter()
+                    .any(|(name, data_dir)| name == host && data_dir.as_ref().is_ok_and(|data_dir| data_dir.running))
             };
             let started: BTreeSet<&str> = hosts_of(plan, "service.start").filter(|host| !runs(host)).collect();
             assert_eq!(started, from.split_terminator(',').collect(), "{context}");
@@ -151,8 +154,8 @@ fn compare_with_each_record(name: &str, catalogue: &Catalogue, world: &World, cl
     let case =
         |record: Option<LastKnown>| Case { name: format!("{name}; {record:?}"), catalogue, world, cluster, record };
     let found = case(None).find();
-    let copies = found.copies.iter().filter_map(|(_, copy)| copy.as_ref().ok());
-    let newest = copies.max_by_key(|copy| copy.revision).cloned().unwrap_or_default();
+    let data_dirs = found.data_dirs.iter().filter_map(|(_, data_dir)| data_dir.as_ref().ok());
+    let newest = data_dirs.max_by_key(|data_dir| data_dir.revision).cloned().unwrap_or_default();
     let record = |ahead: u64| LastKnown {
         cluster_id: newest.cluster,
         revision: Some(newest.revision + ahead),

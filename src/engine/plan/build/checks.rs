@@ -196,9 +196,9 @@ impl Builder<'_> {
     }
 
     fn is_of_removed_member(&self, host: &str, cluster: Id) -> bool {
-        let copy = self.known.ask(host, op::ReadCopy).ok();
+        let data_dir = self.known.ask(host, op::ReadDataDir).ok();
         let is_removed = |member: Id| self.observed.by_id(member).is_none();
-        copy.is_some_and(|copy| copy.cluster == Some(cluster) && copy.member.is_some_and(is_removed))
+        data_dir.is_some_and(|data_dir| data_dir.cluster == Some(cluster) && data_dir.member.is_some_and(is_removed))
     }
 }
 

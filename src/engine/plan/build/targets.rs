@@ -12,7 +12,7 @@ use crate::host::misplaced::{IDENTITY, SAME_CLUSTER};
 use crate::host::service::ServiceState;
 use crate::op::{self, DataDirState, Query};
 use crate::procedures::recovery::assess::text::list;
-use crate::procedures::recovery::assess::{Footprint, LossLimit, UpTo, is_in_serving_cluster, read_copy};
+use crate::procedures::recovery::assess::{Footprint, LossLimit, UpTo, is_in_serving_cluster, read_data_dir};
 use crate::step::Risk;
 
 impl Builder<'_> {
@@ -26,7 +26,7 @@ impl Builder<'_> {
             let Some(service) = self.known.peek::<ServiceState>(&Query::service(&host.name)) else { continue };
             let touch = touched.get(&host.name);
             // The data of another cluster would also falsify the facts of a recovery.
-            let is_read = self.known.has(&Query::on_host(&host.name, op::ReadCopy)) && footprint.has_host(host);
+            let is_read = self.known.has(&Query::on_host(&host.name, op::ReadDataDir)) && footprint.has_host(host);
             if touch.is_some() {
                 self.targets.0.insert(host.name.clone(), Target::of(service));
             }
@@ -65,15 +65,16 @@ impl Builder<'_> {
     }
 
     fn check_cluster(&mut self, footprint: Footprint<'_>, host: &Host) -> Option<Refusal> {
-        let copy = read_copy(self.known, &host.name).ok().filter(|copy| footprint.excludes(host, copy))?;
+        let data_dir =
+            read_data_dir(self.known, &host.name).ok().filter(|data_dir| footprint.excludes(host, data_dir))?;
         let (name, cluster) = (&host.name, &footprint.cluster.name);
         let found = format!(
             "the etcd on {name} belongs to cluster {} ({}), not to {cluster}",
-            copy.cluster?,
-            copy.peer_url().unwrap_or("unknown peer URL")
+            data_dir.cluster?,
+            data_dir.peer_url().unwrap_or("unknown peer URL")
         );
         // Operators reuse the hosts of retired clusters.
-        if !copy.running && !footprint.has_host(host) && self.request.words().any(|word| word == name) {
+        if !data_dir.running && !footprint.has_host(host) && self.request.words().any(|word| word == name) {
             self.summary.warnings.push(format!("Check the host: {found}."));
             return None;
         }
@@ -93,11 +94,11 @@ impl Builder<'_> {
             ends_history || touch == Touch::Data && has_data && !is_in_serving_cluster(host, self.observed)
         };
         let hosts = touched.iter().filter(|(host, touch)| is_given_up(host, **touch));
-        let copies: Vec<(&str, Option<&DataDirState>)> =
-            hosts.map(|(host, _)| (host.as_str(), read_copy(self.known, host).ok())).collect();
+        let data_dirs: Vec<(&str, Option<&DataDirState>)> =
+            hosts.map(|(host, _)| (host.as_str(), read_data_dir(self.known, host).ok())).collect();
         // In a full recovery, etcdops has chosen the data, and not the operator.
         let name = self.request.name;
         let is_deliberate = !is_built_in(name) || self.summary.data_loss.is_some() && name != "recover-full";
-        LossLimit::of(&copies, self.observed, if is_deliberate { UpTo::Stop } else { UpTo::Revision })
+        LossLimit::of(&data_dirs, self.observed, if is_deliberate { UpTo::Stop } else { UpTo::Revision })
     }
 }

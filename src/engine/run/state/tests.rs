@@ -6,7 +6,7 @@ use crate::engine::plan::sample;
 use crate::engine::plan::types::{Plan, PlannedStep};
 use crate::step::Risk;
 
-fn cold_copy() -> Plan {
+fn offline_backup_plan() -> Plan {
     let on_host = |action: &str| sample::step(action, Risk::Change, vec![sample::call(Some("etcd-2"), action, action)]);
     let steps = ["service.stop", "host.run", "service.start"].map(on_host).to_vec();
     Plan { steps, ..sample::plan() }
@@ -32,7 +32,7 @@ fn doubtful<'p>(plan: &'p Plan, state: &State) -> Vec<&'p str> {
 
 #[test]
 fn a_stop_is_doubtful_as_long_as_a_step_needs_it() {
-    let mut plan = cold_copy();
+    let mut plan = offline_backup_plan();
     assert_eq!(doubtful(&plan, &after(&plan, 0)), [""; 0]);
     assert_eq!(doubtful(&plan, &after(&plan, 1)), ["service.stop"], "the copy comes next");
     assert_eq!(doubtful(&plan, &after(&plan, 2)), [""; 0], "etcd is started next");
@@ -42,7 +42,7 @@ fn a_stop_is_doubtful_as_long_as_a_step_needs_it() {
 
 #[test]
 fn a_start_is_doubtful_until_the_run_has_ended() {
-    let mut plan = cold_copy();
+    let mut plan = offline_backup_plan();
     plan.steps.push(sample::step("wait", Risk::ReadOnly, vec![sample::call(None, "wait", "wait")]));
     assert_eq!(doubtful(&plan, &after(&plan, 3)), ["service.start"]);
     assert_eq!(doubtful(&plan, &after(&plan, 4)), [""; 0]);

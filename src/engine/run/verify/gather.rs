@@ -74,10 +74,11 @@ impl Driver<'_, '_> {
     /// The intact data directories on the hosts of this step. `None`: there are none, or they cannot be read.
     pub(super) async fn on_disk(&self, step: &PlannedStep) -> Option<OnDisk> {
         let hosts = step.service_hosts().filter(|host| self.locked.hosts.iter().any(|locked| locked == host));
-        let read = join_all(hosts.map(|host| ask_host(host, op::ReadCopy, self.transport, READ_WITHIN))).await;
-        let copies: Vec<DataDirState> = read.into_iter().flatten().filter(DataDirState::intact).collect();
-        let cluster_id = copies.first()?.cluster.filter(|id| copies.iter().all(|copy| copy.cluster == Some(*id)));
-        Some(OnDisk { cluster_id, revision: copies.iter().map(|copy| copy.revision).min()? })
+        let read = join_all(hosts.map(|host| ask_host(host, op::ReadDataDir, self.transport, READ_WITHIN))).await;
+        let data_dirs: Vec<DataDirState> = read.into_iter().flatten().filter(DataDirState::intact).collect();
+        let cluster_id =
+            data_dirs.first()?.cluster.filter(|id| data_dirs.iter().all(|data_dir| data_dir.cluster == Some(*id)));
+        Some(OnDisk { cluster_id, revision: data_dirs.iter().map(|data_dir| data_dir.revision).min()? })
     }
 
     /// The API servers that use this cluster.

@@ -2,7 +2,7 @@
 
 use prost::Message;
 
-use super::super::DamagedCopy;
+use super::super::DamagedReplica;
 use super::super::request::{Compare, Delete, Put, RaftRequest, Txn, TxnStep};
 use super::super::tests::{agree, database, salvaged_with_logs, source, values};
 use crate::etcd_files::wal::tests::written::Writer;
@@ -40,8 +40,8 @@ fn log(began: Began, requests: &[RaftRequest]) -> Vec<u8> {
     writer.with_tail(2 * PAGE)
 }
 
-fn copy(database: Option<&[u8]>, log: &[u8]) -> [DamagedCopy; 1] {
-    [DamagedCopy { name: "here".to_owned(), database: database.map(source), log: vec![source(log)] }]
+fn make_replica(database: Option<&[u8]>, log: &[u8]) -> [DamagedReplica; 1] {
+    [DamagedReplica { name: "here".to_owned(), database: database.map(source), log: vec![source(log)] }]
 }
 
 fn put(key: &str, value: &str) -> Put {
@@ -65,7 +65,7 @@ fn what_only_the_log_of_a_restored_member_has_is_applied_at_its_revision() {
     // Revisions 2 to 4.
     let whole = database(&values(3), 2);
     let requests = [written("pod", "1"), updated("pod", 5, "2"), updated("pod", 5, "refused")];
-    let (found, revision, salvaged) = salvaged_with_logs(&copy(Some(&whole), &log(Began::Restored, &requests)));
+    let (found, revision, salvaged) = salvaged_with_logs(&make_replica(Some(&whole), &log(Began::Restored, &requests)));
     assert_eq!((&found["pod"], revision), (&("2".to_owned(), 6), 6));
     assert_eq!(found.len(), 4);
     assert!(salvaged.is_complete(), "{salvaged:?}");
@@ -76,7 +76,7 @@ fn a_deletion_at_the_end_of_the_log_keeps_the_revision() {
     let whole = database(&values(3), 2);
     let delete = Delete { key: "key-00002".into(), end: Vec::new() };
     let requests = [RaftRequest { delete: Some(delete), ..RaftRequest::default() }];
-    let (found, revision, salvaged) = salvaged_with_logs(&copy(Some(&whole), &log(Began::Restored, &requests)));
+    let (found, revision, salvaged) = salvaged_with_logs(&make_replica(Some(&whole), &log(Began::Restored, &requests)));
     assert_eq!((found.len(), revision), (2, 5));
     assert!(salvaged.is_complete(), "{salvaged:?}");
 }
@@ -91,12 +91,12 @@ fn what_a_restored_member_had_before_its_log_is_reported_if_it_is_lost() {
     for page in [20, whole.len() / PAGE / 2] {
         let mut broken = whole.clone();
         broken[page * PAGE..(page + 2) * PAGE].fill(0);
-        let (found, _, salvaged) = salvaged_with_logs(&copy(Some(&broken), &log));
+        let (found, _, salvaged) = salvaged_with_logs(&make_replica(Some(&broken), &log));
         assert!(found.len() < known.len() && salvaged.missing > 0, "{salvaged:?}");
         let found = found.into_iter().map(|(key, (value, _))| (key, value)).collect();
         agree(&known, &found, &salvaged, &format!("page {page}"));
     }
-    let (found, _, salvaged) = salvaged_with_logs(&copy(None, &log));
+    let (found, _, salvaged) = salvaged_with_logs(&make_replica(None, &log));
     assert_eq!((found.len(), salvaged.revisions.as_slice()), (2, &[(2, None)][..]));
     assert!(salvaged.short().starts_with("an unknown number of keys may be missing"), "{salvaged:?}");
 }
@@ -105,7 +105,7 @@ fn what_a_restored_member_had_before_its_log_is_reported_if_it_is_lost() {
 fn the_log_of_a_member_that_began_empty_replaces_a_lost_database() {
     let known = values(30);
     let requests: Vec<RaftRequest> = known.iter().map(|(key, value)| written(key, value)).collect();
-    let (found, revision, salvaged) = salvaged_with_logs(&copy(None, &log(Began::Empty, &requests)));
+    let (found, revision, salvaged) = salvaged_with_logs(&make_replica(None, &log(Began::Empty, &requests)));
     assert_eq!((found.len(), revision, salvaged.short().as_str()), (30, 31, "no key missing"));
     assert_eq!(found["key-00031"].1, 31);
 }
@@ -115,7 +115,7 @@ fn the_log_of_a_member_that_began_empty_replaces_a_lost_database() {
 fn a_log_that_does_not_lead_to_the_database_is_not_complete() {
     let whole = database(&values(3), 3);
     let requests = [written("key-00004", "value 4 "), updated("key-00004", 4, "2")];
-    let (found, ..) = salvaged_with_logs(&copy(Some(&whole), &log(Began::Empty, &requests)));
+    let (found, ..) = salvaged_with_logs(&make_replica(Some(&whole), &log(Began::Empty, &requests)));
     assert_eq!(found["key-00004"], ("2".to_owned(), 5));
 }
 
@@ -123,7 +123,7 @@ fn a_log_that_does_not_lead_to_the_database_is_not_complete() {
 fn a_log_without_its_first_segments_completes_a_whole_database_that_it_continues() {
     let whole = database(&values(3), 90);
     let requests = [written("pod", "1"), updated("pod", 5, "2")];
-    let salvaged = |first| salvaged_with_logs(&copy(Some(&whole), &log(Began::Before(first), &requests)));
+    let salvaged = |first| salvaged_with_logs(&make_replica(Some(&whole), &log(Began::Before(first), &requests)));
     let (found, revision, complete) = salvaged(91);
     assert_eq!((&found["pod"], revision), (&("2".to_owned(), 6), 6));
     assert!(complete.is_complete(), "{complete:?}");
@@ -139,7 +139,7 @@ fn a_damaged_end_of_the_log_is_reported() {
     let mut log = log(Began::Restored, &[written("a", "1"), written("b", "1")]);
     let at = log.windows(3).rposition(|part| part == b"b\x12\x01").unwrap();
     log[at] = b'c';
-    let (found, _, salvaged) = salvaged_with_logs(&copy(Some(&whole), &log));
+    let (found, _, salvaged) = salvaged_with_logs(&make_replica(Some(&whole), &log));
     assert!(found.contains_key("a") && !found.contains_key("b") && !found.contains_key("c"));
     assert!(salvaged.has_open_end(), "{salvaged:?}");
 }

@@ -31,8 +31,14 @@ impl BackupCopy {
         context.own_file(&format!("{}.tar", name(context, self.purpose.as_deref()))).unwrap_or_default()
     }
 
-    fn copy(&self, context: &StepContext<'_>, data_dir: String, wal_dir: Option<String>, v2: Option<String>) -> Call {
-        observation::on_host(context, op::ColdCopy { data_dir, wal_dir, to: self.archive(context), v2 })
+    fn archive_call(
+        &self,
+        context: &StepContext<'_>,
+        data_dir: String,
+        wal_dir: Option<String>,
+        v2: Option<String>,
+    ) -> Call {
+        observation::on_host(context, op::ArchiveDataDir { data_dir, wal_dir, to: self.archive(context), v2 })
     }
 }
 
@@ -63,14 +69,14 @@ impl Action for BackupCopy {
         let service = observations.service(context.host_name()).ok()?;
         let data_dir = service.data_dir.clone()?;
         let v2 = copies_v2_data(service).then(|| service.tool_command("etcdctl").to_owned());
-        Some(self.copy(context, data_dir, service.wal_dir.clone(), v2))
+        Some(self.archive_call(context, data_dir, service.wal_dir.clone(), v2))
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         let host = context.host;
         let data_dir = host.and_then(|host| host.data_dir.clone());
         let wal_dir = host.and_then(|host| host.wal_dir.clone());
-        vec![self.copy(context, data_dir.unwrap_or_else(|| "/var/lib/etcd".to_owned()), wal_dir, None)]
+        vec![self.archive_call(context, data_dir.unwrap_or_else(|| "/var/lib/etcd".to_owned()), wal_dir, None)]
     }
 }
 

@@ -42,7 +42,7 @@ impl Action for BackupSend {
         observations: &Observations,
     ) -> Option<NamedDeletions> {
         let (copies, backup_store) = (
-            observations.read::<Vec<OffSiteCopies>>(&Query::BackupStore(BackupStoreOp::Copies)),
+            observations.read::<Vec<OffSiteCopies>>(&Query::BackupStore(BackupStoreOp::OffSiteCopies)),
             observations.backup_list(),
         );
         let backup_store = backup_store.map_or(&[][..], |backup_list| &backup_list.backups);

@@ -13,7 +13,7 @@ use super::{BackupStore, SNAPSHOT, unnamed_file, unreadable};
 use crate::base::directory;
 use crate::etcd_files::archive::{ArchiveFile, entries};
 use crate::etcd_files::data_dir::DATABASE;
-use crate::etcd_files::salvage::{DamagedCopy, salvage};
+use crate::etcd_files::salvage::{DamagedReplica, salvage};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::wal::Unapplied;
 use crate::etcd_files::{Extracted, Inspected, Manifest, StoredBackup, WantedDigests, inspect, inspect_archive};
@@ -77,7 +77,7 @@ fn with_log(archive: &Path, whole: &Inspected, folder: &Path) -> io::Result<Opti
     if whole.unapplied == Unapplied::default() || !whole.content.alarms.is_empty() {
         return Ok(None);
     }
-    let made = salvage(&[DamagedCopy::of_file("", directory::open(archive)?)?], unnamed_file::create(folder)?)?;
+    let made = salvage(&[DamagedReplica::of_file("", directory::open(archive)?)?], unnamed_file::create(folder)?)?;
     Ok(made.salvaged.is_complete().then_some(made.file))
 }
 

@@ -166,7 +166,7 @@ impl BackupStore {
                 tool::find(name, self.tools.as_deref()).await.map(BackupStoreResponse::Tool)
             }
             BackupStoreOp::Sent => Ok(BackupStoreResponse::Sent(sent(&self.folder))),
-            BackupStoreOp::Copies => Ok(BackupStoreResponse::Copies(self.copies(bound).await)),
+            BackupStoreOp::OffSiteCopies => Ok(BackupStoreResponse::OffSiteCopies(self.copies(bound).await)),
             BackupStoreOp::Send { only } => self.send(only.as_ref(), watch).await.map(done),
             BackupStoreOp::Bring { name } => self.bring(name, watch).await.map(found),
             BackupStoreOp::Take(take) => self.take((take, How::Live), etcd, bound, watch).await.map(done),

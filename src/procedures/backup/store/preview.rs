@@ -10,20 +10,20 @@ use crate::transport::{FutureLogin, FutureReply, Transport};
 
 impl BackupStore {
     /// The backup that a copy of this host's database would be, as far as that is known before it is taken.
-    pub fn expected_database(&self, host: &str, copy: &DataDirState) -> StoredBackup {
+    pub fn expected_database(&self, host: &str, data_dir: &DataDirState) -> StoredBackup {
         let content = BackupContent {
-            revision: copy.reaches(),
-            database_size: copy.db_size,
-            members: copy.members.clone(),
-            alarms: copy.alarms.clone(),
-            clients: Some(ClientData { kubernetes: copy.kubernetes, ..ClientData::default() }),
+            revision: data_dir.reaches(),
+            database_size: data_dir.db_size,
+            members: data_dir.members.clone(),
+            alarms: data_dir.alarms.clone(),
+            clients: Some(ClientData { kubernetes: data_dir.kubernetes, ..ClientData::default() }),
             ..BackupContent::default()
         };
-        let found = Inspected { content, ..Inspected::unread(Form::Database, copy.db_size, String::new()) };
+        let found = Inspected { content, ..Inspected::unread(Form::Database, data_dir.db_size, String::new()) };
         let name = format!("database-{host}");
         let mut manifest = self.new_manifest(&name, How::Cold, None, (SNAPSHOT, found));
-        (manifest.source.cluster_id, manifest.source.member_id) = (copy.cluster, copy.member);
-        (manifest.source.host, manifest.source.version) = (Some(host.to_owned()), copy.version);
+        (manifest.source.cluster_id, manifest.source.member_id) = (data_dir.cluster, data_dir.member);
+        (manifest.source.host, manifest.source.version) = (Some(host.to_owned()), data_dir.version);
         let path = self.folder.join(name).join(SNAPSHOT).display().to_string();
         StoredBackup { is_forecast: true, ..StoredBackup::new(manifest, path) }
     }

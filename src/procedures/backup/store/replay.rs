@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use super::{BackupStore, backup_list, refused};
 use crate::cluster::member::Id;
-use crate::etcd_files::salvage::{DamagedCopy, applied_index, continues};
+use crate::etcd_files::salvage::{DamagedReplica, applied_index, continues};
 use crate::etcd_files::wal::Entries;
 use crate::op::CallError;
 
@@ -13,18 +13,19 @@ impl BackupStore {
     /// the newest backup. If there is none, only the first host's own database is left.
     pub(super) async fn pair_wal_with_database(
         &self,
-        mut copies: Vec<DamagedCopy>,
-    ) -> Result<Vec<DamagedCopy>, CallError> {
-        let Some(first) = copies.first_mut() else { return Ok(copies) };
-        let source = DamagedCopy { name: first.name.clone(), database: None, log: std::mem::take(&mut first.log) };
+        mut data_dirs: Vec<DamagedReplica>,
+    ) -> Result<Vec<DamagedReplica>, CallError> {
+        let Some(first) = data_dirs.first_mut() else { return Ok(data_dirs) };
+        let source = DamagedReplica { name: first.name.clone(), database: None, log: std::mem::take(&mut first.log) };
         let wal = Entries::read(source.log.iter().collect());
-        let is_continued = |copy: &DamagedCopy| {
-            tokio::task::block_in_place(|| copy.database.as_ref().is_some_and(|database| continues(&wal, database)))
+        let is_continued = |data_dir: &DamagedReplica| {
+            tokio::task::block_in_place(|| data_dir.database.as_ref().is_some_and(|database| continues(&wal, database)))
         };
-        let intact = copies.into_iter().filter_map(|copy| Some((applied_index(copy.database.as_ref()?)?, copy)));
-        let mut intact: Vec<(u64, DamagedCopy)> = tokio::task::block_in_place(|| intact.collect());
+        let intact =
+            data_dirs.into_iter().filter_map(|data_dir| Some((applied_index(data_dir.database.as_ref()?)?, data_dir)));
+        let mut intact: Vec<(u64, DamagedReplica)> = tokio::task::block_in_place(|| intact.collect());
         intact.sort_by_key(|(index, _)| Reverse(*index));
-        let mut base = intact.iter().position(|(_, copy)| is_continued(copy)).map(|at| intact.remove(at).1);
+        let mut base = intact.iter().position(|(_, data_dir)| is_continued(data_dir)).map(|at| intact.remove(at).1);
         let mut unreadable = None;
         let (cluster, reach) =
             (wal.identity.map(|(_, id)| Id(id)), wal.begins().unwrap_or(u64::MAX).saturating_sub(1)..=wal.last.1);
@@ -46,12 +47,12 @@ impl BackupStore {
             }
         }
         match base {
-            Some(base) if base.name == source.name => Ok(vec![DamagedCopy { database: base.database, ..source }]),
-            Some(base) => Ok(vec![source, DamagedCopy { log: Vec::new(), ..base }]),
+            Some(base) if base.name == source.name => Ok(vec![DamagedReplica { database: base.database, ..source }]),
+            Some(base) => Ok(vec![source, DamagedReplica { log: Vec::new(), ..base }]),
             None if wal.has_whole_history() => Ok(vec![source]),
             None => {
                 let (host, why) = (&source.name, "no database or backup has the same history");
-                let own = intact.into_iter().find(|(index, copy)| *index > 0 && copy.name == *host);
+                let own = intact.into_iter().find(|(index, data_dir)| *index > 0 && data_dir.name == *host);
                 let why = format!("{why}. To save the readable keys, run: etcdops recover --salvage {host}");
                 let refusal = || unreadable.unwrap_or_else(|| refused(&format!("replay the WAL of {host}"), why));
                 own.map(|(_, own)| vec![own]).ok_or_else(refusal)

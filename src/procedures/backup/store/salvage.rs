@@ -10,7 +10,7 @@ use super::{
 use crate::base::directory;
 use crate::cluster::member::Id;
 use crate::etcd_files::data_dir::DATABASE;
-use crate::etcd_files::salvage::{DamagedCopy, SalvagedBackup, salvage};
+use crate::etcd_files::salvage::{DamagedReplica, SalvagedBackup, salvage};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::wal::SegmentName;
 use crate::etcd_files::{BackupSource, How, Manifest, StoredBackup, WantedDigests, inspect};
@@ -64,9 +64,9 @@ impl BackupStore {
         publish(draft, manifest, what)
     }
 
-    pub(super) fn open_damaged(&self, kept: &StoredBackup) -> Result<DamagedCopy, CallError> {
+    pub(super) fn open_damaged(&self, kept: &StoredBackup) -> Result<DamagedReplica, CallError> {
         let plain = self.plain(kept)?;
-        let opened = directory::open(plain.path()).and_then(|file| DamagedCopy::of_file(&kept.manifest.name, file));
+        let opened = directory::open(plain.path()).and_then(|file| DamagedReplica::of_file(&kept.manifest.name, file));
         opened.map_err(|error| unreadable(Path::new(&kept.path), error))
     }
 
@@ -77,7 +77,7 @@ impl BackupStore {
         (hosts, folder): (Option<&Hosts>, &Path),
         what: &str,
         watch: &dyn Watch,
-    ) -> Result<Vec<DamagedCopy>, CallError> {
+    ) -> Result<Vec<DamagedReplica>, CallError> {
         let mut wrecks = Vec::new();
         for from in &wanted.from {
             wrecks.push(match (&from.host, hosts) {
@@ -109,7 +109,7 @@ fn source(wanted: &Salvage, made: &SalvagedBackup) -> BackupSource {
 }
 
 /// Damaged data on this machine: a data directory, its `member`, or a database file. Files that cannot be opened count as missing.
-fn local(from: &Damaged, path: &str) -> Result<DamagedCopy, String> {
+fn local(from: &Damaged, path: &str) -> Result<DamagedReplica, String> {
     let given = Path::new(path);
     let metadata = std::fs::metadata(given).map_err(|error| format!("{}: {error}", from.data))?;
     let (database, folder) = if metadata.is_dir() {
@@ -130,7 +130,7 @@ fn local(from: &Damaged, path: &str) -> Result<DamagedCopy, String> {
     if database.is_none() && log.is_empty() {
         return Err(format!("{}: there is neither a database nor a log of etcd", from.data));
     }
-    Ok(DamagedCopy { name: from.data.clone(), database, log })
+    Ok(DamagedReplica { name: from.data.clone(), database, log })
 }
 
 /// The names of log segments, sorted.
@@ -149,14 +149,14 @@ struct HostCopier<'a> {
 }
 
 impl HostCopier<'_> {
-    async fn copy(&self, from: &Damaged) -> Result<DamagedCopy, CallError> {
+    async fn copy(&self, from: &Damaged) -> Result<DamagedReplica, CallError> {
         let log = from.log.clone().unwrap_or_else(|| format!("{}/member/wal", from.data));
         let database = self.file(&format!("{}/{DATABASE}", from.data)).await?;
         let mut found = Vec::new();
         for name in self.names(&log).await? {
             found.extend(self.file(&format!("{log}/{name}")).await?);
         }
-        Ok(DamagedCopy { name: self.host.to_owned(), database, log: found })
+        Ok(DamagedReplica { name: self.host.to_owned(), database, log: found })
     }
 
     async fn names(&self, folder: &str) -> Result<Vec<String>, CallError> {

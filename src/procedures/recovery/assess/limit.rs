@@ -42,15 +42,15 @@ pub enum UpTo {
 }
 
 impl DataMark {
-    pub fn of(copy: &DataDirState) -> Self {
+    pub fn of(data_dir: &DataDirState) -> Self {
         Self {
-            cluster: copy.cluster,
+            cluster: data_dir.cluster,
             up_to: UpTo::LastEntry,
-            revision: copy.revision,
-            unapplied: copy.unapplied,
-            last_entry: Position { term: copy.last_term, index: copy.last_index },
-            intact: copy.intact(),
-            v2_data: copy.v2_data,
+            revision: data_dir.revision,
+            unapplied: data_dir.unapplied,
+            last_entry: Position { term: data_dir.last_term, index: data_dir.last_index },
+            intact: data_dir.intact(),
+            v2_data: data_dir.v2_data,
         }
     }
 
@@ -95,13 +95,13 @@ impl DataMark {
 
 impl LossLimit {
     /// Marks these hosts, each with its data if that is readable. `if_serving` applies to members of a serving cluster.
-    pub fn of(copies: &[(&str, Option<&DataDirState>)], observed: &Observed, if_serving: UpTo) -> Self {
-        let is_hidden = serves_behind_login(copies.iter().filter_map(|(_, copy)| *copy));
-        let mark = |&(host, copy): &(&str, Option<&DataDirState>)| {
+    pub fn of(data_dirs: &[(&str, Option<&DataDirState>)], observed: &Observed, if_serving: UpTo) -> Self {
+        let is_hidden = serves_behind_login(data_dirs.iter().filter_map(|(_, data_dir)| *data_dir));
+        let mark = |&(host, data_dir): &(&str, Option<&DataDirState>)| {
             let up_to = if is_hidden || is_in_serving_cluster(host, observed) { if_serving } else { UpTo::LastEntry };
-            (host.to_owned(), DataMark { up_to, ..copy.map(DataMark::of).unwrap_or_default() })
+            (host.to_owned(), DataMark { up_to, ..data_dir.map(DataMark::of).unwrap_or_default() })
         };
-        Self(copies.iter().map(mark).collect())
+        Self(data_dirs.iter().map(mark).collect())
     }
 
     pub fn is_empty(&self) -> bool {
@@ -126,8 +126,9 @@ pub fn is_in_serving_cluster(host: &str, observed: &Observed) -> bool {
 }
 
 /// Without a valid login the quorum cannot be seen, but members that run with authentication may serve other clients.
-pub fn serves_behind_login<'c>(copies: impl Iterator<Item = &'c DataDirState>) -> bool {
-    let sizes: Vec<usize> = copies.filter(|copy| copy.running && copy.auth).map(|copy| copy.voters.len()).collect();
+pub fn serves_behind_login<'c>(data_dirs: impl Iterator<Item = &'c DataDirState>) -> bool {
+    let sizes: Vec<usize> =
+        data_dirs.filter(|data_dir| data_dir.running && data_dir.auth).map(|data_dir| data_dir.voters.len()).collect();
     sizes.iter().max().is_some_and(|voters| sizes.len() >= needed(*voters))
 }
 

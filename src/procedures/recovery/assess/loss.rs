@@ -17,7 +17,7 @@ pub struct Loss {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OtherLoss {
     /// A damaged data directory has committed entries that the survivor lacks.
-    InDamagedCopy { host: String, entries: u64 },
+    InDamagedDataDir { host: String, entries: u64 },
     /// Writes that only these voters had. Their data directories were not read.
     OnlyOnVoters(Vec<String>),
     /// No data was found on these hosts of voters. Their disks may not be mounted.
@@ -89,11 +89,11 @@ impl Loss {
 
     /// Whether the replaced data directories are known to have some of the lost writes.
     pub fn is_in_old_data(&self) -> bool {
-        use OtherLoss::{InDamagedCopy, OtherHistory, SinceBootstrap, SinceRollback, Superseded, V2Data};
+        use OtherLoss::{InDamagedDataDir, OtherHistory, SinceBootstrap, SinceRollback, Superseded, V2Data};
         let is_on_disk = |other: &OtherLoss| {
             matches!(
                 other,
-                InDamagedCopy { .. }
+                InDamagedDataDir { .. }
                     | OtherHistory(_)
                     | SinceBootstrap { .. }
                     | SinceRollback(_)

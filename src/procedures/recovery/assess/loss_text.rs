@@ -5,7 +5,7 @@ use std::fmt;
 use super::loss::{BackupGap, Loss, OtherLoss};
 use super::text::list;
 use crate::base::counted::counted;
-use crate::op::copy::LEAST_BUMP;
+use crate::op::data_dir::LEAST_BUMP;
 
 impl Loss {
     /// The "Data loss" row of a plan. It is empty only if nothing is lost.
@@ -74,7 +74,7 @@ impl Loss {
                 format!("writes that only {} had", list(hosts))
             }
             OtherLoss::UnverifiedPages => "keys on database pages that were not verified, if any is corrupt".to_owned(),
-            OtherLoss::InDamagedCopy { host, entries } => {
+            OtherLoss::InDamagedDataDir { host, entries } => {
                 format!("{} in the corrupt data on {host}", counted(*entries, "log entry", "log entries"))
             }
             OtherLoss::UnreadablePages => "keys on pages that no host can read (counted before the restore)".to_owned(),

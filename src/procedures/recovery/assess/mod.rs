@@ -4,7 +4,7 @@
 //! the same rules. Everything here is pure. Decisions are values, and `text` turns them into sentences.
 
 mod backups;
-mod copies;
+mod data_dirs;
 mod history;
 mod host_fault;
 mod limit;
@@ -22,7 +22,7 @@ pub mod text;
 mod unrelated;
 
 pub use self::backups::{BackupCandidate, BackupRevision, BackupStanding};
-pub use self::copies::{Absent, ClusterCopies, Copies, Unfit, Unread};
+pub use self::data_dirs::{Absent, ClusterDataDirs, DataDirs, Unfit, Unread};
 pub use self::history::History;
 pub use self::host_fault::{Basis, HostFault};
 pub use self::limit::{DataMark, LossLimit, UpTo, is_in_serving_cluster, serves_behind_login};
@@ -34,11 +34,11 @@ pub use self::set_aside::OldData;
 pub use self::start::{Shortfall, Start, StartObstacle, StartedQuorum};
 pub use self::survivor::{SurvivorObstacle, SurvivorRequest};
 pub use self::unrelated::Footprint;
-pub use crate::op::copy::LEAST_BUMP;
+pub use crate::op::data_dir::LEAST_BUMP;
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 use crate::op::{self, Answered, CallError, Observations, Query};
 
 /// The remaining data of a cluster, from which the outcome of each recovery method is derived.
@@ -59,19 +59,19 @@ impl<'a> Assessment<'a> {
     /// `data_dirs` has the data directory, or the read error, of each host that is not declared dead.
     pub fn of(
         cluster: &'a ClusterConfig,
-        copies: impl IntoIterator<Item = (&'a str, Answered<'a, DataDirState>)>,
+        data_dirs: impl IntoIterator<Item = (&'a str, Answered<'a, DataDirState>)>,
         history: History,
     ) -> Self {
-        let mut hosts: Vec<_> = copies.into_iter().map(|(host, copy)| (host, copy.cloned())).collect();
+        let mut hosts: Vec<_> = data_dirs.into_iter().map(|(host, data_dir)| (host, data_dir.cloned())).collect();
         // An unfinished restore leaves directories that have never been in use.
-        for copy in hosts.iter_mut().filter_map(|(_, copy)| copy.as_mut().ok()) {
-            copy.beside.retain(|old| !old.is_staged());
+        for data_dir in hosts.iter_mut().filter_map(|(_, data_dir)| data_dir.as_mut().ok()) {
+            data_dir.beside.retain(|old| !old.is_staged());
         }
         // Ties go to the first host, so the order in which a caller lists them must not matter.
         hosts.sort_by_key(|(name, _)| cluster.hosts.iter().position(|host| host.name == *name));
         let mut assessment =
             Self { cluster, hosts, history, superseded: Vec::new(), last_with_keys: None, newest_cluster: None };
-        let (found, last) = (assessment.copies(), assessment.history.last_cluster);
+        let (found, last) = (assessment.data_dirs(), assessment.history.last_cluster);
         (assessment.last_with_keys, assessment.newest_cluster) =
             (found.last_with_keys(last), found.newest_cluster(last));
         assessment.discount_blank();
@@ -86,21 +86,21 @@ impl<'a> Assessment<'a> {
         hosts: &'a [String],
         history: History,
     ) -> Self {
-        Self::of(cluster, hosts.iter().map(|host| (host.as_str(), read_copy(observations, host))), history)
+        Self::of(cluster, hosts.iter().map(|host| (host.as_str(), read_data_dir(observations, host))), history)
     }
 
     /// All data directories. Discounted and superseded ones appear to have no data.
-    pub fn copies(&self) -> Copies<'_> {
-        Copies::of(self.hosts.iter().map(|(host, copy)| (*host, copy.as_ref().map_err(|error| *error))))
+    pub fn data_dirs(&self) -> DataDirs<'_> {
+        DataDirs::of(self.hosts.iter().map(|(host, data_dir)| (*host, data_dir.as_ref().map_err(|error| *error))))
     }
 
     /// The data directories that a recovery may use. If they belong to several clusters, only the last observed cluster
     /// is eligible.
-    fn candidates(&self) -> Copies<'_> {
-        let copies = self.copies();
-        let clusters = copies.clusters();
+    fn candidates(&self) -> DataDirs<'_> {
+        let data_dirs = self.data_dirs();
+        let clusters = data_dirs.clusters();
         let is_one_of_several = |last: &Id| clusters.len() > 1 && clusters.iter().any(|found| found.id == *last);
-        Copies { only: self.history.last_cluster.filter(is_one_of_several), ..copies }
+        DataDirs { only: self.history.last_cluster.filter(is_one_of_several), ..data_dirs }
     }
 
     /// Whether the hosts have data of several clusters, one of which is the last observed cluster.
@@ -110,8 +110,8 @@ impl<'a> Assessment<'a> {
 
     /// The most recent member list on disk, even if its data directory is damaged.
     pub fn newest_members(&self) -> &[Member] {
-        let found = self.candidates().most_advanced(|_, copy| !copy.members.is_empty());
-        found.map_or(&[], |(_, copy)| &copy.members)
+        let found = self.candidates().most_advanced(|_, data_dir| !data_dir.members.is_empty());
+        found.map_or(&[], |(_, data_dir)| &data_dir.members)
     }
 
     /// The highest revision in local records: the last observed state and the newest backup.
@@ -129,18 +129,19 @@ impl<'a> Assessment<'a> {
 
     /// Whether the hosts have data of several clusters, and it is unknown which one is current.
     pub fn has_rival_clusters(&self) -> bool {
-        self.copies().clusters().len() > 1 && !self.is_cluster_chosen_by_record()
+        self.data_dirs().clusters().len() > 1 && !self.is_cluster_chosen_by_record()
     }
 
     /// The highest revision that any source knows of the present cluster.
     pub fn highest_revision(&self) -> u64 {
-        let copies = self.copies();
+        let data_dirs = self.data_dirs();
         // A restore fences the hosts that it leaves out, and their data may have a higher revision than the restored cluster.
-        let is_left_out = |copy: &DataDirState| {
-            copy.fenced && copy.cluster.zip(self.last_with_keys).is_some_and(|(own, last)| own != last)
+        let is_left_out = |data_dir: &DataDirState| {
+            data_dir.fenced && data_dir.cluster.zip(self.last_with_keys).is_some_and(|(own, last)| own != last)
         };
-        let in_place = copies.read.iter().filter(|(_, copy)| !is_left_out(copy)).map(|(_, copy)| copy.revision);
-        let set_aside = copies.old_data().filter(|old| !self.is_superseded(old.cluster)).map(|old| old.revision);
+        let in_place =
+            data_dirs.read.iter().filter(|(_, data_dir)| !is_left_out(data_dir)).map(|(_, data_dir)| data_dir.revision);
+        let set_aside = data_dirs.old_data().filter(|old| !self.is_superseded(old.cluster)).map(|old| old.revision);
         in_place.chain(set_aside).fold(self.remembered_revision(), u64::max)
     }
 
@@ -153,9 +154,13 @@ impl<'a> Assessment<'a> {
     /// The highest revision of data directories and backups with this cluster ID.
     fn highest_revision_with_id(&self, cluster: Option<Id>) -> u64 {
         let Some(id) = cluster else { return 0 };
-        let copies = self.copies();
-        let in_place = copies.read.iter().filter(|(_, copy)| copy.cluster == cluster).map(|(_, copy)| copy.revision);
-        let set_aside = copies.old_data().filter(|old| old.cluster == cluster).map(|old| old.revision);
+        let data_dirs = self.data_dirs();
+        let in_place = data_dirs
+            .read
+            .iter()
+            .filter(|(_, data_dir)| data_dir.cluster == cluster)
+            .map(|(_, data_dir)| data_dir.revision);
+        let set_aside = data_dirs.old_data().filter(|old| old.cluster == cluster).map(|old| old.revision);
         in_place.chain(set_aside).fold(self.history.backup_revision(id), u64::max)
     }
 
@@ -167,20 +172,23 @@ impl<'a> Assessment<'a> {
     /// Treats data directories without keys as missing if any source shows that the cluster had keys. etcd bootstraps
     /// such an empty cluster when its disk is not mounted.
     fn discount_blank(&mut self) {
-        let has_keys = |copy: &DataDirState| copy.reaches() > 1 || copy.beside.iter().any(|old| old.revision > 1);
-        if self.remembered_revision() <= 1 && !self.copies().read.iter().any(|(_, copy)| has_keys(copy)) {
+        let has_keys =
+            |data_dir: &DataDirState| data_dir.reaches() > 1 || data_dir.beside.iter().any(|old| old.revision > 1);
+        if self.remembered_revision() <= 1 && !self.data_dirs().read.iter().any(|(_, data_dir)| has_keys(data_dir)) {
             return;
         }
-        let read = self.hosts.iter_mut().filter_map(|(_, copy)| copy.as_mut().ok());
-        for copy in read.filter(|copy| copy.is_blank()) {
-            *copy = std::mem::take(copy).discounted();
+        let read = self.hosts.iter_mut().filter_map(|(_, data_dir)| data_dir.as_mut().ok());
+        for data_dir in read.filter(|data_dir| data_dir.is_blank()) {
+            *data_dir = std::mem::take(data_dir).discounted();
         }
     }
 }
 
 /// Returns the state of a host's data directory, preferring the result of `VerifyDataDir` if there is one.
-pub fn read_copy<'a>(observations: &'a Observations, host: &str) -> Answered<'a, DataDirState> {
-    observations.peek(&Query::on_host(host, op::ReadWholeCopy)).map_or_else(|| observations.ask(host, op::ReadCopy), Ok)
+pub fn read_data_dir<'a>(observations: &'a Observations, host: &str) -> Answered<'a, DataDirState> {
+    observations
+        .peek(&Query::on_host(host, op::VerifyDataDir))
+        .map_or_else(|| observations.ask(host, op::ReadDataDir), Ok)
 }
 
 fn owned(hosts: &[&str]) -> Vec<String> {

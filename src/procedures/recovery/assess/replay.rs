@@ -1,7 +1,7 @@
 //! Chooses the database onto which a WAL is replayed. The backup store compares their writes before it does so.
 
 use super::{Assessment, BackupStanding};
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 
 /// The database from which a restore of one host's data starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,32 +44,32 @@ impl Restorable {
 
 impl Assessment<'_> {
     /// `None`: the host has neither an intact database nor a WAL that reaches back to one.
-    pub fn restorable(&self, copy: &DataDirState) -> Option<Restorable> {
-        let own = copy.sound_database.then(|| Restorable { base: ReplayBase::Own, data: copy.clone() });
-        if copy.is_restored_with_log() || copy.unread.is_some() {
+    pub fn restorable(&self, data_dir: &DataDirState) -> Option<Restorable> {
+        let own = data_dir.sound_database.then(|| Restorable { base: ReplayBase::Own, data: data_dir.clone() });
+        if data_dir.is_restored_with_log() || data_dir.unread.is_some() {
             return own;
         }
-        let replayed = self.replay_onto_other(copy);
+        let replayed = self.replay_onto_other(data_dir);
         replayed.filter(|replayed| replayed.revision() > own.as_ref().map_or(1, Restorable::revision)).or(own)
     }
 
-    fn replay_onto_other(&self, copy: &DataDirState) -> Option<Restorable> {
-        let span = copy.wal_span.as_ref()?;
-        let database = |consistent_index, revision| DataDirState { consistent_index, revision, ..copy.clone() };
+    fn replay_onto_other(&self, data_dir: &DataDirState) -> Option<Restorable> {
+        let span = data_dir.wal_span.as_ref()?;
+        let database = |consistent_index, revision| DataDirState { consistent_index, revision, ..data_dir.clone() };
         let backups = self
             .history
             .backups
             .iter()
-            .filter(|backup| backup.cluster == copy.cluster && backup.standing != BackupStanding::Earlier);
+            .filter(|backup| backup.cluster == data_dir.cluster && backup.standing != BackupStanding::Earlier);
         let backups =
             backups.filter_map(|backup| Some((ReplayBase::Backup, database(backup.replay_index?, backup.revision))));
-        let peers = self.databases_related_to(copy);
+        let peers = self.databases_related_to(data_dir);
         let hosts = peers.iter().map(|(host, other)| (ReplayBase::Host((*host).to_owned()), (*other).clone()));
         // Of equal ones the last is chosen, and a backup needs no other host.
         let bases = hosts.chain(backups).chain([(ReplayBase::Empty, database(0, 1))]);
-        let bases = bases.filter(|(_, base)| base.alarms.is_empty() && copy.wal_continues(base.consistent_index));
+        let bases = bases.filter(|(_, base)| base.alarms.is_empty() && data_dir.wal_continues(base.consistent_index));
         let (base, database) = bases.max_by_key(|(_, base)| base.consistent_index)?;
-        let mut lists = [copy, &database].into_iter().chain(peers.iter().map(|(_, other)| *other));
+        let mut lists = [data_dir, &database].into_iter().chain(peers.iter().map(|(_, other)| *other));
         let data = DataDirState {
             members: lists.find(|data| !data.members.is_empty()).map(|data| data.members.clone()).unwrap_or_default(),
             sound_database: true,
@@ -81,19 +81,19 @@ impl Assessment<'_> {
             kubernetes: database.kubernetes,
             leased: database.leased.clone(),
             recent_writes: database.recent_writes.clone(),
-            ..copy.clone()
+            ..data_dir.clone()
         };
         Some(Restorable { base, data })
     }
 
     /// The intact databases that nothing shows to be of another history.
-    pub(super) fn databases_related_to(&self, copy: &DataDirState) -> Vec<(&str, &DataDirState)> {
-        let mut others = self.copies().read;
+    pub(super) fn databases_related_to(&self, data_dir: &DataDirState) -> Vec<(&str, &DataDirState)> {
+        let mut others = self.data_dirs().read;
         others.retain(|(_, other)| {
             // Without its WAL, a data directory does not name its cluster.
             let is_listed =
-                other.cluster.is_some() || other.members.iter().any(|member| Some(member.id) == copy.member);
-            other.sound_database && other.consistent_index > 0 && is_listed && !other.is_separate_from(copy)
+                other.cluster.is_some() || other.members.iter().any(|member| Some(member.id) == data_dir.member);
+            other.sound_database && other.consistent_index > 0 && is_listed && !other.is_separate_from(data_dir)
         });
         others
     }

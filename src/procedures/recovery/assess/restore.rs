@@ -4,7 +4,7 @@ use super::backups::{BackupRevision, BackupStanding};
 use super::loss::{BackupGap, Loss, OtherLoss};
 use super::{Assessment, Restorable, owned};
 use crate::etcd_files::manifest::Rewound;
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 
 /// Why restoring all members from a data directory is better than starting etcd on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,8 +55,9 @@ impl Assessment<'_> {
         };
         let mut other = vec![writes];
         if let Some(data) = &backup.data {
-            let is_counted = |copy: &DataDirState| copy.revision > data.revision && copy.revision <= lost.highest;
-            other.extend(self.lost_histories(data, |_, copy| !is_counted(copy)));
+            let is_counted =
+                |data_dir: &DataDirState| data_dir.revision > data.revision && data_dir.revision <= lost.highest;
+            other.extend(self.lost_histories(data, |_, data_dir| !is_counted(data_dir)));
         }
         other.extend((!backup.empty_hosts.is_empty()).then_some(OtherLoss::OnEmptyHosts(backup.empty_hosts)));
         other.extend(backup.drops_v2_data.then_some(OtherLoss::V2Data));
@@ -66,7 +67,7 @@ impl Assessment<'_> {
 
     /// Whether a host has keys that the revision of a backup seems to include. Only the writes can confirm that.
     pub fn has_data_up_to(&self, revision: u64) -> bool {
-        self.copies().read.iter().any(|(_, copy)| (2..=revision).contains(&copy.revision))
+        self.data_dirs().read.iter().any(|(_, data_dir)| (2..=revision).contains(&data_dir.revision))
     }
 
     /// The revisions that are lost if this backup is restored.
@@ -82,27 +83,28 @@ impl Assessment<'_> {
 
     /// The data directory whose restore on all hosts loses least: the survivor, unless a damaged data directory has
     /// more in its database or in its WAL.
-    pub fn copy_to_restore(&self) -> Option<(&str, &DataDirState)> {
+    pub fn data_dir_to_restore(&self) -> Option<(&str, &DataDirState)> {
         let database = self.candidates().newest_intact_database();
-        let survivor = self.survivor().filter(|(_, copy)| copy.sound_database);
+        let survivor = self.survivor().filter(|(_, data_dir)| data_dir.sound_database);
         let has_less =
-            |copy: &DataDirState| database.is_some_and(|(_, other)| copy.committed() < other.consistent_index);
-        let best = survivor.filter(|(_, copy)| !has_less(copy)).or(database);
+            |data_dir: &DataDirState| database.is_some_and(|(_, other)| data_dir.committed() < other.consistent_index);
+        let best = survivor.filter(|(_, data_dir)| !has_less(data_dir)).or(database);
         let to_beat = best.and_then(|(_, best)| self.restorable_revision(best));
-        let replayed = self.candidates().most_advanced(|_, copy| {
-            let is_related = best.is_none_or(|(_, best)| !best.is_separate_from(copy));
-            copy.wal_span.is_some() && is_related && self.restorable_revision(copy) > to_beat
+        let replayed = self.candidates().most_advanced(|_, data_dir| {
+            let is_related = best.is_none_or(|(_, best)| !best.is_separate_from(data_dir));
+            data_dir.wal_span.is_some() && is_related && self.restorable_revision(data_dir) > to_beat
         });
         replayed.or(best)
     }
 
     /// The host of the survivor or of the newest database, if not all of its pages were read.
     pub fn unverified_source(&self) -> Option<String> {
-        let copies = self.candidates();
-        let databases = copies.read.iter().filter(|(_, copy)| copy.sound_database || copy.unread.is_some());
-        let newest = databases.rev().max_by_key(|(_, copy)| copy.consistent_index).copied();
+        let data_dirs = self.candidates();
+        let databases =
+            data_dirs.read.iter().filter(|(_, data_dir)| data_dir.sound_database || data_dir.unread.is_some());
+        let newest = databases.rev().max_by_key(|(_, data_dir)| data_dir.consistent_index).copied();
         let mut sources = self.survivor().into_iter().chain(newest);
-        sources.find(|(_, copy)| copy.unread.is_some()).map(|(host, _)| host.to_owned())
+        sources.find(|(_, data_dir)| data_dir.unread.is_some()).map(|(host, _)| host.to_owned())
     }
 
     /// The database that has every acknowledged write, after etcd was shut down on these hosts. `None`: only a WAL can have them all.
@@ -110,47 +112,53 @@ impl Assessment<'_> {
     /// A member acknowledges a write after it has applied it, and flushes its database when it stops. Later WAL entries were therefore never
     /// acknowledged, unless by a member that had crashed before or cannot be read.
     pub fn database_after_shutdown(&self, shut_down: &[String]) -> Option<(&str, &DataDirState)> {
-        let copies = self.candidates();
+        let data_dirs = self.candidates();
         let is_flushed =
-            |host: &str, copy: &DataDirState| copy.sound_database && shut_down.iter().any(|name| name == host);
+            |host: &str, data_dir: &DataDirState| data_dir.sound_database && shut_down.iter().any(|name| name == host);
         let (_, survivor) = self.survivor()?;
-        let own = || copies.read.iter().copied().filter(|(_, copy)| copy.there && copy.cluster == survivor.cluster);
-        let flushed = own().rev().filter(|&(host, copy)| is_flushed(host, copy));
-        let (host, newest) = flushed.max_by_key(|(_, copy)| (copy.consistent_index, copy.committed()))?;
-        let has_no_more = |(host, copy): (&str, &DataDirState)| {
-            !copy.running && (is_flushed(host, copy) || copy.last_index <= newest.consistent_index)
+        let own = || {
+            data_dirs
+                .read
+                .iter()
+                .copied()
+                .filter(|(_, data_dir)| data_dir.there && data_dir.cluster == survivor.cluster)
+        };
+        let flushed = own().rev().filter(|&(host, data_dir)| is_flushed(host, data_dir));
+        let (host, newest) = flushed.max_by_key(|(_, data_dir)| (data_dir.consistent_index, data_dir.committed()))?;
+        let has_no_more = |(host, data_dir): (&str, &DataDirState)| {
+            !data_dir.running && (is_flushed(host, data_dir) || data_dir.last_index <= newest.consistent_index)
         };
         (own().all(has_no_more) && self.lost_with_other_voters(newest).is_empty()).then_some((host, newest))
     }
 
     /// Why this data directory should be restored on all hosts. `None`: a start or a survivor keeps as much.
-    pub fn reason_to_restore(&self, copy: &DataDirState) -> Option<RestoreReason> {
+    pub fn reason_to_restore(&self, data_dir: &DataDirState) -> Option<RestoreReason> {
         let Some((_, survivor)) = self.survivor() else {
             return Some(RestoreReason::DatabaseAhead);
         };
-        let copies = self.copies();
-        if let Some(urls) = copies.unreachable_peer_urls(survivor) {
+        let data_dirs = self.data_dirs();
+        if let Some(urls) = data_dirs.unreachable_peer_urls(survivor) {
             return Some(RestoreReason::PeerUrlsGone(owned(&urls)));
         }
         let replays_more =
-            copy.wal_span.is_some() && self.restorable_revision(copy) > self.restorable_revision(survivor);
-        let is_ahead = survivor.committed() < copy.consistent_index || replays_more;
-        (is_ahead && copies.quorum(survivor).is_none()).then_some(RestoreReason::DatabaseAhead)
+            data_dir.wal_span.is_some() && self.restorable_revision(data_dir) > self.restorable_revision(survivor);
+        let is_ahead = survivor.committed() < data_dir.consistent_index || replays_more;
+        (is_ahead && data_dirs.quorum(survivor).is_none()).then_some(RestoreReason::DatabaseAhead)
     }
 
     /// The highest revision that a restore from this host's data can give, WAL replay included. `None`: nothing can be restored from it.
-    pub fn restorable_revision(&self, copy: &DataDirState) -> Option<u64> {
-        let revision = self.restorable(copy)?.revision();
-        if copy.wal_span.is_none() {
+    pub fn restorable_revision(&self, data_dir: &DataDirState) -> Option<u64> {
+        let revision = self.restorable(data_dir)?.revision();
+        if data_dir.wal_span.is_none() {
             return Some(revision);
         }
         // Not every request creates a revision, so a replay must not outrank intact data that has the same entries.
         let has_all = |other: &DataDirState| {
             let has_later_wal =
-                other.intact() && (other.last_term, other.last_index) >= (copy.last_term, copy.last_index);
-            other.revision >= copy.revision && (has_later_wal || other.consistent_index >= copy.last_index)
+                other.intact() && (other.last_term, other.last_index) >= (data_dir.last_term, data_dir.last_index);
+            other.revision >= data_dir.revision && (has_later_wal || other.consistent_index >= data_dir.last_index)
         };
-        let complete = self.databases_related_to(copy).into_iter().filter(|(_, other)| has_all(other));
+        let complete = self.databases_related_to(data_dir).into_iter().filter(|(_, other)| has_all(other));
         Some(
             complete
                 .map(|(_, other)| other.revision.max(1) + other.unapplied)
@@ -160,26 +168,26 @@ impl Assessment<'_> {
     }
 
     /// What is lost if all members are restored from this data directory.
-    pub fn restore_loss(&self, copy: &DataDirState) -> Loss {
-        let kept = self.restorable_revision(copy).or(copy.store_revision()).unwrap_or_default();
-        let restorable = self.restorable(copy);
-        let dropped = if restorable.as_ref().is_some_and(Restorable::replays_wal) { 0 } else { copy.unapplied };
-        let copy = restorable.as_ref().map_or(copy, |restorable| &restorable.data);
-        let revisions = self.highest_revision_for(copy.cluster).saturating_sub(kept);
-        let other = [self.lost_with_other_voters(copy), self.lost_histories(copy, |_, _| true)].concat();
+    pub fn restore_loss(&self, data_dir: &DataDirState) -> Loss {
+        let kept = self.restorable_revision(data_dir).or(data_dir.store_revision()).unwrap_or_default();
+        let restorable = self.restorable(data_dir);
+        let dropped = if restorable.as_ref().is_some_and(Restorable::replays_wal) { 0 } else { data_dir.unapplied };
+        let data_dir = restorable.as_ref().map_or(data_dir, |restorable| &restorable.data);
+        let revisions = self.highest_revision_for(data_dir.cluster).saturating_sub(kept);
+        let other = [self.lost_with_other_voters(data_dir), self.lost_histories(data_dir, |_, _| true)].concat();
         // Entries that are known to have become revisions are counted only once.
         Loss { revisions, entries: dropped.saturating_sub(revisions), other }
     }
 
     /// The host of any data that is intact, so that nothing has to be salvaged.
     pub fn host_with_intact_data(&self) -> Option<&str> {
-        let copies = self.candidates();
-        copies.newest().or_else(|| copies.newest_intact_database()).map(|(host, _)| host)
+        let data_dirs = self.candidates();
+        data_dirs.newest().or_else(|| data_dirs.newest_intact_database()).map(|(host, _)| host)
     }
 
     /// What is lost if only the readable parts of damaged data are restored.
     pub fn salvage_loss(&self) -> Loss {
-        let unread = owned(&self.copies().unread_hosts());
+        let unread = owned(&self.data_dirs().unread_hosts());
         let mut other = vec![OtherLoss::UnreadablePages];
         other.extend((!unread.is_empty()).then_some(OtherLoss::OnUnreachableHosts(unread)));
         Loss { other, ..Loss::default() }

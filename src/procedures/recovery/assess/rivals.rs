@@ -6,7 +6,7 @@ use super::text::{Explanation, dead_flags, list};
 use super::{Assessment, OtherLoss};
 use crate::base::quote::quote;
 use crate::cluster::model::needed;
-use crate::op::copy::{DataDirState, Relation};
+use crate::op::data_dir::{DataDirState, Relation};
 
 /// The data directories of one history.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,8 +19,8 @@ pub struct Rival {
 }
 
 impl Rival {
-    pub fn on(host: &str, copy: &DataDirState) -> Self {
-        Self { hosts: vec![host.to_owned()], revision: copy.revision, has_own_writes: true }
+    pub fn on(host: &str, data_dir: &DataDirState) -> Self {
+        Self { hosts: vec![host.to_owned()], revision: data_dir.revision, has_own_writes: true }
     }
 
     /// `etcd-1 and etcd-2 (revision 32)`
@@ -51,32 +51,34 @@ pub fn choose_history(options: impl IntoIterator<Item = (String, String)>) -> Ex
 impl<'a> Assessment<'a> {
     /// Takes out the data that a recorded run has left behind, as long as some host has the data that followed it.
     pub(super) fn discount_superseded(&mut self) {
-        let copies = self.copies();
-        let is_retired = |(host, copy): &(&str, &DataDirState)| {
+        let data_dirs = self.data_dirs();
+        let is_retired = |(host, data_dir): &(&str, &DataDirState)| {
             let is_recorded = self
                 .history
                 .retired
                 .get(*host)
-                .is_some_and(|members| copy.fenced || copy.member.is_some_and(|id| members.contains(&id)));
-            is_recorded && (copy.has_served() || !copy.restored)
+                .is_some_and(|members| data_dir.fenced || data_dir.member.is_some_and(|id| members.contains(&id)));
+            is_recorded && (data_dir.has_served() || !data_dir.restored)
         };
-        let readable = copies.read.iter().copied().filter(|(_, copy)| copy.cluster.is_some() && copy.revision > 0);
+        let readable =
+            data_dirs.read.iter().copied().filter(|(_, data_dir)| data_dir.cluster.is_some() && data_dir.revision > 0);
         let (retired, current): (Vec<_>, Vec<_>) = readable.partition(is_retired);
-        let is_superseded =
-            |old: &DataDirState| !current.is_empty() && current.iter().all(|(_, copy)| old.is_separate_from(copy));
+        let is_superseded = |old: &DataDirState| {
+            !current.is_empty() && current.iter().all(|(_, data_dir)| old.is_separate_from(data_dir))
+        };
         let hosts: Vec<String> =
             retired.into_iter().filter(|(_, old)| is_superseded(old)).map(|(host, _)| host.to_owned()).collect();
-        for (host, copy) in self.hosts.iter_mut().filter(|(host, _)| hosts.iter().any(|old| old == host)) {
-            if let Ok(copy) = copy {
-                let empty = DataDirState { began_again: false, beside: Vec::new(), ..copy.clone().discounted() };
-                self.superseded.push((*host, std::mem::replace(copy, empty)));
+        for (host, data_dir) in self.hosts.iter_mut().filter(|(host, _)| hosts.iter().any(|old| old == host)) {
+            if let Ok(data_dir) = data_dir {
+                let empty = DataDirState { began_again: false, beside: Vec::new(), ..data_dir.clone().discounted() };
+                self.superseded.push((*host, std::mem::replace(data_dir, empty)));
             }
         }
     }
 
     /// The data from before a recorded recovery. In [`Self::data_dirs`], these hosts have no data.
     pub fn superseded(&self) -> impl Iterator<Item = (&'a str, &DataDirState)> {
-        self.superseded.iter().map(|(host, copy)| (*host, copy))
+        self.superseded.iter().map(|(host, data_dir)| (*host, data_dir))
     }
 
     pub fn is_superseded_on(&self, host: &str) -> bool {
@@ -89,21 +91,21 @@ impl<'a> Assessment<'a> {
     }
 
     pub fn rivals_among(&self, kept: &DataDirState, counts: impl Fn(&str, &DataDirState) -> bool) -> Vec<Rival> {
-        let mut copies = self.copies().read;
-        copies.retain(|(host, copy)| copy.revision > 1 && counts(host, copy));
-        copies.sort_by_key(|(_, copy)| Reverse(copy.revision));
+        let mut data_dirs = self.data_dirs().read;
+        data_dirs.retain(|(host, data_dir)| data_dir.revision > 1 && counts(host, data_dir));
+        data_dirs.sort_by_key(|(_, data_dir)| Reverse(data_dir.revision));
         let mut rivals: Vec<(Rival, &DataDirState)> = Vec::new();
-        for (host, copy) in copies {
-            let is_deliberate = copy.restored || copy.has_removed(kept);
-            let has_own_writes = match copy.relation_to(kept) {
+        for (host, data_dir) in data_dirs {
+            let is_deliberate = data_dir.restored || data_dir.has_removed(kept);
+            let has_own_writes = match data_dir.relation_to(kept) {
                 Relation::Diverged => true,
-                Relation::Unknown if self.is_in_quorum_behind(copy, kept) => true,
-                Relation::Contained if is_deliberate && self.is_in_quorum_behind(copy, kept) => false,
+                Relation::Unknown if self.is_in_quorum_behind(data_dir, kept) => true,
+                Relation::Contained if is_deliberate && self.is_in_quorum_behind(data_dir, kept) => false,
                 _ => continue,
             };
-            match rivals.iter_mut().find(|(_, newest)| copy.relation_to(newest) != Relation::Diverged) {
+            match rivals.iter_mut().find(|(_, newest)| data_dir.relation_to(newest) != Relation::Diverged) {
                 Some((rival, _)) => rival.hosts.push(host.to_owned()),
-                None => rivals.push((Rival { has_own_writes, ..Rival::on(host, copy) }, copy)),
+                None => rivals.push((Rival { has_own_writes, ..Rival::on(host, data_dir) }, data_dir)),
             }
         }
         rivals.into_iter().map(|(rival, _)| rival).collect()
@@ -121,14 +123,14 @@ impl<'a> Assessment<'a> {
         kept: &DataDirState,
         counts: impl Fn(&str, &DataDirState) -> bool,
     ) -> Vec<OtherLoss> {
-        let old = self.superseded().filter(|(_, copy)| copy.may_have_own_writes(kept));
+        let old = self.superseded().filter(|(_, data_dir)| data_dir.may_have_own_writes(kept));
         let old: Vec<String> = old.map(|(host, _)| host.to_owned()).collect();
         let rivals = self.rivals_among(kept, counts).into_iter().map(Rival::loss);
         rivals.chain((!old.is_empty()).then_some(OtherLoss::Superseded(old))).collect()
     }
 
     /// Within one history, every quorum has each committed write. A quorum that lacks some has gone back in time.
-    fn is_in_quorum_behind(&self, copy: &DataDirState, kept: &DataDirState) -> bool {
+    fn is_in_quorum_behind(&self, data_dir: &DataDirState, kept: &DataDirState) -> bool {
         let is_behind = |other: &DataDirState| {
             // The members of a serving cluster are read at different moments.
             let is_live =
@@ -136,9 +138,9 @@ impl<'a> Assessment<'a> {
             !is_live && other.revision > 0 && other.revision + other.unapplied < kept.revision
         };
         let votes = |other: &DataDirState| {
-            other.cluster == copy.cluster && other.member.is_some_and(|id| copy.voters.contains(&id))
+            other.cluster == data_dir.cluster && other.member.is_some_and(|id| data_dir.voters.contains(&id))
         };
-        let behind = self.copies().hosts(|_, other| votes(other) && is_behind(other));
-        is_behind(copy) && behind.len() >= needed(copy.voters.len())
+        let behind = self.data_dirs().hosts(|_, other| votes(other) && is_behind(other));
+        is_behind(data_dir) && behind.len() >= needed(data_dir.voters.len())
     }
 }

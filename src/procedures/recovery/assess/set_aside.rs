@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 
 use super::loss::{Loss, OtherLoss};
-use super::{Assessment, Copies, owned};
+use super::{Assessment, DataDirs, owned};
 use crate::cluster::member::Id;
 use crate::cluster::model;
-use crate::op::copy::{DataDirState, Relation, SetAsideData};
+use crate::op::data_dir::{DataDirState, Relation, SetAsideData};
 
 /// Data directories of one cluster that restore its quorum if they are put back.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,12 +29,12 @@ impl Assessment<'_> {
     /// The old data that can be put back: that of the newest cluster, or of each cluster if their order is not certain. `only`: the cluster
     /// that the operator named. `may_return`: the hosts whose old data may be taken.
     pub fn old_data(&self, only: Option<Id>, may_return: impl Fn(&str) -> bool) -> Vec<OldData<'_>> {
-        let copies = self.candidates();
-        let clusters = only.map_or_else(|| copies.clusters_put_aside(), |only| vec![only]);
+        let data_dirs = self.candidates();
+        let clusters = only.map_or_else(|| data_dirs.clusters_put_aside(), |only| vec![only]);
         let mut all: Vec<OldData<'_>> = Vec::new();
         for cluster in clusters {
-            let Some(directories) = copies.put_aside(cluster, &may_return) else { continue };
-            let rival = copies.rival(cluster, self.last_with_keys);
+            let Some(directories) = data_dirs.put_aside(cluster, &may_return) else { continue };
+            let rival = data_dirs.rival(cluster, self.last_with_keys);
             let mut loss = self.put_back_loss(cluster, &directories);
             loss.other.extend(rival.map(OtherLoss::OnlyInCluster));
             let found = OldData { cluster, directories, rival, loss };
@@ -47,11 +47,11 @@ impl Assessment<'_> {
     }
 
     fn put_back_loss(&self, cluster: Id, directories: &[(&str, &SetAsideData)]) -> Loss {
-        let copies = self.copies();
+        let data_dirs = self.data_dirs();
         // An empty database is at revision 1.
         let kept = directories.iter().map(|(_, old)| old.revision).fold(1, u64::max);
-        let replaced = directories.iter().filter_map(|(host, _)| copies.on(host));
-        let written = replaced.filter(|copy| copy.intact() && copy.has_served()).map(DataDirState::reaches);
+        let replaced = directories.iter().filter_map(|(host, _)| data_dirs.on(host));
+        let written = replaced.filter(|data_dir| data_dir.intact() && data_dir.has_served()).map(DataDirState::reaches);
         let revisions = written.fold(1, u64::max) - 1;
         let mut loss = Loss::down_to(kept, self.highest_revision_for(Some(cluster)));
         loss.other.extend((revisions > 0).then_some(OtherLoss::SinceBootstrap { revisions }));
@@ -59,12 +59,12 @@ impl Assessment<'_> {
         let observed = self.remembered_revision().max(self.history.backup_revision(cluster));
         loss.other.extend((loss.revisions == 0 && observed > stored).then_some(OtherLoss::UnlessInWal { stored }));
         let is_replaced = |host: &str| directories.iter().any(|(name, _)| *name == host);
-        let restored = copies.hosts(|host, copy| is_replaced(host) && copy.is_restored_by_hand());
+        let restored = data_dirs.hosts(|host, data_dir| is_replaced(host) && data_dir.is_restored_by_hand());
         loss.other.extend((!restored.is_empty()).then(|| OtherLoss::StepBack(owned(&restored))));
         if let Some((_, newest)) = directories.iter().max_by_key(|(_, old)| old.rank()) {
             let data = DataDirState::of_database(newest.cluster, newest.revision, newest.recent_writes.clone());
-            let is_unnamed = |host: &str, copy: &DataDirState| {
-                is_replaced(host) && !copy.intact() && copy.relation_to(&data) == Relation::Diverged
+            let is_unnamed = |host: &str, data_dir: &DataDirState| {
+                is_replaced(host) && !data_dir.intact() && data_dir.relation_to(&data) == Relation::Diverged
             };
             loss.other.extend(self.lost_histories(&data, is_unnamed));
         }
@@ -72,29 +72,34 @@ impl Assessment<'_> {
     }
 }
 
-impl<'a> Copies<'a> {
+impl<'a> DataDirs<'a> {
     /// Data directories of this cluster that were moved aside, each with its host, if moving them back restores a
     /// quorum together with the intact data directories. Also if the cluster began again without them, and every host
     /// has its own: new and old data must not meet. `may_return`: the hosts whose old data may be taken.
     fn put_aside(&self, of: Id, may_return: impl Fn(&str) -> bool) -> Option<Vec<(&'a str, &'a SetAsideData)>> {
         let quorum = self.newest().is_some_and(|(_, chosen)| self.quorum(chosen).is_some());
-        let usable = self.read.iter().filter(|(host, copy)| {
-            let is_idle = !copy.running || copy.began_again;
-            may_return(host) && copy.unit && copy.intact() == quorum && (quorum || is_idle)
+        let usable = self.read.iter().filter(|(host, data_dir)| {
+            let is_idle = !data_dir.running || data_dir.began_again;
+            may_return(host) && data_dir.unit && data_dir.intact() == quorum && (quorum || is_idle)
         });
         // They are sorted.
-        let newest = |copy: &'a DataDirState| copy.beside.iter().find(|old| old.cluster == Some(of));
+        let newest = |data_dir: &'a DataDirState| data_dir.beside.iter().find(|old| old.cluster == Some(of));
         let found: Vec<(&str, &SetAsideData)> =
-            usable.filter_map(|(host, copy)| Some((*host, newest(copy)?))).collect();
+            usable.filter_map(|(host, data_dir)| Some((*host, newest(data_dir)?))).collect();
         let (_, best) = *found.iter().max_by_key(|(_, old)| old.rank())?;
         let votes = |member: Option<Id>| member.is_some_and(|id| best.voters.contains(&id));
         let fitting: Vec<(&str, &SetAsideData)> = found.into_iter().filter(|(_, old)| votes(old.member)).collect();
         let stays = |host: &str| fitting.iter().all(|(other, _)| *other != host);
-        let ready = |(host, copy): &&(&str, &DataDirState)| {
-            copy.eligible() && copy.unit && copy.cluster == Some(of) && votes(copy.member) && stays(host)
+        let ready = |(host, data_dir): &&(&str, &DataDirState)| {
+            data_dir.eligible()
+                && data_dir.unit
+                && data_dir.cluster == Some(of)
+                && votes(data_dir.member)
+                && stays(host)
         };
         let ready = self.read.iter().filter(ready).count();
-        let serves_on = self.read.iter().any(|(host, copy)| copy.began_again && copy.running && stays(host));
+        let serves_on =
+            self.read.iter().any(|(host, data_dir)| data_dir.began_again && data_dir.running && stays(host));
         let together = fitting.len() + ready;
         (together >= model::needed(best.voters.len()) && !(quorum && ready > 0) && !serves_on).then_some(fitting)
     }
@@ -136,18 +141,19 @@ impl<'a> Copies<'a> {
 
     /// The cluster that was last observed, unless etcd founded it without any key because it did not find its data.
     pub(super) fn last_with_keys(&self, last: Option<Id>) -> Option<Id> {
-        let is_blank = |id: &Id| self.read.iter().any(|(_, copy)| copy.is_blank() && copy.cluster == Some(*id));
+        let is_blank =
+            |id: &Id| self.read.iter().any(|(_, data_dir)| data_dir.is_blank() && data_dir.cluster == Some(*id));
         last.filter(|last| !is_blank(last))
     }
 
     /// Another cluster whose data is in its place on a host, and has been written to.
     fn other_in_use(&self, of: Id) -> Option<Id> {
-        let in_use = self.read.iter().filter(|(_, copy)| copy.has_served() && !copy.is_blank());
-        let mut in_use = in_use.filter_map(|(_, copy)| copy.cluster);
+        let in_use = self.read.iter().filter(|(_, data_dir)| data_dir.has_served() && !data_dir.is_blank());
+        let mut in_use = in_use.filter_map(|(_, data_dir)| data_dir.cluster);
         in_use.find(|id| *id != of)
     }
 
     pub(super) fn old_data(&self) -> impl Iterator<Item = &'a SetAsideData> {
-        self.read.iter().flat_map(|(_, copy)| &copy.beside)
+        self.read.iter().flat_map(|(_, data_dir)| &data_dir.beside)
     }
 }

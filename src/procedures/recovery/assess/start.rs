@@ -1,9 +1,9 @@
 //! Whether starting the stopped members restores quorum.
 
-use super::copies::{ClusterCopies, Copies, Unfit, Unread};
+use super::data_dirs::{ClusterDataDirs, DataDirs, Unfit, Unread};
 use super::loss::{Loss, OtherLoss};
 use super::{Assessment, Rival, owned};
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 
 /// What a start of the stopped members does.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct StartedQuorum {
 /// Why a start does not restore quorum, or would lose data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StartObstacle {
-    SeveralClusters(Vec<ClusterCopies>),
+    SeveralClusters(Vec<ClusterDataDirs>),
     /// The members have one cluster ID, but different histories.
     SeveralHistories(Vec<Rival>),
     /// The members dial these peer URLs, which no host has any more.
@@ -79,19 +79,19 @@ pub enum Shortfall {
 impl Assessment<'_> {
     /// Assesses a start of every stopped member that has intact data.
     pub fn start(&self) -> Start {
-        let copies = self.copies();
-        let (freed, held) = (copies.freed(), copies.held());
-        let runs = |host: &str, copy: &DataDirState| copy.intact() && copy.unit && !held.contains(&host);
-        let unfenced = copies.hosts(|host, copy| runs(host, copy) && !copy.fenced);
-        let found = copies.newest().and_then(|(_, newest)| newest.cluster);
+        let data_dirs = self.data_dirs();
+        let (freed, held) = (data_dirs.freed(), data_dirs.held());
+        let runs = |host: &str, data_dir: &DataDirState| data_dir.intact() && data_dir.unit && !held.contains(&host);
+        let unfenced = data_dirs.hosts(|host, data_dir| runs(host, data_dir) && !data_dir.fenced);
+        let found = data_dirs.newest().and_then(|(_, newest)| newest.cluster);
         let another = found.zip(self.history.last_cluster).filter(|(found, last)| found != last);
         let other = another.map(|(found, last)| OtherLoss::NotLastCluster { found, last });
         let (outcome, revisions) = self
-            .start_outcome(&copies, &held)
+            .start_outcome(&data_dirs, &held)
             .map_or_else(|obstacle| (Err(obstacle), 0), |(quorum, revisions)| (Ok(quorum), revisions));
         Start {
             running: owned(&[unfenced.as_slice(), &freed].concat()),
-            stopped: owned(&copies.hosts(|host, copy| runs(host, copy) && !copy.running)),
+            stopped: owned(&data_dirs.hosts(|host, data_dir| runs(host, data_dir) && !data_dir.running)),
             unfenced: owned(&freed),
             loss: Loss { revisions, entries: 0, other: other.into_iter().collect() },
             outcome,
@@ -106,42 +106,42 @@ impl Assessment<'_> {
     /// Whether a quorum is running with intact data. Nothing need be lost then, whatever keeps the members from
     /// electing a leader.
     pub fn quorum_runs(&self) -> bool {
-        let copies = self.copies();
-        let is_stopped = |host: &&str| copies.on(host).is_none_or(|copy| !copy.running);
-        copies.newest().is_some_and(|(_, newest)| copies.quorum_without(newest, is_stopped).is_some())
+        let data_dirs = self.data_dirs();
+        let is_stopped = |host: &&str| data_dirs.on(host).is_none_or(|data_dir| !data_dir.running);
+        data_dirs.newest().is_some_and(|(_, newest)| data_dirs.quorum_without(newest, is_stopped).is_some())
     }
 
     /// Whether an intact quorum cannot form, because its members dial peer URLs that no host has any more.
     pub fn peer_urls_are_gone(&self) -> bool {
-        let copies = self.copies();
-        copies.newest().is_some_and(|(_, newest)| copies.unreachable_peer_urls(newest).is_some())
+        let data_dirs = self.data_dirs();
+        data_dirs.newest().is_some_and(|(_, newest)| data_dirs.unreachable_peer_urls(newest).is_some())
     }
 
     /// The quorum, and the number of known revisions that it lacks. `held`: the hosts that stay fenced.
-    fn start_outcome(&self, copies: &Copies<'_>, held: &[&str]) -> Result<(StartedQuorum, u64), StartObstacle> {
-        let clusters = copies.clusters();
+    fn start_outcome(&self, data_dirs: &DataDirs<'_>, held: &[&str]) -> Result<(StartedQuorum, u64), StartObstacle> {
+        let clusters = data_dirs.clusters();
         if clusters.len() > 1 {
             return Err(StartObstacle::SeveralClusters(clusters));
         }
-        let Some((newest_host, newest)) = copies.newest() else {
-            return Err(self.too_few(copies));
+        let Some((newest_host, newest)) = data_dirs.newest() else {
+            return Err(self.too_few(data_dirs));
         };
-        if let Some(urls) = copies.unreachable_peer_urls(newest) {
+        if let Some(urls) = data_dirs.unreachable_peer_urls(newest) {
             return Err(StartObstacle::PeerUrlsGone(owned(&urls)));
         }
-        if let Some(hosts) = copies.voters_lacking_commits(newest) {
+        if let Some(hosts) = data_dirs.voters_lacking_commits(newest) {
             return Err(StartObstacle::StaleMajority(owned(&hosts)));
         }
         let is_held = |host: &&str| held.contains(host);
-        if let Some(hosts) = copies.quorum_without(newest, is_held) {
+        if let Some(hosts) = data_dirs.quorum_without(newest, is_held) {
             let quorum = StartedQuorum { hosts: owned(&hosts), voters: newest.voters.len() };
-            let rivals = self.rivals_among(newest, |host, copy| {
-                copy.intact() && copy.cluster == newest.cluster && !held.contains(&host)
+            let rivals = self.rivals_among(newest, |host, data_dir| {
+                data_dir.intact() && data_dir.cluster == newest.cluster && !held.contains(&host)
             });
             if !rivals.is_empty() {
                 return Err(StartObstacle::SeveralHistories([vec![Rival::on(newest_host, newest)], rivals].concat()));
             }
-            return match self.missing_revisions(copies, newest) {
+            return match self.missing_revisions(data_dirs, newest) {
                 None => Ok((quorum, 0)),
                 // Whoever restored the data has gone back on purpose.
                 Some(StartObstacle::RolledBack { seen: observed, reached, .. }) if newest.restored => {
@@ -150,48 +150,51 @@ impl Assessment<'_> {
                 Some(obstacle) => Err(obstacle),
             };
         }
-        if copies.quorum_stays_fenced() {
-            return Err(StartObstacle::Fenced { fenced: owned(held), unread: copies.unread() });
+        if data_dirs.quorum_stays_fenced() {
+            return Err(StartObstacle::Fenced { fenced: owned(held), unread: data_dirs.unread() });
         }
-        match copies.without_unit(newest, self.cluster, is_held) {
+        match data_dirs.without_unit(newest, self.cluster, is_held) {
             Some(hosts) => Err(StartObstacle::UnitMissing(owned(&hosts))),
-            None => Err(self.too_few(copies)),
+            None => Err(self.too_few(data_dirs)),
         }
     }
 
     /// The obstacle if the cluster was seen at a later revision than its data directories reach. The whole log of a
     /// data directory counts, because a start also keeps entries that are not known to be committed.
-    fn missing_revisions(&self, copies: &Copies<'_>, newest: &DataDirState) -> Option<StartObstacle> {
+    fn missing_revisions(&self, data_dirs: &DataDirs<'_>, newest: &DataDirState) -> Option<StartObstacle> {
         newest.store_revision()?;
         let observed = self.remembered_revision().max(self.highest_revision_with_id(newest.cluster));
-        let same_cluster = copies.read.iter().filter(|(_, copy)| copy.cluster == newest.cluster);
-        let reached = same_cluster.map(|(_, copy)| copy.store_revision().unwrap_or_default() + copy.unapplied).max()?;
+        let same_cluster = data_dirs.read.iter().filter(|(_, data_dir)| data_dir.cluster == newest.cluster);
+        let reached = same_cluster
+            .map(|(_, data_dir)| data_dir.store_revision().unwrap_or_default() + data_dir.unapplied)
+            .max()?;
         if reached >= observed {
             return None;
         }
-        if !copies.blind.is_empty() {
-            return Some(StartObstacle::RevisionsUnread { seen: observed, reached, unread: copies.unread() });
+        if !data_dirs.blind.is_empty() {
+            return Some(StartObstacle::RevisionsUnread { seen: observed, reached, unread: data_dirs.unread() });
         }
         let is_last_cluster = newest.cluster.is_some() && newest.cluster == self.history.last_cluster;
         is_last_cluster.then(|| StartObstacle::RolledBack {
             seen: observed,
             reached,
-            voters: owned(&copies.voters_of(newest)),
+            voters: owned(&data_dirs.voters_of(newest)),
         })
     }
 
-    fn too_few(&self, copies: &Copies<'_>) -> StartObstacle {
-        let shortfall = match copies.newest() {
+    fn too_few(&self, data_dirs: &DataDirs<'_>) -> StartObstacle {
+        let shortfall = match data_dirs.newest() {
             Some((_, newest)) => Shortfall::Minority {
-                intact: copies.hosts(|_, copy| copy.eligible() && copy.cluster == newest.cluster).len(),
+                intact: data_dirs.hosts(|_, data_dir| data_dir.eligible() && data_dir.cluster == newest.cluster).len(),
                 voters: newest.voters.len(),
-                empty: owned(&copies.hosts_without_data(newest, self.cluster)),
+                empty: owned(&data_dirs.hosts_without_data(newest, self.cluster)),
             },
-            None if copies.read.is_empty() => Shortfall::NothingRead,
-            None if copies.read.iter().any(|(_, copy)| copy.there) => Shortfall::NoIntactVoter,
-            None => Shortfall::NoData { blank: owned(&copies.hosts(|_, copy| copy.began_again)) },
+            None if data_dirs.read.is_empty() => Shortfall::NothingRead,
+            None if data_dirs.read.iter().any(|(_, data_dir)| data_dir.there) => Shortfall::NoIntactVoter,
+            None => Shortfall::NoData { blank: owned(&data_dirs.hosts(|_, data_dir| data_dir.began_again)) },
         };
-        let unfit = copies.read.iter().filter_map(|(host, copy)| Some(((*host).to_owned(), Unfit::of(copy)?)));
-        StartObstacle::TooFew { shortfall, unfit: unfit.collect(), unread: copies.unread() }
+        let unfit =
+            data_dirs.read.iter().filter_map(|(host, data_dir)| Some(((*host).to_owned(), Unfit::of(data_dir)?)));
+        StartObstacle::TooFew { shortfall, unfit: unfit.collect(), unread: data_dirs.unread() }
     }
 }

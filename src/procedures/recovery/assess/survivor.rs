@@ -1,10 +1,10 @@
 //! Which data directory is the survivor, what forcing a new cluster from it loses, and what prevents that.
 
-use super::copies::{Absent, ClusterCopies, Copies, Unfit, Unread};
+use super::data_dirs::{Absent, ClusterDataDirs, DataDirs, Unfit, Unread};
 use super::loss::{Loss, OtherLoss};
 use super::{Assessment, owned};
 use crate::op::CallError;
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 
 /// A recovery from one survivor, as the operator asks for it.
 #[derive(Clone, Copy, Debug, Default)]
@@ -26,7 +26,7 @@ pub enum SurvivorObstacle {
     /// The survivor's own data directory was not read. `None`: its host was not asked.
     NotRead(Option<CallError>),
     Unfit(Unfit),
-    SeveralClusters(Vec<ClusterCopies>),
+    SeveralClusters(Vec<ClusterDataDirs>),
     /// A quorum is intact, but its members dial these peer URLs, which no host has any more.
     PeerUrlsGone(Vec<String>),
     /// These hosts restore quorum by being started.
@@ -37,7 +37,7 @@ pub enum SurvivorObstacle {
     /// These hosts lack the unit that the inventory names, and may complete a quorum.
     UnitMissing(Vec<String>),
     /// The data directory on this host is newer.
-    NewerCopy(String),
+    NewerDataDir(String),
     /// The data directories of these voters may be newer. They were neither read nor declared dead.
     VotersUnread {
         voters: Vec<Absent>,
@@ -56,21 +56,23 @@ impl Assessment<'_> {
 
     /// What is lost if a new cluster is forced from this data directory.
     pub fn survivor_loss(&self, chosen: &DataDirState) -> Loss {
-        let copies = self.copies();
+        let data_dirs = self.data_dirs();
         let highest = self.highest_revision_for(chosen.cluster);
         // Requests in the WAL need not be writes. A database that has applied them all shows how many can be.
-        let later = copies.read.iter().filter(|(_, copy)| {
-            copy.cluster == chosen.cluster
-                && copy.consistent_index >= chosen.committed()
-                && copy.revision > chosen.revision
+        let later = data_dirs.read.iter().filter(|(_, data_dir)| {
+            data_dir.cluster == chosen.cluster
+                && data_dir.consistent_index >= chosen.committed()
+                && data_dir.revision > chosen.revision
         });
-        let kept = chosen.revision_after_start().map(|kept| later.map(|(_, copy)| copy.revision).fold(kept, u64::min));
+        let kept =
+            chosen.revision_after_start().map(|kept| later.map(|(_, data_dir)| data_dir.revision).fold(kept, u64::min));
         let mut loss = kept.map(|kept| Loss::down_to(kept, highest)).unwrap_or_default();
         loss.entries = chosen.uncommitted();
-        let damaged = copies.most_advanced(|_, copy| copy.there && copy.cluster == chosen.cluster && !copy.eligible());
-        if let Some((host, copy)) = damaged.filter(|(_, copy)| copy.committed() > chosen.committed()) {
-            let entries = copy.committed() - chosen.committed();
-            loss.other.push(OtherLoss::InDamagedCopy { host: host.to_owned(), entries });
+        let damaged = data_dirs
+            .most_advanced(|_, data_dir| data_dir.there && data_dir.cluster == chosen.cluster && !data_dir.eligible());
+        if let Some((host, data_dir)) = damaged.filter(|(_, data_dir)| data_dir.committed() > chosen.committed()) {
+            let entries = data_dir.committed() - chosen.committed();
+            loss.other.push(OtherLoss::InDamagedDataDir { host: host.to_owned(), entries });
         }
         loss.other.extend(self.lost_with_other_voters(chosen));
         loss.other.extend(self.lost_histories(chosen, |_, _| true));
@@ -80,54 +82,60 @@ impl Assessment<'_> {
 
     /// The first reason not to force a new cluster as requested.
     pub fn survivor_obstacle(&self, request: SurvivorRequest<'_>) -> Option<SurvivorObstacle> {
-        let copies = self.copies();
-        let Some(chosen) = copies.on(request.host) else {
-            let error = copies.blind.iter().find(|(host, _)| *host == request.host);
+        let data_dirs = self.data_dirs();
+        let Some(chosen) = data_dirs.on(request.host) else {
+            let error = data_dirs.blind.iter().find(|(host, _)| *host == request.host);
             return Some(SurvivorObstacle::NotRead(error.map(|(_, error)| (*error).clone())));
         };
         if let Some(unfit) = Unfit::of(chosen) {
             return Some(SurvivorObstacle::Unfit(unfit));
         }
-        let mut clusters = copies.clusters();
+        let mut clusters = data_dirs.clusters();
         clusters.retain(|cluster| cluster.hosts.iter().any(|host| !request.discarded.contains(host)));
         if !request.named && clusters.len() > 1 {
             return Some(SurvivorObstacle::SeveralClusters(clusters));
         }
-        if let Some(urls) = copies.unreachable_peer_urls(chosen) {
+        if let Some(urls) = data_dirs.unreachable_peer_urls(chosen) {
             return Some(SurvivorObstacle::PeerUrlsGone(owned(&urls)));
         }
         let is_discarded = |host: &str| request.discarded.iter().any(|discarded| discarded == host);
         let was_empty = |host: &&str| request.empty.iter().any(|empty| empty == host) || is_discarded(host);
-        if let Some(hosts) = copies.quorum_without(chosen, was_empty) {
+        if let Some(hosts) = data_dirs.quorum_without(chosen, was_empty) {
             return Some(SurvivorObstacle::QuorumIntact { hosts: owned(&hosts), voters: chosen.voters.len() });
         }
-        if let Some(hosts) = copies.without_unit(chosen, self.cluster, was_empty) {
+        if let Some(hosts) = data_dirs.without_unit(chosen, self.cluster, was_empty) {
             return Some(SurvivorObstacle::UnitMissing(owned(&hosts)));
         }
-        let newest =
-            copies.most_advanced(|host, copy| copy.eligible() && copy.cluster == chosen.cluster && !is_discarded(host));
-        if let Some((host, _)) = newest.filter(|(_, copy)| copy.rank() > chosen.rank()) {
-            return Some(SurvivorObstacle::NewerCopy(host.to_owned()));
+        let newest = data_dirs.most_advanced(|host, data_dir| {
+            data_dir.eligible() && data_dir.cluster == chosen.cluster && !is_discarded(host)
+        });
+        if let Some((host, _)) = newest.filter(|(_, data_dir)| data_dir.rank() > chosen.rank()) {
+            return Some(SurvivorObstacle::NewerDataDir(host.to_owned()));
         }
-        self.unread_voters(&copies, chosen, &[request.dead, request.discarded].concat())
+        self.unread_voters(&data_dirs, chosen, &[request.dead, request.discarded].concat())
     }
 
     /// The voters of this data directory whose own data directories were not read.
     pub fn absent_voters(&self, chosen: &DataDirState) -> Vec<Absent> {
-        self.copies().absent(chosen, self.cluster)
+        self.data_dirs().absent(chosen, self.cluster)
     }
 
     /// What may be lost with voters whose data directory was not read, and with hosts on which no data was found.
     pub(super) fn lost_with_other_voters(&self, chosen: &DataDirState) -> Vec<OtherLoss> {
         let absent: Vec<String> = self.absent_voters(chosen).iter().map(|voter| voter.word().to_owned()).collect();
-        let empty = owned(&self.copies().hosts_without_data(chosen, self.cluster));
+        let empty = owned(&self.data_dirs().hosts_without_data(chosen, self.cluster));
         let absent = (!absent.is_empty()).then_some(OtherLoss::OnlyOnVoters(absent));
         let empty = (!empty.is_empty()).then_some(OtherLoss::OnEmptyHosts(empty));
         absent.into_iter().chain(empty).collect()
     }
 
-    fn unread_voters(&self, copies: &Copies<'_>, chosen: &DataDirState, dead: &[String]) -> Option<SurvivorObstacle> {
-        let mut unread = copies.unread();
+    fn unread_voters(
+        &self,
+        data_dirs: &DataDirs<'_>,
+        chosen: &DataDirState,
+        dead: &[String],
+    ) -> Option<SurvivorObstacle> {
+        let mut unread = data_dirs.unread();
         unread.retain(|unread| !dead.contains(&unread.host));
         let mut voters = self.absent_voters(chosen);
         voters.retain(|voter| !dead.iter().any(|word| voter.is_called(word)));

@@ -4,7 +4,7 @@ use super::*;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::observed::Remembered;
-use crate::op::copy::MemberRole;
+use crate::op::data_dir::MemberRole;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 const OURS: Option<Id> = Some(Id(9));
@@ -14,7 +14,7 @@ fn cluster() -> ClusterConfig {
 }
 
 /// The intact data directory of one of three voters, with this revision stored in its database.
-fn copy(number: u64, revision: u64) -> DataDirState {
+fn voter_data(number: u64, revision: u64) -> DataDirState {
     DataDirState {
         there: true,
         unit: true,
@@ -32,8 +32,8 @@ fn copy(number: u64, revision: u64) -> DataDirState {
     }
 }
 
-fn assess<'a>(cluster: &'a ClusterConfig, copies: &'a [DataDirState], history: History) -> Assessment<'a> {
-    Assessment::of(cluster, HOSTS.into_iter().zip(copies.iter().map(Ok)), history)
+fn assess<'a>(cluster: &'a ClusterConfig, data_dirs: &'a [DataDirState], history: History) -> Assessment<'a> {
+    Assessment::of(cluster, HOSTS.into_iter().zip(data_dirs.iter().map(Ok)), history)
 }
 
 fn history_at(revision: u64) -> History {
@@ -41,8 +41,8 @@ fn history_at(revision: u64) -> History {
 }
 
 #[test]
-fn equally_new_copies_are_ranked_by_the_order_of_the_inventory() {
-    let (cluster, first, second) = (cluster(), copy(1, 5), copy(2, 5));
+fn ties_are_ranked_in_inventory_order() {
+    let (cluster, first, second) = (cluster(), voter_data(1, 5), voter_data(2, 5));
     let read = [("etcd-1", Ok(&first)), ("etcd-2", Ok(&second))];
     for order in [[read[0], read[1]], [read[1], read[0]]] {
         let assessment = Assessment::of(&cluster, order, History::default());
@@ -53,56 +53,57 @@ fn equally_new_copies_are_ranked_by_the_order_of_the_inventory() {
 /// etcd reports revision 1 for a database that stores revision 0.
 #[test]
 fn a_cluster_that_never_had_a_key_is_started_and_loses_nothing() {
-    let (cluster, copies) = (cluster(), [1, 2, 3].map(|number| copy(number, 0)));
-    let assessment = assess(&cluster, &copies, history_at(1));
+    let (cluster, data_dirs) = (cluster(), [1, 2, 3].map(|number| voter_data(number, 0)));
+    let assessment = assess(&cluster, &data_dirs, history_at(1));
     let start = assessment.start();
     assert_eq!(start.outcome, Ok(StartedQuorum { hosts: owned(&HOSTS), voters: 3 }));
     assert!(start.loss.is_nothing());
-    assert!(assessment.survivor_loss(&copies[0]).is_nothing());
-    assert!(assessment.restore_loss(&copies[0]).is_nothing());
+    assert!(assessment.survivor_loss(&data_dirs[0]).is_nothing());
+    assert!(assessment.restore_loss(&data_dirs[0]).is_nothing());
 }
 
 #[test]
 fn a_first_key_that_is_only_in_the_log_counts() {
-    let killed = |number| DataDirState { consistent_index: 49, unapplied: 1, ..copy(number, 0) };
-    let (cluster, copies) = (cluster(), [1, 2, 3].map(killed));
-    let assessment = assess(&cluster, &copies, history_at(2));
+    let killed = |number| DataDirState { consistent_index: 49, unapplied: 1, ..voter_data(number, 0) };
+    let (cluster, data_dirs) = (cluster(), [1, 2, 3].map(killed));
+    let assessment = assess(&cluster, &data_dirs, history_at(2));
     assert!(assessment.start().outcome.is_ok());
-    assert!(assessment.survivor_loss(&copies[0]).is_nothing());
+    assert!(assessment.survivor_loss(&data_dirs[0]).is_nothing());
     let rolled_back = StartObstacle::RolledBack { seen: 3, reached: 2, voters: owned(&HOSTS) };
-    assert_eq!(assess(&cluster, &copies, history_at(3)).start().outcome, Err(rolled_back));
+    assert_eq!(assess(&cluster, &data_dirs, history_at(3)).start().outcome, Err(rolled_back));
 }
 
 #[test]
-fn blank_copies_are_not_started_if_any_source_shows_keys() {
-    let (cluster, copies) = (cluster(), [1, 2, 3].map(|number| copy(number, 0)));
+fn blank_data_dirs_are_not_started_if_any_source_shows_keys() {
+    let (cluster, data_dirs) = (cluster(), [1, 2, 3].map(|number| voter_data(number, 0)));
     let backup = |standing| {
         history_at(1).with_backups([BackupRevision { cluster: OURS, revision: 40, standing, replay_index: None }])
     };
     for history in [history_at(40), backup(BackupStanding::Current), History::summarized(None, 40)] {
-        let start = assess(&cluster, &copies, history).start();
+        let start = assess(&cluster, &data_dirs, history).start();
         assert_eq!(start.running, [""; 0]);
         let Err(StartObstacle::TooFew { shortfall, .. }) = start.outcome else { panic!("{start:?}") };
         assert_eq!(shortfall, Shortfall::NoData { blank: owned(&HOSTS) });
     }
-    let accepted = assess(&cluster, &copies, backup(BackupStanding::Earlier));
+    let accepted = assess(&cluster, &data_dirs, backup(BackupStanding::Earlier));
     assert!(accepted.start().outcome.is_ok());
 }
 
 #[test]
 fn the_revision_of_a_host_that_a_restore_left_out_counts_only_for_its_own_cluster() {
     let former = Some(Id(8));
-    let left_out = |fenced| [copy(1, 41), copy(2, 41), DataDirState { cluster: former, fenced, ..copy(7, 500) }];
-    let (cluster, copies) = (cluster(), left_out(true));
-    let assessment = assess(&cluster, &copies, history_at(41));
+    let left_out =
+        |fenced| [voter_data(1, 41), voter_data(2, 41), DataDirState { cluster: former, fenced, ..voter_data(7, 500) }];
+    let (cluster, data_dirs) = (cluster(), left_out(true));
+    let assessment = assess(&cluster, &data_dirs, history_at(41));
     assert_eq!(assessment.survivor().map(|(host, _)| host), Some("etcd-1"));
-    assert_eq!(assessment.survivor_loss(&copies[0]).revisions, 0);
+    assert_eq!(assessment.survivor_loss(&data_dirs[0]).revisions, 0);
     let backup = BackupRevision { cluster: former, revision: 450, standing: BackupStanding::Other, replay_index: None };
     assert_eq!(assessment.revisions_lost_by(backup).count, 50);
 
     // Without a fence the other cluster may be the newer one.
-    let copies = left_out(false);
-    assert_eq!(assess(&cluster, &copies, history_at(41)).survivor_loss(&copies[0]).revisions, 459);
+    let data_dirs = left_out(false);
+    assert_eq!(assess(&cluster, &data_dirs, history_at(41)).survivor_loss(&data_dirs[0]).revisions, 459);
 }
 
 #[test]
@@ -118,23 +119,23 @@ fn a_loss_of_unknown_size_is_not_nothing() {
 #[test]
 fn after_a_shutdown_the_furthest_database_has_every_acknowledged_write() {
     let cluster = cluster();
-    let complete = |copies: &[DataDirState], shut_down: &[&str]| {
-        let assessment = assess(&cluster, copies, History::default());
+    let complete = |data_dirs: &[DataDirState], shut_down: &[&str]| {
+        let assessment = assess(&cluster, data_dirs, History::default());
         assessment.database_after_shutdown(&owned(shut_down)).map(|(host, _)| host.to_owned())
     };
     // etcd-1 has the longest WAL, but etcd-2 has applied more of it.
-    let mut copies = [
-        DataDirState { commit: 52, last_index: 54, unapplied: 4, ..copy(1, 5) },
-        DataDirState { commit: 52, consistent_index: 52, last_index: 53, unapplied: 1, ..copy(2, 7) },
-        copy(3, 5),
+    let mut data_dirs = [
+        DataDirState { commit: 52, last_index: 54, unapplied: 4, ..voter_data(1, 5) },
+        DataDirState { commit: 52, consistent_index: 52, last_index: 53, unapplied: 1, ..voter_data(2, 7) },
+        voter_data(3, 5),
     ];
-    assert_eq!(complete(&copies, &HOSTS).as_deref(), Some("etcd-2"));
-    assert_eq!(complete(&copies, &HOSTS[..2]).as_deref(), Some("etcd-2"), "etcd-3 crashed long ago");
-    assert_eq!(complete(&copies, &HOSTS[1..]), None, "etcd-1 may have acknowledged more before it crashed");
-    assert_eq!(complete(&copies[..2], &HOSTS), None, "etcd-3 was not read");
-    assert_eq!(complete(&copies, &[]), None);
-    copies[2].running = true;
-    assert_eq!(complete(&copies, &HOSTS), None);
+    assert_eq!(complete(&data_dirs, &HOSTS).as_deref(), Some("etcd-2"));
+    assert_eq!(complete(&data_dirs, &HOSTS[..2]).as_deref(), Some("etcd-2"), "etcd-3 crashed long ago");
+    assert_eq!(complete(&data_dirs, &HOSTS[1..]), None, "etcd-1 may have acknowledged more before it crashed");
+    assert_eq!(complete(&data_dirs[..2], &HOSTS), None, "etcd-3 was not read");
+    assert_eq!(complete(&data_dirs, &[]), None);
+    data_dirs[2].running = true;
+    assert_eq!(complete(&data_dirs, &HOSTS), None);
 }
 
 /// A member without a database, whose WAL has the entries after `after` up to 50. Each one from 11 on is a write.
@@ -144,13 +145,13 @@ fn only_wal(after: u64) -> DataDirState {
         sound_database: false,
         consistent_index: 0,
         wal_span: Some(crate::etcd_files::wal::WalSpan { after, writes: vec![(11, 50)] }),
-        ..copy(1, 0)
+        ..voter_data(1, 0)
     }
 }
 
 #[test]
 fn a_wal_counts_only_with_a_database_of_its_history_that_it_reaches() {
-    let older = DataDirState { commit: 30, consistent_index: 30, last_index: 30, ..copy(2, 21) };
+    let older = DataDirState { commit: 30, consistent_index: 30, last_index: 30, ..voter_data(2, 21) };
     let cluster = cluster();
     for (case, after, other, revision, source) in [
         ("reached", 30, older.clone(), Some(41), Some("etcd-1")),
@@ -159,12 +160,18 @@ fn a_wal_counts_only_with_a_database_of_its_history_that_it_reaches() {
         ("forced", 30, DataDirState { removed: vec![Id(1)], ..older }, None, Some("etcd-2")),
         ("bootstrap", 0, DataDirState::default(), Some(41), Some("etcd-1")),
         ("restored", 3, DataDirState::default(), None, None),
-        ("no gain", 0, DataDirState { consistent_index: 51, last_index: 51, ..copy(2, 35) }, Some(35), Some("etcd-2")),
+        (
+            "no gain",
+            0,
+            DataDirState { consistent_index: 51, last_index: 51, ..voter_data(2, 35) },
+            Some(35),
+            Some("etcd-2"),
+        ),
     ] {
-        let copies = [only_wal(after), other];
-        let assessment = assess(&cluster, &copies, history_at(41));
-        assert_eq!(assessment.restorable_revision(&copies[0]), revision, "{case}");
-        assert_eq!(assessment.restore_loss(&copies[0]).revisions, 41 - revision.unwrap_or(0), "{case}");
-        assert_eq!(assessment.copy_to_restore().map(|(host, _)| host), source, "{case}");
+        let data_dirs = [only_wal(after), other];
+        let assessment = assess(&cluster, &data_dirs, history_at(41));
+        assert_eq!(assessment.restorable_revision(&data_dirs[0]), revision, "{case}");
+        assert_eq!(assessment.restore_loss(&data_dirs[0]).revisions, 41 - revision.unwrap_or(0), "{case}");
+        assert_eq!(assessment.data_dir_to_restore().map(|(host, _)| host), source, "{case}");
     }
 }

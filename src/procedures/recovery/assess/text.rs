@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::copies::{ClusterCopies, Unfit, Unread};
+use super::data_dirs::{ClusterDataDirs, Unfit, Unread};
 use super::rivals::choose_history;
 use super::start::{Shortfall, StartObstacle};
 use crate::base::quote::{join, quote};
@@ -134,7 +134,7 @@ impl Unfit {
 }
 
 /// `the hosts have data of several clusters: etcd-1 and etcd-2 of cluster 1a, etcd-3 of cluster 2b`.
-pub fn several_clusters(clusters: &[ClusterCopies]) -> String {
+pub fn several_clusters(clusters: &[ClusterDataDirs]) -> String {
     let each = clusters.iter().map(|cluster| format!("{} of cluster {}", cluster.hosts.join(" and "), cluster.id));
     format!("the hosts have data of several clusters: {}", each.collect::<Vec<_>>().join(", "))
 }

@@ -29,20 +29,20 @@ impl Footprint<'_> {
     }
 
     /// Whether the data that was found through this host has keys, and no tie to this cluster.
-    pub fn excludes(self, host: &Host, copy: &DataDirState) -> bool {
-        let has_keys = copy.revision > 1 || copy.v2_data;
+    pub fn excludes(self, host: &Host, data_dir: &DataDirState) -> bool {
+        let has_keys = data_dir.revision > 1 || data_dir.v2_data;
         let is_comparable = self.known.cluster_id.is_some()
             || host.peer_url.is_some() && self.cluster.hosts.iter().any(|host| self.has_host(host));
         has_keys
             && is_comparable
-            && copy.cluster.is_some_and(|id| !self.has_id(id))
-            && !copy.members.is_empty()
-            && !copy.members.iter().any(|member| self.has_place_of(member))
+            && data_dir.cluster.is_some_and(|id| !self.has_id(id))
+            && !data_dir.members.is_empty()
+            && !data_dir.members.iter().any(|member| self.has_place_of(member))
     }
 
     /// Whether a spare host is in use by another cluster.
-    pub fn is_taken(self, host: &Host, copy: &DataDirState) -> bool {
-        self.excludes(host, copy) && !self.has_host(host)
+    pub fn is_taken(self, host: &Host, data_dir: &DataDirState) -> bool {
+        self.excludes(host, data_dir) && !self.has_host(host)
     }
 
     fn has_place_of(self, member: &Member) -> bool {

@@ -9,10 +9,10 @@ use crate::cluster::member::Member;
 use crate::cluster::model;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::op::Observations;
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 use crate::procedures::recovery::assess::text::{self, Explanation, MENU_HINT};
 use crate::procedures::recovery::assess::{
-    Absent, Assessment, Copies, History, SurvivorObstacle, SurvivorRequest, Unfit, Unread,
+    Absent, Assessment, DataDirs, History, SurvivorObstacle, SurvivorRequest, Unfit, Unread,
 };
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
@@ -75,7 +75,7 @@ impl Newest {
     fn overrules(&self, observed: &Observed, assessment: &Assessment<'_>) -> bool {
         let is_discarded = |row: &MemberState| row.host.as_ref().is_some_and(|host| self.discarded.contains(host));
         let mut serving = observed.members.iter().filter(|row| row.leader.is_some());
-        let revisions = assessment.copies().on(&self.is).map(DataDirState::reaches).zip(observed.read_revision);
+        let revisions = assessment.data_dirs().on(&self.is).map(DataDirState::reaches).zip(observed.read_revision);
         serving.all(is_discarded) && revisions.is_some_and(|(own, served)| own > served)
     }
 
@@ -88,7 +88,7 @@ impl Newest {
             empty: &self.empty,
             discarded: &self.discarded,
         };
-        let copies = assessment.copies();
+        let data_dirs = assessment.data_dirs();
         let Some(obstacle) = assessment.survivor_obstacle(request) else {
             return Ok(self.summary(context, assessment));
         };
@@ -110,12 +110,12 @@ impl Newest {
                 format!("etcdops recover --start{}", text::dead_flags(&self.dead)),
             ),
             SurvivorObstacle::UnitMissing(hosts) => text::unit_missing(&hosts),
-            SurvivorObstacle::NewerCopy(host) => Explanation::new(
+            SurvivorObstacle::NewerDataDir(host) => Explanation::new(
                 format!(
                     "the data on {host} is newer: {}; {}: {}",
-                    log_end(&copies, &host),
+                    log_end(&data_dirs, &host),
                     self.is,
-                    log_end(&copies, &self.is)
+                    log_end(&data_dirs, &self.is)
                 ),
                 format!("etcdops recover --from-survivor {host}"),
             ),
@@ -129,22 +129,24 @@ impl Newest {
     }
 
     fn summary(&self, context: &StepContext<'_>, assessment: &Assessment<'_>) -> String {
-        let copies = assessment.copies();
-        let Some(chosen) = copies.on(&self.is) else { return String::new() };
+        let data_dirs = assessment.data_dirs();
+        let Some(chosen) = data_dirs.on(&self.is) else { return String::new() };
         let mut text = format!("{}: {}", self.is, chosen.position());
         if chosen.revision > 0 {
             text.push_str(&format!(", revision {}", chosen.revision));
         }
-        for (host, copy) in copies.beside(&self.is, chosen) {
-            let what = Unfit::of(copy).map_or_else(|| copy.position(), |unfit| unfit.describe(host));
+        for (host, data_dir) in data_dirs.beside(&self.is, chosen) {
+            let what = Unfit::of(data_dir).map_or_else(|| data_dir.position(), |unfit| unfit.describe(host));
             text.push_str(&format!("; {host}: {what}"));
         }
-        for (host, copy) in copies.read.iter().filter(|(_, copy)| copy.there && copy.cluster != chosen.cluster) {
-            let id = copy.cluster.map_or_else(|| "an unknown".to_owned(), |id| id.to_string());
+        for (host, data_dir) in
+            data_dirs.read.iter().filter(|(_, data_dir)| data_dir.there && data_dir.cluster != chosen.cluster)
+        {
+            let id = data_dir.cluster.map_or_else(|| "an unknown".to_owned(), |id| id.to_string());
             text.push_str(&format!("; {host}: data of another cluster ({id}), not counted"));
         }
-        for host in copies.hosts_without_data(chosen, context.cluster) {
-            text.extend(copies.on(host).and_then(Unfit::of).map(|unfit| format!("; {}", unfit.describe(host))));
+        for host in data_dirs.hosts_without_data(chosen, context.cluster) {
+            text.extend(data_dirs.on(host).and_then(Unfit::of).map(|unfit| format!("; {}", unfit.describe(host))));
         }
         let gone: Vec<Absent> = assessment.absent_voters(chosen);
         if !gone.is_empty() {
@@ -168,11 +170,11 @@ fn remembered_leader(member: &str, election_timeout: Option<&str>) -> Verdict {
 }
 
 /// Where the log on a host ends.
-fn log_end(copies: &Copies<'_>, host: &str) -> String {
-    let words = |copy: &DataDirState| {
-        format!("{}, its last entry {} of term {}", copy.position(), copy.last_index, copy.last_term)
+fn log_end(data_dirs: &DataDirs<'_>, host: &str) -> String {
+    let words = |data_dir: &DataDirState| {
+        format!("{}, its last entry {} of term {}", data_dir.position(), data_dir.last_index, data_dir.last_term)
     };
-    copies.on(host).map(words).unwrap_or_default()
+    data_dirs.on(host).map(words).unwrap_or_default()
 }
 
 /// The refusal because of voters whose data directories were not read. `unread`: their hosts.
@@ -215,7 +217,7 @@ impl Condition for Newest {
         let observed = observations.cluster();
         let assessment = Assessment::ask(context.cluster, observations, &living, History::summarized(None, self.seen));
         let dead = self.dead().judge(context, observations, None);
-        if self.forced && assessment.copies().on(&self.is).is_some_and(DataDirState::votes_alone) {
+        if self.forced && assessment.data_dirs().on(&self.is).is_some_and(DataDirState::votes_alone) {
             return Ok(format!("{} was forced already: no other member votes", self.is));
         }
         if let Some(observed) = observed.ok().filter(|observed| !self.overrules(observed, &assessment)) {

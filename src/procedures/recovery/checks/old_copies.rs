@@ -12,7 +12,7 @@ use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 /// The data directories that were moved aside are intact, and restore quorum when they are put back.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct OldCopiesUsable {
+pub struct OldDataDirsUsable {
     /// The hosts whose old data is put back.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
@@ -29,15 +29,15 @@ pub struct OldCopiesUsable {
     pub last_cluster: Option<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<OldCopiesUsable>("old_copies");
+pub const KIND: ConditionKind = ConditionKind::of::<OldDataDirsUsable>("old_copies");
 
-impl OldCopiesUsable {
+impl OldDataDirsUsable {
     fn all(&self) -> &[String] {
         if self.among.is_empty() { &self.on } else { &self.among }
     }
 }
 
-impl Condition for OldCopiesUsable {
+impl Condition for OldDataDirsUsable {
     fn text(&self, _context: &StepContext<'_>) -> String {
         "the data directories that were moved aside make a quorum".to_owned()
     }

@@ -6,10 +6,10 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::model::needed;
 use crate::cluster::observed::Remembered;
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 use crate::op::{CallError, Fault, Observations};
 use crate::procedures::recovery::assess::text::{GONE_HINT, UNIT_HINT};
-use crate::procedures::recovery::assess::{Assessment, Copies, History};
+use crate::procedures::recovery::assess::{Assessment, DataDirs, History};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
@@ -59,10 +59,12 @@ pub struct UnmanagedVoters {
 }
 
 /// The members from the newest source. `None`: only the backup contains them.
-fn last_known<'a>(copies: &Copies<'a>, remembered: &'a Remembered) -> Option<&'a [Member]> {
-    let of_it = |copy: &DataDirState| remembered.cluster_id.is_none() || copy.cluster == remembered.cluster_id;
-    match copies.most_advanced(|_, copy| !copy.members.is_empty() && of_it(copy)) {
-        Some((_, copy)) if remembered.members.is_empty() || copy.revision >= remembered.revision => Some(&copy.members),
+fn last_known<'a>(data_dirs: &DataDirs<'a>, remembered: &'a Remembered) -> Option<&'a [Member]> {
+    let of_it = |data_dir: &DataDirState| remembered.cluster_id.is_none() || data_dir.cluster == remembered.cluster_id;
+    match data_dirs.most_advanced(|_, data_dir| !data_dir.members.is_empty() && of_it(data_dir)) {
+        Some((_, data_dir)) if remembered.members.is_empty() || data_dir.revision >= remembered.revision => {
+            Some(&data_dir.members)
+        }
         _ => (!remembered.members.is_empty()).then_some(remembered.members.as_slice()),
     }
 }
@@ -72,24 +74,26 @@ impl UnmanagedVoters {
     pub fn of(
         cluster: &ClusterConfig,
         dead: &[String],
-        copies: &Copies<'_>,
+        data_dirs: &DataDirs<'_>,
         remembered: &Remembered,
         backup: &[Member],
     ) -> Self {
-        let known = last_known(copies, remembered);
+        let known = last_known(data_dirs, remembered);
         let voters = known.unwrap_or(backup).iter().filter(|member| !member.learner);
         let voters: Vec<&Member> = voters.collect();
         let mut given_up = 0;
         let mut loose = Self {
             // An unreadable data directory may contain the members of this cluster.
-            elsewhere: known.is_none() && copies.blind.is_empty() && copies.read.iter().all(|(_, copy)| !copy.there),
+            elsewhere: known.is_none()
+                && data_dirs.blind.is_empty()
+                && data_dirs.read.iter().all(|(_, data_dir)| !data_dir.there),
             ..Self::default()
         };
         // A member that has never started has no data, and cannot serve.
         for voter in voters.iter().filter(|voter| voter.started()) {
-            let lies_here = copies.read.iter().find(|(_, copy)| copy.member == Some(voter.id));
-            if let Some((host, copy)) = lies_here {
-                loose.unnamed.extend((!copy.unit).then(|| (*host).to_owned()));
+            let lies_here = data_dirs.read.iter().find(|(_, data_dir)| data_dir.member == Some(voter.id));
+            if let Some((host, data_dir)) = lies_here {
+                loose.unnamed.extend((!data_dir.unit).then(|| (*host).to_owned()));
                 continue;
             }
             let Some(host) = cluster.host_of_member(voter).map(|host| &host.name) else {
@@ -100,11 +104,11 @@ impl UnmanagedVoters {
             let masked = |(blind, error): &&(&str, &CallError)| blind == host && error.fault == Fault::Masked;
             if dead.contains(host) {
                 given_up += 1;
-            } else if copies.on(host).is_some_and(DataDirState::is_unknown) {
+            } else if data_dirs.on(host).is_some_and(DataDirState::is_unknown) {
                 loose.unnamed.push(host.clone());
-            } else if let Some((_, error)) = copies.blind.iter().find(masked) {
+            } else if let Some((_, error)) = data_dirs.blind.iter().find(masked) {
                 loose.masked.push((host.clone(), error.message.clone()));
-            } else if copies.on(host).is_some_and(|copy| !copy.there) {
+            } else if data_dirs.on(host).is_some_and(|data_dir| !data_dir.there) {
                 loose.bare.push(host.clone());
             }
         }
@@ -162,7 +166,7 @@ impl Strangers {
             observations.backup(&self.backup),
             Assessment::ask(context.cluster, observations, &self.on, History::summarized(None, self.revision)),
         );
-        let (backup, copies) = (backup?.map(|kept| kept.manifest.content.members.as_slice()), counted.copies());
+        let (backup, data_dirs) = (backup?.map(|kept| kept.manifest.content.members.as_slice()), counted.data_dirs());
         let before = Remembered {
             cluster_id: self.of_cluster.as_ref().and_then(|id| id.parse().ok()),
             revision: self.revision,
@@ -170,7 +174,7 @@ impl Strangers {
             ..Remembered::default()
         };
         let mut voters =
-            UnmanagedVoters::of(context.cluster, context.dead, &copies, &before, backup.unwrap_or_default());
+            UnmanagedVoters::of(context.cluster, context.dead, &data_dirs, &before, backup.unwrap_or_default());
         let is_fenced = |host: &String| {
             self.without.contains(host) && observations.service(host).is_ok_and(|service| service.masked.is_some())
         };
@@ -225,7 +229,7 @@ mod tests {
         numbers.iter().map(member).collect()
     }
 
-    fn copy(cluster: u64, revision: u64, numbers: &[u64]) -> DataDirState {
+    fn member_data(cluster: u64, revision: u64, numbers: &[u64]) -> DataDirState {
         DataDirState {
             there: true,
             unit: true,
@@ -239,30 +243,35 @@ mod tests {
     }
 
     /// The voters reported without a host, and whether they could serve.
-    fn loose(copy: Option<&DataDirState>, observed: &[u64], backup: &[u64], dead: &[&str]) -> (usize, bool) {
+    fn loose(data_dir: Option<&DataDirState>, observed: &[u64], backup: &[u64], dead: &[&str]) -> (usize, bool) {
         let before = Remembered {
             cluster_id: (!observed.is_empty()).then_some(Id(9)),
             revision: 50,
             members: members(observed),
             ..Remembered::default()
         };
-        let copies = Copies { read: copy.map(|copy| ("etcd-1", copy)).into_iter().collect(), ..Copies::default() };
+        let data_dirs = DataDirs {
+            read: data_dir.map(|data_dir| ("etcd-1", data_dir)).into_iter().collect(),
+            ..DataDirs::default()
+        };
         let dead: Vec<String> = dead.iter().map(ToString::to_string).collect();
         let mut found = UnmanagedVoters::default();
-        with_context(|context| found = UnmanagedVoters::of(context.cluster, &dead, &copies, &before, &members(backup)));
+        with_context(|context| {
+            found = UnmanagedVoters::of(context.cluster, &dead, &data_dirs, &before, &members(backup))
+        });
         assert_eq!(found.refusal().is_some(), found.could_serve());
-        assert_eq!(found.elsewhere, copy.is_none() && observed.is_empty());
+        assert_eq!(found.elsewhere, data_dir.is_none() && observed.is_empty());
         (found.names().len(), found.could_serve())
     }
 
     #[test]
     fn unmanaged_voters_refuse_a_restore_if_they_could_serve() {
-        let known = copy(9, 60, &[1, 2, 3]);
+        let known = member_data(9, 60, &[1, 2, 3]);
         assert_eq!(loose(Some(&known), &[], &[], &[]), (0, false));
-        let strange = copy(9, 60, &[1, 7, 8]);
+        let strange = member_data(9, 60, &[1, 7, 8]);
         assert_eq!(loose(Some(&strange), &[], &[], &[]), (2, true));
         // A single one has no quorum, unless another voter on a dead host returns.
-        let one = copy(9, 60, &[1, 2, 7]);
+        let one = member_data(9, 60, &[1, 2, 7]);
         assert_eq!(loose(Some(&one), &[], &[], &[]), (1, false));
         assert_eq!(loose(Some(&one), &[], &[], &["etcd-2"]), (1, true));
         assert_eq!(loose(Some(&one), &[], &[], &["etcd-3"]), (1, false));
@@ -274,14 +283,14 @@ mod tests {
         assert_eq!(loose(None, &[1, 2, 3], &[7, 8, 9], &[]), (0, false));
         assert_eq!(loose(None, &[], &[7, 8, 9], &[]), (3, true));
         // A later observation overrides a stale data directory, and data of another cluster is ignored.
-        assert_eq!(loose(Some(&copy(9, 40, &[1, 7, 8])), &[1, 2, 3], &[], &[]), (0, false));
-        assert_eq!(loose(Some(&copy(9, 50, &[1, 7, 8])), &[1, 2, 3], &[], &[]), (2, true));
-        assert_eq!(loose(Some(&copy(6, 90, &[1, 7, 8])), &[1, 2, 3], &[], &[]), (0, false));
+        assert_eq!(loose(Some(&member_data(9, 40, &[1, 7, 8])), &[1, 2, 3], &[], &[]), (0, false));
+        assert_eq!(loose(Some(&member_data(9, 50, &[1, 7, 8])), &[1, 2, 3], &[], &[]), (2, true));
+        assert_eq!(loose(Some(&member_data(6, 90, &[1, 7, 8])), &[1, 2, 3], &[], &[]), (0, false));
     }
 
     #[test]
     fn a_member_belongs_to_the_host_with_its_data() {
-        let mut moved = copy(9, 60, &[7]);
+        let mut moved = member_data(9, 60, &[7]);
         assert_eq!(loose(Some(&moved), &[], &[], &[]), (1, true));
         moved.member = Some(Id(7));
         assert_eq!(loose(Some(&moved), &[], &[], &[]), (0, false));
@@ -290,19 +299,19 @@ mod tests {
     /// It still has its data, and its own unit starts it at the next boot.
     #[test]
     fn a_voter_with_an_unknown_unit_cannot_be_fenced() {
-        let known = copy(9, 60, &[1, 2, 3]);
+        let known = member_data(9, 60, &[1, 2, 3]);
         let whole = DataDirState { member: Some(Id(2)), unit: false, ..known.clone() };
         let obscure = DataDirState::default();
         let masked = CallError::new(Fault::Masked, "read", "etcd-3", "systemctl unmask etcd.service");
         let read = |third| vec![("etcd-1", &known), ("etcd-2", &whole), ("etcd-3", third)];
-        let refused = |copies: &Copies<'_>| {
+        let refused = |data_dirs: &DataDirs<'_>| {
             let mut found = None;
             with_context(|context| {
-                found = UnmanagedVoters::of(context.cluster, &[], copies, &Remembered::default(), &[]).refusal();
+                found = UnmanagedVoters::of(context.cluster, &[], data_dirs, &Remembered::default(), &[]).refusal();
             });
             found
         };
-        let all = |read, blind| Copies { read, blind, only: None };
+        let all = |read, blind| DataDirs { read, blind, only: None };
         let (saw, hint) = refused(&all(read(&obscure), Vec::new())).unwrap();
         assert!(saw.contains("on etcd-2 and etcd-3") && hint.contains("service: {unit: …}"), "{saw}: {hint}");
         let (_, hint) = refused(&all(read(&obscure)[..2].to_vec(), vec![("etcd-3", &masked)])).unwrap();

@@ -41,8 +41,9 @@ impl Condition for V2Data {
         if kept.manifest.is_v2_backup() {
             return Ok("it brings v2 data back".to_owned());
         }
-        let copies = read.copies();
-        let holding: Vec<&str> = copies.read.iter().filter(|(_, copy)| copy.v2_data).map(|(host, _)| *host).collect();
+        let data_dirs = read.data_dirs();
+        let holding: Vec<&str> =
+            data_dirs.read.iter().filter(|(_, data_dir)| data_dir.v2_data).map(|(host, _)| *host).collect();
         if !holding.is_empty() {
             return refuse(
                 format!(
@@ -53,7 +54,7 @@ impl Condition for V2Data {
                 "choose a backup that holds it (`v2` in etcdops backups list), or take one: etcdops backup --offline HOST",
             );
         }
-        let blind: Vec<&str> = copies.blind.iter().map(|(host, _)| *host).collect();
+        let blind: Vec<&str> = data_dirs.blind.iter().map(|(host, _)| *host).collect();
         Ok(match blind.as_slice() {
             [] => "none".to_owned(),
             blind => format!("none that could be read; not read: {}", blind.join(", ")),
@@ -68,7 +69,7 @@ mod tests {
     use crate::cluster::version::Version;
     use crate::etcd_files::manifest::tests::sample;
     use crate::etcd_files::{Forced, Form};
-    use crate::op::copy::DataDirState;
+    use crate::op::data_dir::DataDirState;
     use crate::op::host::HostAnswer;
     use crate::op::{BackupStoreResponse, Observation};
     use crate::step::condition::Unmet;
@@ -79,8 +80,8 @@ mod tests {
     fn a_snapshot_is_refused_if_v2_data_would_be_lost() {
         let condition = V2Data { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()], backup: "b".to_owned() };
         let copy = |v2_data| {
-            let copy = DataDirState { v2_data, ..DataDirState::default() };
-            Observation::Host(HostAnswer::Copy(Box::new(copy)))
+            let data_dir = DataDirState { v2_data, ..DataDirState::default() };
+            Observation::Host(HostAnswer::DataDir(Box::new(data_dir)))
         };
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
         let judged = |kept: &crate::etcd_files::StoredBackup, second: bool| {

@@ -49,7 +49,7 @@ impl Planner<'_> {
 
     /// etcd starts with its host, and would then replace its data with that of the others.
     fn advise_stop(self, assessment: &Assessment<'_>) -> Option<String> {
-        let unread = Some(assessment.copies().unread_hosts()).filter(|hosts| !hosts.is_empty())?;
+        let unread = Some(assessment.data_dirs().unread_hosts()).filter(|hosts| !hosts.is_empty())?;
         let serving =
             self.found.evidence.observed.members.iter().filter(|state| state.standing != Standing::Unreachable);
         Some(format!(
@@ -63,26 +63,26 @@ impl Planner<'_> {
 
 /// Names the hosts to power on, and how many are enough. `members`: the last known ones.
 fn advise_power_on(assessment: &Assessment<'_>, cluster: &ClusterConfig, members: &[Member]) -> Option<String> {
-    let copies = assessment.copies();
-    let silent = copies.silent_hosts();
+    let data_dirs = assessment.data_dirs();
+    let silent = data_dirs.silent_hosts();
     let is_silent = |host: &&str| silent.iter().any(|silent| silent == host);
     let Some((_, chosen)) = assessment.survivor() else {
         let homes = members.iter().filter_map(|member| cluster.host_of_member(member));
         let hosts: Vec<&str> = homes.map(|host| host.name.as_str()).filter(is_silent).collect();
-        return (!hosts.is_empty() && !copies.read.is_empty()).then(|| {
+        return (!hosts.is_empty() && !data_dirs.read.is_empty()).then(|| {
             let names = list(&hosts);
             format!("Start {names} if you can. No other host has intact data.")
         });
     };
-    if copies.quorum(chosen).is_some() {
+    if data_dirs.quorum(chosen).is_some() {
         // An abandoned recovery has fenced it, and the fences are lifted once every data directory can be read.
-        let is_enough = copies.quorum_stays_fenced() && silent.len() == copies.blind.len();
+        let is_enough = data_dirs.quorum_stays_fenced() && silent.len() == data_dirs.blind.len();
         let advice = format!("Start {} if you can, so that the data of all members can be compared.", list(&silent));
         return is_enough.then_some(advice);
     }
     let absent = assessment.absent_voters(chosen);
     let hosts: Vec<&str> = absent.iter().filter_map(|voter| voter.host.as_deref()).filter(is_silent).collect();
-    let here = copies.voters_of(chosen).len();
+    let here = data_dirs.voters_of(chosen).len();
     let more = model::needed(chosen.voters.len()).saturating_sub(here);
     if more == 0 || hosts.len() < more {
         return None;
@@ -93,7 +93,7 @@ fn advise_power_on(assessment: &Assessment<'_>, cluster: &ClusterConfig, members
         (2, 1) => format!("Start {} if you can. Either one restores quorum", hosts.join(" or ")),
         _ => format!("Start {more} of {names} if you can. That restores quorum"),
     };
-    Some(match copies.hosts_without_data(chosen, cluster).as_slice() {
+    Some(match data_dirs.hosts_without_data(chosen, cluster).as_slice() {
         [] => format!("{advice} without data loss."),
         bare => format!("{advice}, and loses only the writes that no host but {} had.", list(bare)),
     })

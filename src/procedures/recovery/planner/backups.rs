@@ -15,7 +15,7 @@ use crate::observe::record::LastKnown;
 use crate::op::{BackupStoreOp, BackupStoreResponse, Call, DataDirState, Fault, Reply, To, Unwatched};
 use crate::procedures::recovery::assess::text::{dead_flags, list};
 use crate::procedures::recovery::assess::{
-    Assessment, BackupCandidate, BackupRevision, Copies, History, RestoredBackup,
+    Assessment, BackupCandidate, BackupRevision, DataDirs, History, RestoredBackup,
 };
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
 use crate::procedures::recovery::method::Method;
@@ -173,11 +173,12 @@ impl Findings {
         known: &Remembered,
         declared_dead: &[String],
     ) -> Vec<Choice> {
-        let copies = assessment.copies();
-        let dead = [declared_dead, &copies.silent_hosts()].concat();
-        let has_v2_data = copies.read.iter().any(|(_, copy)| copy.v2_data) || backups.iter().any(|backup| backup.v2);
+        let data_dirs = assessment.data_dirs();
+        let dead = [declared_dead, &data_dirs.silent_hosts()].concat();
+        let has_v2_data =
+            data_dirs.read.iter().any(|(_, data_dir)| data_dir.v2_data) || backups.iter().any(|backup| backup.v2);
         let choice = |backup: &BackupFound| {
-            let unmanaged = UnmanagedVoters::of(cluster, &dead, &copies, known, &backup.members);
+            let unmanaged = UnmanagedVoters::of(cluster, &dead, &data_dirs, known, &backup.members);
             let mut choice = backup.choice(&dead);
             let drops_v2_data = has_v2_data && !backup.v2;
             choice.loss = assessment.backup_loss(RestoredBackup {
@@ -194,7 +195,7 @@ impl Findings {
                 choice.command.push_str(" --accept v2_data");
             }
             choice.refused =
-                self.unusable_host(&copies, |host| backup.returns_to(host, cluster, &known.members, &dead));
+                self.unusable_host(&data_dirs, |host| backup.returns_to(host, cluster, &known.members, &dead));
             if choice.refused.is_none() {
                 refuse_if_doubtful(&mut choice, backup, unmanaged);
             }
@@ -204,14 +205,14 @@ impl Findings {
     }
 
     /// Why no backup can be restored on these hosts. `restored`: whether the backup is restored on a host.
-    fn unusable_host(&self, copies: &Copies<'_>, restored: impl Fn(&str) -> bool) -> Option<Obstacle> {
-        let unusable = copies.unread().into_iter().find(|unread| match unread.error.fault {
+    fn unusable_host(&self, data_dirs: &DataDirs<'_>, restored: impl Fn(&str) -> bool) -> Option<Obstacle> {
+        let unusable = data_dirs.unread().into_iter().find(|unread| match unread.error.fault {
             // The host can be stopped and fenced like the others, wherever its data is.
             Fault::Missing => restored(&unread.host),
             Fault::Masked => restored(&unread.host) || self.answers(&unread.host),
             _ => !unread.is_silent() || self.answers(&unread.host),
         });
-        unusable.map(Obstacle::HostUnusable).or(copies.read.is_empty().then_some(Obstacle::NoHostReachable))
+        unusable.map(Obstacle::HostUnusable).or(data_dirs.read.is_empty().then_some(Obstacle::NoHostReachable))
     }
 
     /// Whether etcd on this host has responded.

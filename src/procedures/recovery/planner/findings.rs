@@ -14,7 +14,7 @@ use crate::host::misplaced::{Homes, Misplaced, Wrong};
 use crate::host::service::ServiceState;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, HASHING_BOUND, READING_BOUND, observe_with_evidence};
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 use crate::op::{self, CallError};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History, LossLimit, UpTo};
 use crate::step::explain::hangs;
@@ -25,14 +25,14 @@ const NOSPACE: &str = "NOSPACE";
 const FORCE: &str = "force-new-cluster";
 
 /// A host, and the data directory on it.
-type CopyOnHost = (String, Result<DataDirState, CallError>);
+type DataDirOnHost = (String, Result<DataDirState, CallError>);
 
 /// The findings on the hosts and from the members.
 #[derive(Debug, Default)]
 pub struct Findings {
     pub evidence: Evidence,
     /// By host, in the inventory's order.
-    pub copies: Vec<CopyOnHost>,
+    pub data_dirs: Vec<DataDirOnHost>,
     /// The services of the hosts that responded.
     pub services: BTreeMap<String, ServiceState>,
     /// The source and destination of each peer connection that the network blocks. Tested only if a running member is unhealthy.
@@ -78,19 +78,19 @@ pub async fn find_without(
 
 async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transport, bound: Span) -> Findings {
     let read = cluster.hosts.iter().filter(|host| !dead.contains(&host.name)).map(async |host| {
-        let copy = ask_host(&host.name, op::ReadCopy, transport, READING_BOUND);
+        let copy = ask_host(&host.name, op::ReadDataDir, transport, READING_BOUND);
         // Both queries share one inspection of the host.
         let inspect = |bound| ask_host(&host.name, op::InspectService, transport, bound);
-        let (copy, mut service) = join(copy, inspect(bound)).await;
+        let (data_dir, mut service) = join(copy, inspect(bound)).await;
         // Data of a slow host must not be judged without its service.
-        if copy.is_ok() && service.is_err() {
+        if data_dir.is_ok() && service.is_err() {
             service = inspect(READING_BOUND).await;
         }
-        ((host.name.clone(), copy), service.ok().map(|service| (host.name.clone(), service)))
+        ((host.name.clone(), data_dir), service.ok().map(|service| (host.name.clone(), service)))
     });
     let members = observe_with_evidence(cluster, transport, bound, Depth::Thorough);
     let (evidence, read) = join(members, join_all(read)).await;
-    let (copies, services): (Vec<_>, Vec<_>) = read.into_iter().unzip();
+    let (data_dirs, services): (Vec<_>, Vec<_>) = read.into_iter().unzip();
     let services = || services.iter().flatten();
     let pods = services().filter(|(_, service)| service.kind == ServiceKind::StaticPod);
     let before = Remembered::default();
@@ -103,7 +103,7 @@ async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transp
         services: services().cloned().collect(),
         cuts: links::cuts(cluster, &evidence.observed, transport, bound).await,
         evidence,
-        copies,
+        data_dirs,
         pod_hosts: pods.map(|(host, _)| host.clone()).collect(),
         has_fixed_settings: services().any(|(_, service)| service.kind == ServiceKind::StandaloneContainer),
         ..Findings::default()
@@ -121,11 +121,11 @@ impl Findings {
         while let Some(host) =
             self.assess(cluster, History::default()).unverified_source().filter(|host| !tried.contains(host))
         {
-            let whole = ask_host(&host, op::ReadWholeCopy, transport, HASHING_BOUND).await;
-            if let Some((_, Ok(copy))) = self.copies.iter_mut().find(|(name, _)| *name == host) {
+            let whole = ask_host(&host, op::VerifyDataDir, transport, HASHING_BOUND).await;
+            if let Some((_, Ok(data_dir))) = self.data_dirs.iter_mut().find(|(name, _)| *name == host) {
                 match whole {
-                    Ok(whole) => *copy = whole,
-                    Err(error) => copy.notes.push(error.message),
+                    Ok(whole) => *data_dir = whole,
+                    Err(error) => data_dir.notes.push(error.message),
                 }
             }
             tried.push(host);
@@ -149,9 +149,10 @@ impl Findings {
     pub fn exclude_other_clusters(&mut self, cluster: &ClusterConfig, record: Option<&LastKnown>) -> Vec<String> {
         let footprint = Footprint { cluster, known: &self.known(record) };
         let mut misdirected = Vec::new();
-        self.copies.retain(|(name, copy)| {
-            let Some(host) =
-                cluster.host(name).filter(|host| copy.as_ref().is_ok_and(|copy| footprint.excludes(host, copy)))
+        self.data_dirs.retain(|(name, data_dir)| {
+            let Some(host) = cluster
+                .host(name)
+                .filter(|host| data_dir.as_ref().is_ok_and(|data_dir| footprint.excludes(host, data_dir)))
             else {
                 return true;
             };
@@ -163,19 +164,24 @@ impl Findings {
 
     /// The data as it was found. A plan that is chosen from these findings must not give up more.
     pub fn loss_limit(&self) -> LossLimit {
-        let copies: Vec<_> = self.copies.iter().map(|(host, copy)| (host.as_str(), copy.as_ref().ok())).collect();
-        LossLimit::of(&copies, &self.evidence.observed, UpTo::Revision)
+        let data_dirs: Vec<_> =
+            self.data_dirs.iter().map(|(host, data_dir)| (host.as_str(), data_dir.as_ref().ok())).collect();
+        LossLimit::of(&data_dirs, &self.evidence.observed, UpTo::Revision)
     }
 
     /// The hosts whose data a recorded recovery has superseded, with that data.
     pub fn superseded(&self, cluster: &ClusterConfig) -> Vec<(String, DataDirState)> {
         let assessment = self.assess(cluster, self.history(&[], None));
-        assessment.superseded().map(|(host, copy)| (host.to_owned(), copy.clone())).collect()
+        assessment.superseded().map(|(host, data_dir)| (host.to_owned(), data_dir.clone())).collect()
     }
 
     /// Assesses the data directories that were found.
     pub fn assess<'a>(&'a self, cluster: &'a ClusterConfig, history: History) -> Assessment<'a> {
-        Assessment::of(cluster, self.copies.iter().map(|(host, copy)| (host.as_str(), copy.as_ref())), history)
+        Assessment::of(
+            cluster,
+            self.data_dirs.iter().map(|(host, data_dir)| (host.as_str(), data_dir.as_ref())),
+            history,
+        )
     }
 
     pub(super) fn history(&self, backups: &[BackupFound], record: Option<&LastKnown>) -> History {
@@ -192,27 +198,30 @@ impl Findings {
         is_new
     }
 
-    pub(super) fn copy_on(&self, host: &str) -> Option<&DataDirState> {
-        self.copies.iter().find(|(name, _)| name == host)?.1.as_ref().ok()
+    pub(super) fn data_dir_on(&self, host: &str) -> Option<&DataDirState> {
+        self.data_dirs.iter().find(|(name, _)| name == host)?.1.as_ref().ok()
     }
 
     /// A wiped member may have bootstrapped a cluster of its own, which then responds in place of the real one. If that
     /// cluster has no keys, its responses are dropped.
     pub fn ignore_empty_cluster(&mut self, cluster: &ClusterConfig, record: Option<&LastKnown>) {
-        let copies = || self.copies.iter().filter_map(|(host, copy)| Some((host, copy.as_ref().ok()?)));
-        let on_disk =
-            copies().filter(|(_, copy)| !copy.fenced).map(|(_, copy)| (copy.cluster, copy.reaches(), &copy.members));
+        let data_dirs = || self.data_dirs.iter().filter_map(|(host, data_dir)| Some((host, data_dir.as_ref().ok()?)));
+        let on_disk = data_dirs()
+            .filter(|(_, data_dir)| !data_dir.fenced)
+            .map(|(_, data_dir)| (data_dir.cluster, data_dir.reaches(), &data_dir.members));
         let recorded = record.map(|record| (record.cluster_id, record.revision.unwrap_or_default(), &record.members));
         let known: Vec<_> =
             on_disk.chain(recorded).filter(|(_, revision, members)| *revision > 1 && members.len() > 1).collect();
-        let is_stray = |(host, copy): &(&String, &DataDirState)| {
-            let members = known.iter().filter(|(id, ..)| *id != copy.cluster).flat_map(|(.., members)| *members);
+        let is_stray = |(host, data_dir): &(&String, &DataDirState)| {
+            let members = known.iter().filter(|(id, ..)| *id != data_dir.cluster).flat_map(|(.., members)| *members);
             let mut homes = members.filter_map(|member| cluster.host_of_member(member));
-            copy.running && copy.is_blank() && copy.votes_alone() && homes.any(|home| home.name == **host)
+            data_dir.running && data_dir.is_blank() && data_dir.votes_alone() && homes.any(|home| home.name == **host)
         };
-        let strays: Vec<_> = copies().filter(is_stray).collect();
+        let strays: Vec<_> = data_dirs().filter(is_stray).collect();
         let observed = &self.evidence.observed;
-        if observed.read_revision <= Some(1) && strays.iter().any(|(_, copy)| copy.cluster == observed.cluster_id) {
+        if observed.read_revision <= Some(1)
+            && strays.iter().any(|(_, data_dir)| data_dir.cluster == observed.cluster_id)
+        {
             self.empty_clusters = strays.into_iter().map(|(host, _)| host.clone()).collect();
             self.evidence = Evidence::default();
         }
@@ -220,7 +229,8 @@ impl Findings {
 
     /// Whether the data that the sequence keeps has the alarm NOSPACE.
     pub(super) fn is_out_of_space(&self, sequence: &Sequence, backup: Option<&BackupFound>) -> bool {
-        let source = sequence.source.as_ref().and_then(|host| self.copy_on(host)).or(backup.map(|backup| &backup.data));
+        let source =
+            sequence.source.as_ref().and_then(|host| self.data_dir_on(host)).or(backup.map(|backup| &backup.data));
         match source {
             Some(data) => data.alarms.iter().any(|alarm| alarm == NOSPACE),
             None => self.evidence.alarms.iter().any(|alarm| alarm.kind == NOSPACE),

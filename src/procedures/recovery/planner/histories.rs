@@ -4,18 +4,19 @@ use super::{BackupFound, Impasse, Planner, Sequence};
 use crate::base::quote::quote;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{Observed, Standing};
-use crate::op::copy::{DataDirState, Relation};
+use crate::op::data_dir::{DataDirState, Relation};
 use crate::procedures::recovery::assess::text::dead_flags;
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss, Rival, choose_history};
 
 impl Planner<'_> {
     /// The first run, if hosts that a recovery has left behind run their old members again. Wiped ones bootstrap them anew.
     pub(super) fn fence_returned_hosts(self, assessment: &Assessment<'_>) -> Option<Sequence> {
-        let running = assessment.superseded().filter(|(_, copy)| copy.running);
+        let running = assessment.superseded().filter(|(_, data_dir)| data_dir.running);
         let save: Vec<String> = running.map(|(host, _)| host.to_owned()).collect();
         let wiped = self.found.placement.retired.iter().filter(|(host, members)| {
-            let copy = self.found.copy_on(host).filter(|copy| copy.running && copy.is_blank());
-            !save.contains(host) && copy.and_then(|copy| copy.member).is_some_and(|id| members.contains(&id))
+            let data_dir = self.found.data_dir_on(host).filter(|data_dir| data_dir.running && data_dir.is_blank());
+            !save.contains(host)
+                && data_dir.and_then(|data_dir| data_dir.member).is_some_and(|id| members.contains(&id))
         });
         let fence_first: Vec<String> = save.iter().chain(wiped.map(|(host, _)| host)).cloned().collect();
         let other = Vec::from_iter((!save.is_empty()).then(|| OtherLoss::Superseded(save.clone())));
@@ -30,26 +31,28 @@ impl Planner<'_> {
         sequence: &Sequence,
     ) -> Result<Vec<String>, Impasse> {
         let (observed, dead) = (&self.found.evidence.observed, &self.goal.dead);
-        let copies = assessment.copies();
+        let data_dirs = assessment.data_dirs();
         let serves = |host: &str| {
             observed.quorum_proved && observed.on_host(host).is_some_and(|row| row.standing == Standing::Healthy)
         };
         let is_kept = sequence.method.is_none();
         let backup = sequence.method.as_ref().and_then(|method| self.find_backup(method));
         let source = match &sequence.source {
-            Some(host) => copies.on(host).map(|copy| (host.as_str(), copy)),
-            None => copies.most_advanced(|host, copy| is_kept && serves(host) && copy.revision > 0),
+            Some(host) => data_dirs.on(host).map(|data_dir| (host.as_str(), data_dir)),
+            None => data_dirs.most_advanced(|host, data_dir| is_kept && serves(host) && data_dir.revision > 0),
         };
-        let Some(kept) = source.map(|(_, copy)| copy).or(backup.map(|backup| &backup.data)) else {
+        let Some(kept) = source.map(|(_, data_dir)| data_dir).or(backup.map(|backup| &backup.data)) else {
             return Ok(Vec::new());
         };
 
         // A serving cluster is not replaced, so only writes that it certainly lacks are a reason to ask.
-        let counts =
-            |host: &str, copy: &DataDirState| !is_kept || !serves(host) && copy.relation_to(kept) == Relation::Diverged;
+        let counts = |host: &str, data_dir: &DataDirState| {
+            !is_kept || !serves(host) && data_dir.relation_to(kept) == Relation::Diverged
+        };
         let rivals = assessment.rivals_among(kept, counts);
         if !rivals.is_empty() {
-            let all: Vec<Rival> = source.map(|(host, copy)| Rival::on(host, copy)).into_iter().chain(rivals).collect();
+            let all: Vec<Rival> =
+                source.map(|(host, data_dir)| Rival::on(host, data_dir)).into_iter().chain(rivals).collect();
             let option = |rival: &Rival| {
                 if !rival.hosts.iter().any(|host| serves(host)) {
                     return rival.option(dead);
@@ -65,9 +68,10 @@ impl Planner<'_> {
         }
 
         let is_replaced = |host: &str| sequence.voters.iter().chain(&sequence.remove).any(|name| name == host);
-        let superseded = assessment.superseded().filter(|(host, copy)| !copy.fenced || is_replaced(host));
-        let removed = copies.read.iter().copied().filter(|(host, copy)| kept.has_removed(copy) && is_replaced(host));
-        let own = superseded.chain(removed).filter(|(_, copy)| copy.unit && copy.may_have_own_writes(kept));
+        let superseded = assessment.superseded().filter(|(host, data_dir)| !data_dir.fenced || is_replaced(host));
+        let removed =
+            data_dirs.read.iter().copied().filter(|(host, data_dir)| kept.has_removed(data_dir) && is_replaced(host));
+        let own = superseded.chain(removed).filter(|(_, data_dir)| data_dir.unit && data_dir.may_have_own_writes(kept));
         Ok(own.map(|(host, _)| host.to_owned()).collect())
     }
 }
@@ -91,7 +95,7 @@ pub(super) fn check_set_aside(
     if !old.iter().any(|old| planned.is_none_or(|planned| old.loss.revisions < planned.revisions)) {
         return Ok(());
     }
-    if !assessment.copies().read.iter().any(|(_, copy)| copy.is_restored_by_hand()) {
+    if !assessment.data_dirs().read.iter().any(|(_, data_dir)| data_dir.is_restored_by_hand()) {
         return Err(Impasse::SetAside);
     }
     let options = [("the restore", "--start"), ("the old directories", "--put-back")];

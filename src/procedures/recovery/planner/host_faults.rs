@@ -33,7 +33,7 @@ pub struct FailedAttempt {
 impl Planner<'_> {
     pub(super) fn find_host_faults(self) -> Vec<HostFault> {
         // A spare host that another cluster uses has no entry in `data_dirs`.
-        let hosts = self.found.copies.iter().map(|(host, _)| host).filter(|host| !self.goal.dead.contains(host));
+        let hosts = self.found.data_dirs.iter().map(|(host, _)| host).filter(|host| !self.goal.dead.contains(host));
         let alive = hosts.filter_map(|host| self.found.services.get_key_value(host));
         let faults = alive.filter_map(|(host, service)| {
             if self.goal.without.contains(host) {
@@ -46,14 +46,14 @@ impl Planner<'_> {
     }
 
     fn has_intact_data(self, host: &str) -> bool {
-        self.found.copy_on(host).is_some_and(|copy| copy.intact() && !copy.is_blank())
+        self.found.data_dir_on(host).is_some_and(|data_dir| data_dir.intact() && !data_dir.is_blank())
     }
 
     fn check_start(self, host: &str, service: &ServiceState) -> Option<HostFault> {
         let fault =
             |cause: &str, cure: &str| HostFault::new(host, Basis::StartCheck, cause, format!("On {host}: {cure}"));
         if let Some(unit) = &service.masked {
-            let hides_data = self.found.copy_on(host).is_none();
+            let hides_data = self.found.data_dir_on(host).is_none();
             return Some(HostFault { hides_data, ..fault("the unit is masked", &format!("systemctl unmask {unit}")) });
         }
         if !service.exists {
@@ -103,8 +103,8 @@ impl Planner<'_> {
         }
         let (attempt, error) = attempts().find_map(|attempt| Some((attempt, attempt.errors.get(host)?)))?;
         // If etcd rejects data that the run has just written, new data would fare no better.
-        let is_old = |copy: &DataDirState| copy.has_served() || copy.restored && !attempt.restores;
-        let has_old_data = self.found.copy_on(host).is_some_and(is_old);
+        let is_old = |data_dir: &DataDirState| data_dir.has_served() || data_dir.restored && !attempt.restores;
+        let has_old_data = self.found.data_dir_on(host).is_some_and(is_old);
         let is_of_data = has_old_data && why.is_some_and(|why| why.reason.is_lost() && why.evidence.is_some());
         let cause = format!("a step has failed there ({})", error.lines().next().unwrap_or_default());
         let cure = format!("For details: etcdops runs show {}", attempt.run);
@@ -117,7 +117,7 @@ impl Planner<'_> {
         let has_exited = service.main_pid.is_none() || service.is_in_restart_loop();
         // Data that was restored on one host conflicts with the log of the members that serve.
         let conflicts = self.found.evidence.observed.quorum_proved
-            && self.found.copy_on(host).is_some_and(DataDirState::is_restored_by_hand);
+            && self.found.data_dir_on(host).is_some_and(DataDirState::is_restored_by_hand);
         let has_usable_data = self.has_intact_data(host) && !conflicts;
         match why.reason {
             Reason::CannotStart => has_exited && !is_ignored,

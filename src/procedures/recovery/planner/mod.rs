@@ -143,9 +143,9 @@ impl<'a> Planner<'a> {
     }
 
     fn assess_hosts(self, is_wanted: impl Fn(&String) -> bool) -> Assessment<'a> {
-        let copies = self.found.copies.iter().filter(|(host, _)| is_wanted(host));
-        let copies = copies.map(|(host, copy)| (host.as_str(), copy.as_ref()));
-        Assessment::of(self.cluster, copies, self.found.history(self.backups, self.record))
+        let data_dirs = self.found.data_dirs.iter().filter(|(host, _)| is_wanted(host));
+        let data_dirs = data_dirs.map(|(host, data_dir)| (host.as_str(), data_dir.as_ref()));
+        Assessment::of(self.cluster, data_dirs, self.found.history(self.backups, self.record))
     }
 
     /// Abandons a faulty host automatically only if the other hosts can provide all voters. Otherwise the host stays a
@@ -202,7 +202,7 @@ impl<'a> Planner<'a> {
         };
         // There is nothing to choose if one database has the writes of all histories.
         let first = options.iter().find(|choice| choice.refused.is_none());
-        match (planned, first.filter(|choice| choice.sound && matches!(choice.method, Method::Copy(_)))) {
+        match (planned, first.filter(|choice| choice.sound && matches!(choice.method, Method::DataDir(_)))) {
             (Err(Impasse::SeveralClusters | Impasse::Histories(_)), Some(restore)) => {
                 self.complete(assessment, situation, Some(&restore.method), Some(restore.loss.clone()))
             }

@@ -92,7 +92,7 @@ impl Obstacle {
                 SurvivorObstacle::NotRead(_) | SurvivorObstacle::Unfit(_) => "its data is not usable",
                 SurvivorObstacle::SeveralClusters(_) => "several clusters were found",
                 SurvivorObstacle::UnitMissing(_) => "an etcd unit was not found",
-                SurvivorObstacle::NewerCopy(_)
+                SurvivorObstacle::NewerDataDir(_)
                 | SurvivorObstacle::VotersUnknown(_)
                 | SurvivorObstacle::VotersUnread { .. } => "newer data may exist",
             },
@@ -164,7 +164,7 @@ fn survivor(host: &str, obstacle: &SurvivorObstacle) -> String {
         SurvivorObstacle::PeerUrlsGone(_) => "a restore keeps all data".to_owned(),
         SurvivorObstacle::QuorumIntact { hosts, .. } => format!("{} still form a quorum", list(hosts)),
         SurvivorObstacle::UnitMissing(hosts) => text::unit_missing(hosts).to_string(),
-        SurvivorObstacle::NewerCopy(newer) => format!("the data on {newer} is newer"),
+        SurvivorObstacle::NewerDataDir(newer) => format!("the data on {newer} is newer"),
         SurvivorObstacle::VotersUnknown(Unread { host: other, .. }) => {
             format!("{host} does not list the voters, and {other} cannot be read")
         }

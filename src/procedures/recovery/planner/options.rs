@@ -3,7 +3,7 @@
 use super::states::{Data, MemberCondition, Process, Reach, Service, Situation};
 use super::{Basis, Choice, HostFault, Obstacle, Planner};
 use crate::base::quote::quote;
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 use crate::procedures::recovery::assess::text::{dead_flags, list, peer_urls_gone, without_flags};
 use crate::procedures::recovery::assess::{
     Assessment, OldData, OtherLoss, RestoreReason, StartObstacle, SurvivorRequest,
@@ -30,7 +30,7 @@ impl Planner<'_> {
         all.extend(self.list_backups(assessment, situation, has_data));
 
         // A quorum that is only fenced, or that runs without electing a leader, still has all data.
-        let (is_fenced, runs) = (assessment.copies().quorum_stays_fenced(), assessment.quorum_runs());
+        let (is_fenced, runs) = (assessment.data_dirs().quorum_stays_fenced(), assessment.quorum_runs());
         let foreign = situation.names(|member| member.data == Data::Foreign);
         let startable = situation.names(MemberCondition::can_start);
         for choice in &mut all {
@@ -64,25 +64,26 @@ impl Planner<'_> {
 
     /// The options that use the data directories of a cluster without quorum.
     fn list_data_in_place(self, assessment: &Assessment<'_>, situation: &Situation, can_start: bool) -> Vec<Choice> {
-        let copies = assessment.copies();
-        let on_host = |name: &str| copies.read.iter().copied().find(|(host, _)| *host == name);
+        let data_dirs = assessment.data_dirs();
+        let on_host = |name: &str| data_dirs.read.iter().copied().find(|(host, _)| *host == name);
         let usable = situation.find_survivor().and_then(|member| on_host(&member.name));
         // The only voter has nobody to remove, so a forced start would be a plain one.
-        let usable = usable.filter(|(_, copy)| !copy.votes_alone());
+        let usable = usable.filter(|(_, data_dir)| !data_dir.votes_alone());
         let survivor = usable.or_else(|| assessment.survivor());
         let mut all = vec![self.offer_start(assessment, situation)];
 
         // Data of several clusters rules out a start and a rebuild, but not a restore.
         let is_mixed = assessment.has_rival_clusters();
-        let own = copies
+        let own = data_dirs
             .read
             .iter()
             .copied()
-            .filter(|(_, copy)| (is_mixed || situation.includes(copy)) && copy.sound_database);
-        let databases = [assessment.copy_to_restore(), own.rev().max_by_key(|(_, copy)| copy.revision)];
-        let has_more = |(_, copy): &Source<'_>| usable.is_none_or(|(_, survivor)| is_ahead(assessment, copy, survivor));
+            .filter(|(_, data_dir)| (is_mixed || situation.includes(data_dir)) && data_dir.sound_database);
+        let databases = [assessment.data_dir_to_restore(), own.rev().max_by_key(|(_, data_dir)| data_dir.revision)];
+        let has_more =
+            |(_, data_dir): &Source<'_>| usable.is_none_or(|(_, survivor)| is_ahead(assessment, data_dir, survivor));
         let restores = databases.into_iter().flatten().filter(|source| is_mixed || !can_start && has_more(source));
-        let restores = restores.filter(|(_, copy)| assessment.restorable_revision(copy).is_some());
+        let restores = restores.filter(|(_, data_dir)| assessment.restorable_revision(data_dir).is_some());
         let restore = restores.map(|source| offer_database(assessment, source)).min_by_key(Choice::rank);
         // The guard of a rebuild refuses a survivor that another intact voter is ahead of.
         let is_newest =
@@ -103,15 +104,16 @@ impl Planner<'_> {
     fn list_lost_data(self, assessment: &Assessment<'_>, situation: &Situation) -> Vec<Choice> {
         let served = self.found.served_revision();
         let survivor = situation.find_survivor().filter(|member| member.data != Data::Stale);
-        let survivor = survivor.and_then(|member| Some((member.name.as_str(), assessment.copies().on(&member.name)?)));
-        let rebuild = survivor.filter(|(_, copy)| !copy.votes_alone()).map(|source| Choice {
+        let survivor =
+            survivor.and_then(|member| Some((member.name.as_str(), assessment.data_dirs().on(&member.name)?)));
+        let rebuild = survivor.filter(|(_, data_dir)| !data_dir.votes_alone()).map(|source| Choice {
             refused: Some(Obstacle::Serving),
             can_complete: true,
             ..self.offer_survivor(assessment, situation, source)
         });
-        let unused = self.found.find_unused_copies(self.found.revision_drop(self.cluster, self.record));
-        let unused = unused.filter_map(|(host, _)| Some((host, assessment.copies().on(host)?)));
-        let newer = unused.filter(|(_, copy)| assessment.restorable_revision(copy) > Some(served));
+        let unused = self.found.find_unused_data_dirs(self.found.revision_drop(self.cluster, self.record));
+        let unused = unused.filter_map(|(host, _)| Some((host, assessment.data_dirs().on(host)?)));
+        let newer = unused.filter(|(_, data_dir)| assessment.restorable_revision(data_dir) > Some(served));
         let restores = newer
             .map(|source| Choice { can_complete: situation.includes(source.1), ..offer_restore(assessment, source) });
         let mut all: Vec<Choice> = rebuild.into_iter().chain(restores).collect();
@@ -130,7 +132,7 @@ impl Planner<'_> {
             (Err(_), _) | (_, []) => "Start the stopped members".to_owned(),
             (Ok(_), hosts) => format!("Start {}", list(hosts)),
         };
-        let restored = assessment.copies().hosts(|_, copy| copy.is_restored_by_hand());
+        let restored = assessment.data_dirs().hosts(|_, data_dir| data_dir.is_restored_by_hand());
         let restored =
             (!restored.is_empty()).then(|| format!("The data on {} was restored from a snapshot.", list(&restored)));
         let fenced = (!start.unfenced.is_empty())
@@ -151,8 +153,13 @@ impl Planner<'_> {
         }
     }
 
-    fn offer_survivor(self, assessment: &Assessment<'_>, situation: &Situation, (host, copy): Source<'_>) -> Choice {
-        let dead = list_absent_hosts(assessment, copy);
+    fn offer_survivor(
+        self,
+        assessment: &Assessment<'_>,
+        situation: &Situation,
+        (host, data_dir): Source<'_>,
+    ) -> Choice {
+        let dead = list_absent_hosts(assessment, data_dir);
         let mut discarded: Vec<String> = situation.list_blocking_faults().map(|fault| fault.host.clone()).collect();
         if self.assess_hosts(|host| !dead.iter().chain(&self.goal.dead).any(|gone| gone == host)).is_rolled_back() {
             discarded = self.cluster.hosts.iter().map(|other| other.name.clone()).collect();
@@ -162,7 +169,7 @@ impl Planner<'_> {
             host,
             named: assessment.is_cluster_chosen_by_record(),
             // A host that responds cannot be declared dead.
-            dead: &[assessment.copies().silent_hosts(), self.goal.dead.clone()].concat(),
+            dead: &[assessment.data_dirs().silent_hosts(), self.goal.dead.clone()].concat(),
             discarded: &discarded,
             ..SurvivorRequest::default()
         };
@@ -170,7 +177,7 @@ impl Planner<'_> {
         let command = format!("etcdops recover --from-survivor {}{}", quote(host), dead_flags(&dead));
         let label = format!("Rebuild from {host} (force-new-cluster)");
         Choice {
-            loss: assessment.survivor_loss(copy),
+            loss: assessment.survivor_loss(data_dir),
             refused: obstacle.map(|obstacle| Obstacle::Survivor { host: host.to_owned(), obstacle }),
             starts: vec![host.to_owned()],
             dead,
@@ -202,57 +209,66 @@ impl Planner<'_> {
 }
 
 /// Whether a restore from `data_dir` keeps writes that a rebuild from `survivor` loses.
-fn is_ahead(assessment: &Assessment<'_>, copy: &DataDirState, survivor: &DataDirState) -> bool {
-    let has_later_writes = copy.eligible() || assessment.restorable_revision(copy) > survivor.store_revision();
-    let replays_more =
-        copy.wal_span.is_some() && assessment.restorable_revision(copy) > assessment.restorable_revision(survivor);
-    replays_more || copy.revision > survivor.reaches() || copy.committed() > survivor.committed() && has_later_writes
+fn is_ahead(assessment: &Assessment<'_>, data_dir: &DataDirState, survivor: &DataDirState) -> bool {
+    let has_later_writes = data_dir.eligible() || assessment.restorable_revision(data_dir) > survivor.store_revision();
+    let replays_more = data_dir.wal_span.is_some()
+        && assessment.restorable_revision(data_dir) > assessment.restorable_revision(survivor);
+    replays_more
+        || data_dir.revision > survivor.reaches()
+        || data_dir.committed() > survivor.committed() && has_later_writes
 }
 
 /// The silent hosts of this data directory's voters.
-fn list_absent_hosts(assessment: &Assessment<'_>, copy: &DataDirState) -> Vec<String> {
-    let unread = assessment.copies().unread();
+fn list_absent_hosts(assessment: &Assessment<'_>, data_dir: &DataDirState) -> Vec<String> {
+    let unread = assessment.data_dirs().unread();
     let responds = |host: &String| unread.iter().any(|unread| unread.host == *host && !unread.is_silent());
-    assessment.absent_voters(copy).into_iter().filter_map(|voter| voter.host).filter(|host| !responds(host)).collect()
+    assessment
+        .absent_voters(data_dir)
+        .into_iter()
+        .filter_map(|voter| voter.host)
+        .filter(|host| !responds(host))
+        .collect()
 }
 
 /// A restore that is better than any rebuild, with the reason.
-fn offer_database(assessment: &Assessment<'_>, (host, copy): Source<'_>) -> Choice {
-    let why = match assessment.reason_to_restore(copy) {
+fn offer_database(assessment: &Assessment<'_>, (host, data_dir): Source<'_>) -> Choice {
+    let why = match assessment.reason_to_restore(data_dir) {
         Some(RestoreReason::PeerUrlsGone(urls)) => {
             Some(format!("A restore is needed because {}.", peer_urls_gone(&urls).saw))
         }
-        _ => (!copy.intact()).then(|| format!("etcd cannot start from the data on {host}, but etcdops can read it.")),
+        _ => {
+            (!data_dir.intact()).then(|| format!("etcd cannot start from the data on {host}, but etcdops can read it."))
+        }
     };
-    Choice { can_complete: true, ..offer_restore(assessment, (host, copy)).with_detail(why) }
+    Choice { can_complete: true, ..offer_restore(assessment, (host, data_dir)).with_detail(why) }
 }
 
-fn offer_restore(assessment: &Assessment<'_>, (host, copy): Source<'_>) -> Choice {
-    let dead = list_absent_hosts(assessment, copy);
+fn offer_restore(assessment: &Assessment<'_>, (host, data_dir): Source<'_>) -> Choice {
+    let dead = list_absent_hosts(assessment, data_dir);
     let command = format!("etcdops recover --from-copy {}{}", quote(host), dead_flags(&dead));
-    let label = format!("Restore from the {} on {host}", if copy.sound_database { "database" } else { "WAL" });
+    let label = format!("Restore from the {} on {host}", if data_dir.sound_database { "database" } else { "WAL" });
     Choice {
-        loss: assessment.restore_loss(copy),
+        loss: assessment.restore_loss(data_dir),
         dead,
-        ..Choice::new(Method::Copy(Some(host.to_owned())), label, command)
+        ..Choice::new(Method::DataDir(Some(host.to_owned())), label, command)
     }
 }
 
 /// Makes sure that each history can be chosen, if there are several.
 fn add_other_histories(assessment: &Assessment<'_>, choices: &mut Vec<Choice>) {
-    let Some((newest, kept)) = assessment.copy_to_restore() else { return };
+    let Some((newest, kept)) = assessment.data_dir_to_restore() else { return };
     let rivals = assessment.rivals(kept);
     let hosts = rivals.iter().filter_map(|rival| rival.hosts.first()).map(String::as_str);
     for host in hosts.chain((!rivals.is_empty()).then_some(newest)) {
         let is_offered = choices.iter().any(|choice| choice.refused.is_none() && choice.method.source() == Some(host));
-        let copy = assessment.copies().on(host).filter(|copy| copy.sound_database && !is_offered);
-        choices.extend(copy.map(|copy| offer_restore(assessment, (host, copy))));
+        let data_dir = assessment.data_dirs().on(host).filter(|data_dir| data_dir.sound_database && !is_offered);
+        choices.extend(data_dir.map(|data_dir| offer_restore(assessment, (host, data_dir))));
     }
 }
 
 /// The readable parts of damaged data. This is never recommended.
 fn offer_salvage(assessment: &Assessment<'_>) -> Option<Choice> {
-    let hosts = assessment.copies().hosts(|_, copy| copy.there && !copy.running);
+    let hosts = assessment.data_dirs().hosts(|_, data_dir| data_dir.there && !data_dir.running);
     let method = Method::Salvage(hosts.iter().map(|host| (*host).to_owned()).collect());
     (!hosts.is_empty() && assessment.host_with_intact_data().is_none()).then(|| Choice {
         loss: assessment.salvage_loss(),

@@ -10,8 +10,8 @@ use crate::cluster::observed::{MemberState, Standing, Symptom};
 use crate::host::service::{Absence, ServiceState};
 use crate::observe::losses::Lost;
 use crate::observe::record::LastKnown;
-use crate::op::copy::{DataDirState, MemberRole};
-use crate::procedures::recovery::assess::{Assessment, Copies};
+use crate::op::data_dir::{DataDirState, MemberRole};
+use crate::procedures::recovery::assess::{Assessment, DataDirs};
 use crate::step::explain::{Reason, explain, hangs};
 use crate::step::peer_links::configured_url;
 
@@ -28,9 +28,9 @@ impl Situation {
     ) -> Self {
         let Planner { cluster, found, goal, record, backups } = planner;
         let service = planner.classify_service();
-        let on_disk = || assessment.survivor().or_else(|| assessment.copy_to_restore())?.1.cluster;
+        let on_disk = || assessment.survivor().or_else(|| assessment.data_dir_to_restore())?.1.cluster;
         let id = if service == Service::Down { on_disk() } else { found.evidence.observed.cluster_id };
-        let reading = Reading { cluster, found, assessment, copies: assessment.copies(), goal, service, id };
+        let reading = Reading { cluster, found, assessment, data_dirs: assessment.data_dirs(), goal, service, id };
         let listed = reading.members(backups.iter().find(|backup| !backup.v2 && backup.doubt.is_none()), record);
         let mut members: Vec<MemberCondition> = listed.iter().map(|member| reading.state(member)).collect();
         let (former, spares) = reading.other_hosts(&members);
@@ -40,7 +40,7 @@ impl Situation {
                 member.reach = apply_fault(member, fault, abandons_faulty);
             }
         }
-        let rank = |member: &MemberCondition| reading.copies.on(&member.name).map(DataDirState::rank);
+        let rank = |member: &MemberCondition| reading.data_dirs.on(&member.name).map(DataDirState::rank);
         let place = |member: &MemberCondition| cluster.hosts.iter().position(|host| host.name == member.name);
         members.sort_by_key(|member| (Reverse(rank(member)), place(member)));
         if service != Service::Up {
@@ -109,7 +109,7 @@ struct Reading<'a> {
     cluster: &'a ClusterConfig,
     found: &'a Findings,
     assessment: &'a Assessment<'a>,
-    copies: Copies<'a>,
+    data_dirs: DataDirs<'a>,
     goal: &'a Goal,
     service: Service,
     /// The cluster that is recovered. `None`: no data directory names it.
@@ -123,7 +123,7 @@ impl Reading<'_> {
         if self.service == Service::Up {
             return known;
         }
-        let survivor = self.assessment.survivor().map(|(_, copy)| copy.members.clone());
+        let survivor = self.assessment.survivor().map(|(_, data_dir)| data_dir.members.clone());
         let on_disk = survivor.unwrap_or_else(|| self.assessment.newest_members().to_vec());
         let in_backup = backup.map(|backup| backup.members.clone()).unwrap_or_default();
         [on_disk, known, in_backup].into_iter().find(|members| !members.is_empty()).unwrap_or_default()
@@ -169,10 +169,10 @@ impl Reading<'_> {
         if matches!(absence, Some(Absence::NotInstalled | Absence::Reset)) {
             return Reach::Uninstalled;
         }
-        if self.copies.on(host).is_some_and(|copy| copy.unit) {
+        if self.data_dirs.on(host).is_some_and(|data_dir| data_dir.unit) {
             return Reach::Reachable;
         }
-        let is_silent = self.copies.unread().iter().any(|unread| unread.host == host && unread.is_silent());
+        let is_silent = self.data_dirs.unread().iter().any(|unread| unread.host == host && unread.is_silent());
         let responds = |row: &MemberState| {
             // A member that has never started is unhealthy without having responded.
             let has_started = row.member.as_ref().is_none_or(Member::started);
@@ -202,18 +202,18 @@ impl Reading<'_> {
 
     /// The state of the data before it is compared with that of the other members.
     fn data(&self, host: &str, member: Id) -> Data {
-        let Some(copy) = self.copies.on(host).filter(|copy| copy.there) else { return Data::Absent };
+        let Some(data_dir) = self.data_dirs.on(host).filter(|data_dir| data_dir.there) else { return Data::Absent };
         let service = self.found.services.get(host);
         let is_rejected = service.is_some_and(|service| {
             let reason = explain(service, false).map(|why| why.reason);
             service.lost_files().is_some() || matches!(reason, Some(Reason::DataLost | Reason::DatabaseCorrupt))
         });
-        match copy {
-            _ if !self.is_own(copy) || copy.member.is_some_and(|own| own != member) => Data::Foreign,
-            _ if copy.part == MemberRole::Removed => Data::Foreign,
+        match data_dir {
+            _ if !self.is_own(data_dir) || data_dir.member.is_some_and(|own| own != member) => Data::Foreign,
+            _ if data_dir.part == MemberRole::Removed => Data::Foreign,
             // A restore on one host starts a log that the serving members do not share.
-            _ if self.service == Service::Up && copy.is_restored_by_hand() && !copy.running => Data::Foreign,
-            _ if is_rejected || !copy.intact() => Data::Damaged,
+            _ if self.service == Service::Up && data_dir.is_restored_by_hand() && !data_dir.running => Data::Foreign,
+            _ if is_rejected || !data_dir.intact() => Data::Damaged,
             DataDirState { unread: Some(_), .. } => Data::Unverified,
             _ => Data::Current,
         }
@@ -222,38 +222,44 @@ impl Reading<'_> {
     /// A database that needs its WAL cannot leave a full disk, so etcd must be tried there.
     fn full_hosts(&self) -> Vec<String> {
         let is_full = |service: &ServiceState| service.data_disk.as_ref().is_some_and(|disk| disk.free < WAL_SEGMENT);
-        let is_bound = |host: &str| self.copies.on(host).is_some_and(DataDirState::is_restored_with_log);
+        let is_bound = |host: &str| self.data_dirs.on(host).is_some_and(DataDirState::is_restored_with_log);
         let full = self.found.services.iter().filter(|(host, service)| is_full(service) && !is_bound(host));
         full.map(|(host, _)| host.clone()).collect()
     }
 
     /// A data directory whose WAL cannot be read does not name its cluster.
-    fn is_own(&self, copy: &DataDirState) -> bool {
-        copy.cluster.zip(self.id).is_none_or(|(own, id)| own == id)
+    fn is_own(&self, data_dir: &DataDirState) -> bool {
+        data_dir.cluster.zip(self.id).is_none_or(|(own, id)| own == id)
     }
 
     /// Marks the members that lack writes which another member, a database or an earlier check has.
     fn mark_stale(&self, members: &mut [MemberCondition]) {
-        let copy = |member: &MemberCondition| self.copies.on(&member.name);
-        let voters = members.iter().filter(|member| member.role == Role::Voter && member.is_intact()).filter_map(copy);
+        let data_dir = |member: &MemberCondition| self.data_dirs.on(&member.name);
+        let voters =
+            members.iter().filter(|member| member.role == Role::Voter && member.is_intact()).filter_map(data_dir);
         let stored = voters.clone().map(|voter| voter.revision).max().unwrap_or_default();
-        let databases = members.iter().filter(|member| member.data != Data::Foreign).filter_map(copy);
-        let sources = voters
-            .chain(databases.filter(|copy| copy.sound_database && copy.revision > stored || copy.wal_span.is_some()));
+        let databases = members.iter().filter(|member| member.data != Data::Foreign).filter_map(data_dir);
+        let sources =
+            voters.chain(databases.filter(|data_dir| {
+                data_dir.sound_database && data_dir.revision > stored || data_dir.wal_span.is_some()
+            }));
         let committed = sources.clone().map(DataDirState::committed).max().unwrap_or_default();
-        let revision = sources.map(|copy| copy.revision).fold(self.assessment.expected_revision(self.id), u64::max);
-        let is_stale = |member: &MemberCondition, copy: &DataDirState| match self.service {
+        let revision =
+            sources.map(|data_dir| data_dir.revision).fold(self.assessment.expected_revision(self.id), u64::max);
+        let is_stale = |member: &MemberCondition, data_dir: &DataDirState| match self.service {
             // The members that serve have a log of their own, so only revisions can be compared.
-            Service::RolledBack => member.process == Process::Serves || copy.reaches() <= self.found.served_revision(),
-            _ => copy.last_index < committed || copy.revision.max(1) + copy.unapplied < revision,
+            Service::RolledBack => {
+                member.process == Process::Serves || data_dir.reaches() <= self.found.served_revision()
+            }
+            _ => data_dir.last_index < committed || data_dir.revision.max(1) + data_dir.unapplied < revision,
         };
         for member in members.iter_mut().filter(|member| member.is_intact()) {
-            if copy(member).is_some_and(|copy| is_stale(member, copy)) {
+            if data_dir(member).is_some_and(|data_dir| is_stale(member, data_dir)) {
                 member.data = Data::Stale;
             }
         }
         let current = members.iter().filter(|member| member.is_intact() && member.data != Data::Stale);
-        let current: Vec<&DataDirState> = current.filter_map(copy).collect();
+        let current: Vec<&DataDirState> = current.filter_map(data_dir).collect();
         let can_follow = |stale: &DataDirState, leader: &DataDirState| {
             stale.last_term <= leader.last_term
                 && (!stale.restored || stale.has_served() || leader.restored)
@@ -262,7 +268,7 @@ impl Reading<'_> {
                     .is_some_and(|id| stale.voters.contains(&id) || stale.members.iter().any(|known| known.id == id))
         };
         for member in members.iter_mut().filter(|member| member.data == Data::Stale && !current.is_empty()) {
-            if copy(member).is_some_and(|stale| !current.iter().any(|leader| can_follow(stale, leader))) {
+            if data_dir(member).is_some_and(|stale| !current.iter().any(|leader| can_follow(stale, leader))) {
                 member.data = Data::Forked;
             }
         }
@@ -280,14 +286,14 @@ impl Reading<'_> {
         hosts.sort_by_key(|host| host.client_url.as_ref().is_none_or(|url| !self.cluster.endpoints.contains(url)));
         let (mut former, mut spares) = (Vec::new(), Vec::new());
         for Host { name, peer_url, .. } in hosts {
-            let (Some(copy), Some(service)) = (self.copies.on(name), services.get(name)) else { continue };
+            let (Some(data_dir), Some(service)) = (self.data_dirs.on(name), services.get(name)) else { continue };
             let has_version = service.version.is_none_or(|own| versions.is_empty() || versions.contains(&own));
             if !service.exists || !has_version || peer_url.is_none() && configured_url(service).is_none() {
                 continue;
             }
-            let is_known =
-                copy.cluster.is_some() && copy.cluster == self.id || self.found.placement.retired.contains_key(name);
-            if copy.there && is_known || self.assessment.is_superseded_on(name) {
+            let is_known = data_dir.cluster.is_some() && data_dir.cluster == self.id
+                || self.found.placement.retired.contains_key(name);
+            if data_dir.there && is_known || self.assessment.is_superseded_on(name) {
                 let process = if service.is_active() { Process::Crashes } else { Process::Stopped };
                 let (name, reach) = (name.clone(), Reach::Reachable);
                 former.push(MemberCondition { name, reach, process, data: Data::Foreign, role: Role::Removed });

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Basis, HostFault};
 use crate::cluster::member::Id;
 use crate::cluster::model::needed;
-use crate::op::copy::DataDirState;
+use crate::op::data_dir::DataDirState;
 
 /// Whether etcdops can work on a member's host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,8 +142,8 @@ impl Situation {
     }
 
     /// A data directory whose WAL cannot be read does not name its cluster.
-    pub(super) fn includes(&self, copy: &DataDirState) -> bool {
-        copy.cluster.zip(self.id).is_none_or(|(own, id)| own == id)
+    pub(super) fn includes(&self, data_dir: &DataDirState) -> bool {
+        data_dir.cluster.zip(self.id).is_none_or(|(own, id)| own == id)
     }
 
     pub(super) fn list_faults_on(&self, hosts: &[String]) -> Vec<HostFault> {

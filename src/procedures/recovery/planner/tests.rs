@@ -1,7 +1,7 @@
 //! Tests the offered recovery methods, their order, and their stated losses.
 
 mod backups;
-mod copies;
+mod data_dirs;
 mod kubeadm;
 mod ranking;
 mod sequences;
@@ -15,7 +15,7 @@ use crate::cluster::observed::Remembered;
 use crate::etcd_files::BackupList;
 use crate::etcd_files::manifest::tests::sample;
 use crate::observe::sample::{assert_contains, member};
-use crate::op::copy::MemberRole;
+use crate::op::data_dir::MemberRole;
 use crate::op::{CallError, DataDirState, Fault};
 use crate::procedures::recovery::assess::{BackupRevision, BackupStanding};
 
@@ -46,7 +46,7 @@ fn cluster() -> ClusterConfig {
     cluster
 }
 
-fn copy(number: u64, commit: u64, last: u64) -> DataDirState {
+fn member_data(number: u64, commit: u64, last: u64) -> DataDirState {
     DataDirState {
         there: true,
         unit: true,
@@ -68,11 +68,13 @@ fn empty() -> DataDirState {
     DataDirState { unit: true, ..DataDirState::default() }
 }
 
-fn found(copies: &[Option<DataDirState>]) -> Findings {
+fn found(data_dirs: &[Option<DataDirState>]) -> Findings {
     let lost = || Err(CallError::new(Fault::Timeout, "read", "etcd", "no answer in time"));
-    let copies = copies.iter().cloned().zip(1..);
+    let data_dirs = data_dirs.iter().cloned().zip(1..);
     Findings {
-        copies: copies.map(|(copy, number)| (format!("etcd-{number}"), copy.map_or_else(lost, Ok))).collect(),
+        data_dirs: data_dirs
+            .map(|(data_dir, number)| (format!("etcd-{number}"), data_dir.map_or_else(lost, Ok)))
+            .collect(),
         ..Findings::default()
     }
 }
@@ -94,7 +96,7 @@ fn backup(revision: u64) -> BackupFound {
 
 #[test]
 fn what_is_stopped_is_started_first() {
-    let found = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 12)), None]);
+    let found = found(&[Some(member_data(1, 9, 9)), Some(member_data(2, 9, 12)), None]);
     let choices = found.choices(&cluster(), &[], None);
     assert_eq!(choices.recommended, Some(0));
     assert_eq!(choices.all[0].what, "Start etcd-1 and etcd-2");
@@ -105,7 +107,7 @@ fn what_is_stopped_is_started_first() {
 
 #[test]
 fn a_survivor_and_a_backup_show_what_they_lose() {
-    let found = found(&[None, Some(copy(2, 2000, 2003)), None]);
+    let found = found(&[None, Some(member_data(2, 2000, 2003)), None]);
     let backup = backup(796);
     let choices = found.choices(&cluster(), &[backup], None);
     let reported: Vec<(&str, String)> =
@@ -135,7 +137,7 @@ fn a_survivor_and_a_backup_show_what_they_lose() {
 /// After a power cut their disks were not mounted: the hosts respond, and look empty.
 #[test]
 fn a_host_on_which_no_data_is_found_may_have_some_all_the_same() {
-    let choices = found(&[Some(copy(1, 9, 9)), Some(empty()), Some(empty())]).choices(&cluster(), &[], None);
+    let choices = found(&[Some(member_data(1, 9, 9)), Some(empty()), Some(empty())]).choices(&cluster(), &[], None);
     let start = choices.all[0].refusal().unwrap();
     assert_contains(&start, "no data was found on etcd-2 and etcd-3 (are the disks mounted?)");
     let survivor = &choices.all[1];
@@ -145,8 +147,8 @@ fn a_host_on_which_no_data_is_found_may_have_some_all_the_same() {
 
 #[test]
 fn hosts_whose_unit_has_another_name_are_not_called_too_few() {
-    let unnamed = |number| Some(DataDirState { unit: false, ..copy(number, 9, 9) });
-    let found = found(&[Some(copy(1, 9, 9)), unnamed(2), unnamed(3)]);
+    let unnamed = |number| Some(DataDirState { unit: false, ..member_data(number, 9, 9) });
+    let found = found(&[Some(member_data(1, 9, 9)), unnamed(2), unnamed(3)]);
     let choices = found.choices(&cluster(), &[backup(1)], None);
     assert_eq!(choices.recommended, None);
     for choice in choices.all {
@@ -166,7 +168,7 @@ fn without_any_data_nothing_is_recommended() {
 #[test]
 fn a_store_that_was_never_written_to_loses_nothing_that_is_known() {
     // Its database says 0, its members say 1.
-    let found = found(&[Some(copy(1, 1, 1)), None, None]);
+    let found = found(&[Some(member_data(1, 1, 1)), None, None]);
     let kept = sample("b1", "2026-11-20T03:00:00Z".parse().unwrap());
     let now = kept.manifest.taken + SignedDuration::from_mins(41);
     let backup_list = BackupList { backups: vec![kept], broken: Vec::new() };
@@ -179,9 +181,9 @@ fn a_store_that_was_never_written_to_loses_nothing_that_is_known() {
 #[test]
 fn members_that_all_run_are_to_be_looked_at_once_more_and_fenced_ones_are_not_called_running() {
     let judged = |running, fenced| {
-        let copies = (1..=3).map(|number| Some(DataDirState { running, fenced, ..copy(number, 30, 30) }));
-        let copies: Vec<Option<DataDirState>> = copies.collect();
-        found(&copies).choices(&cluster(), &[backup(1)], None)
+        let data_dirs = (1..=3).map(|number| Some(DataDirState { running, fenced, ..member_data(number, 30, 30) }));
+        let data_dirs: Vec<Option<DataDirState>> = data_dirs.collect();
+        found(&data_dirs).choices(&cluster(), &[backup(1)], None)
     };
     let refused = |running, fenced| judged(running, fenced).all[0].refusal();
     let all_run = refused(true, false).unwrap();
@@ -196,8 +198,8 @@ fn members_that_all_run_are_to_be_looked_at_once_more_and_fenced_ones_are_not_ca
 /// Hosts that a recovery has fenced are started if no other host can have newer data.
 #[test]
 fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
-    let fenced = |number: u64| DataDirState { fenced: true, ..copy(number, 30, 30) };
-    let all = found(&[Some(fenced(1)), Some(copy(2, 30, 30)), Some(fenced(3))]);
+    let fenced = |number: u64| DataDirState { fenced: true, ..member_data(number, 30, 30) };
+    let all = found(&[Some(fenced(1)), Some(member_data(2, 30, 30)), Some(fenced(3))]);
     let start = all.choices(&cluster(), &[backup(1)], None).all.remove(0);
     assert_eq!(start.refused, None);
     assert_contains(&start.what, "etcd-1, etcd-2 and etcd-3. An unfinished recovery fenced etcd-1 and etcd-3.");
@@ -217,11 +219,11 @@ fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
     // It responds, and would not be taken for dead.
     let mut masked = mute;
     let why = "its unit is masked: systemctl unmask etcd.service";
-    masked.copies[0].1 = Err(CallError::new(Fault::Masked, "read", "etcd-1", why));
+    masked.data_dirs[0].1 = Err(CallError::new(Fault::Masked, "read", "etcd-1", why));
     let refused = masked.choices(&cluster(), &[], None).all[0].refusal().unwrap();
     assert!(refused.contains(why) && !refused.contains("--dead"), "{refused}");
     // It can be read: the others are none of its members any more, and stay fenced.
-    let alone = DataDirState { voters: vec![Id(1)], ..copy(1, 40, 40) };
+    let alone = DataDirState { voters: vec![Id(1)], ..member_data(1, 40, 40) };
     let forced = found(&[Some(alone), Some(fenced(2)), Some(fenced(3))]);
     let start = forced.choices(&cluster(), &[], None).all.remove(0);
     assert_eq!((start.refused, start.what.as_str()), (None, "Start etcd-1"));
@@ -237,14 +239,14 @@ fn data_of_another_cluster_than_the_last_is_not_called_no_loss() {
         at: String::new(),
         ..LastKnown::default()
     };
-    let all = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), Some(copy(3, 9, 9))]);
+    let all = found(&[Some(member_data(1, 9, 9)), Some(member_data(2, 9, 9)), Some(member_data(3, 9, 9))]);
     let loses = all.choices(&cluster(), &[], Some(&record)).all[0].loses();
     assert_contains(&loses, "writes of cluster 8 (the data on disk is of cluster 9");
 }
 
 #[test]
 fn json_has_losses_and_obstacles_as_text() {
-    let choices = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), None]).choices(&cluster(), &[], None);
+    let choices = found(&[Some(member_data(1, 9, 9)), Some(member_data(2, 9, 9)), None]).choices(&cluster(), &[], None);
     let expected = serde_json::json!([
         {
             "way": "start",

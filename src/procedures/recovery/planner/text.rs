@@ -74,7 +74,7 @@ impl Sequence {
                 add("rebuild from", std::slice::from_ref(host));
                 add("add", &without(&self.voters, std::slice::from_ref(host)));
             }
-            Some(Method::Copy(Some(host))) => add(&format!("restore the data of {host} on"), &self.voters),
+            Some(Method::DataDir(Some(host))) => add(&format!("restore the data of {host} on"), &self.voters),
             Some(_) => add(&format!("restore {backup} on"), &self.voters),
         }
         parts.extend(self.defragment.then(|| "defragment the full database".to_owned()));

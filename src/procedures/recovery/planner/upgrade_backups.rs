@@ -40,16 +40,16 @@ impl Findings {
         if choices.all.iter().any(|choice| choice.method.source() == Some(&stored)) {
             return;
         }
-        let (copy, lineage) = (&backup.copy, Lineage::of(store, cluster, known));
-        let foreign = copy.cluster.filter(|id| !lineage.includes(*id));
+        let (data_dir, lineage) = (&backup.data_dir, Lineage::of(store, cluster, known));
+        let foreign = data_dir.cluster.filter(|id| !lineage.includes(*id));
         let found = BackupFound {
-            data: backup.copy.clone(),
+            data: backup.data_dir.clone(),
             name: format!("{host}:{}", backup.path),
             taken: backup.taken,
             age: length(now.duration_since(backup.taken).as_secs().max(0)),
             revision: BackupRevision {
-                cluster: copy.cluster,
-                revision: copy.revision,
+                cluster: data_dir.cluster,
+                revision: data_dir.revision,
                 standing: BackupStanding::Other,
                 replay_index: None,
             },
@@ -58,7 +58,7 @@ impl Findings {
                 .map(|id| format!("{} belongs to cluster {id}, which is not a known predecessor", backup.path)),
             fell: None,
             lacks: None,
-            members: copy.members.clone(),
+            members: data_dir.members.clone(),
         };
         let assessment = self.assess(cluster, History::with_store(cluster, known, store, now));
         for mut choice in self.backup_choices(&assessment, cluster, &[found], known, &[]) {

@@ -34,10 +34,10 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRevokeLeases>("etcd.revo
 
 impl EtcdRevokeLeases {
     /// The keys that the requests change. They must be the same on all members of a restore.
-    fn recovered<'a>(&self, copy: &'a DataDirState, observations: &'a Observations) -> Result<&'a Leased, Undone> {
+    fn recovered<'a>(&self, on_disk: &'a DataDirState, observations: &'a Observations) -> Result<&'a Leased, Undone> {
         let has_rules = |revoke: &Revocation| revoke.patroni.iter().any(|election| election.rules.is_some());
-        if copy.unread.is_none() || !self.revoke.known().is_some_and(has_rules) {
-            return Ok(&copy.leased);
+        if on_disk.unread.is_none() || !self.revoke.known().is_some_and(has_rules) {
+            return Ok(&on_disk.leased);
         }
         let backup_store = observations.backup_list()?;
         let backup = self.backup.as_ref().and_then(|name| backup_store.find(name));
@@ -46,22 +46,25 @@ impl EtcdRevokeLeases {
     }
 
     /// The entries that the WAL still needs. `None`: it has all of them.
-    fn missing(&self, context: &StepContext<'_>, copy: &DataDirState, recovered: &Leased) -> Option<Appendix> {
+    fn missing(&self, context: &StepContext<'_>, on_disk: &DataDirState, recovered: &Leased) -> Option<Appendix> {
         // The request IDs are the same on all hosts, and identify this run's entries after an interruption.
         let base = u64::from(crc32c::crc32c(context.run.as_str().as_bytes())) << 30;
         let requests = self.revoke.known()?.requests(base, recovered);
         let count = requests.len() as u64;
-        let written = copy.wal_end.request.checked_sub(base).filter(|written| *written <= count).unwrap_or(0);
-        let is_settled = copy.term >= copy.last_term && (!self.alone || copy.commit == copy.last_index);
+        let written = on_disk.wal_end.request.checked_sub(base).filter(|written| *written <= count).unwrap_or(0);
+        let is_settled = on_disk.term >= on_disk.last_term && (!self.alone || on_disk.commit == on_disk.last_index);
         if written == count && is_settled {
             return None;
         }
-        let term = copy.term.max(copy.last_term).max(self.term);
-        let state =
-            HardState { term, vote: if term == copy.term { copy.wal_end.vote } else { 0 }, commit: copy.commit };
+        let term = on_disk.term.max(on_disk.last_term).max(self.term);
+        let state = HardState {
+            term,
+            vote: if term == on_disk.term { on_disk.wal_end.vote } else { 0 },
+            commit: on_disk.commit,
+        };
         if !self.alone {
             return Some(Appendix {
-                first: copy.last_index.saturating_sub(written) + 1,
+                first: on_disk.last_index.saturating_sub(written) + 1,
                 removed: Vec::new(),
                 requests,
                 state,
@@ -70,11 +73,11 @@ impl EtcdRevokeLeases {
         // A forced start discards uncommitted entries. Committed entries that no other member has are safe only if this
         // member can never meet the others again, so it removes them now, as the forced start would.
         // The output of `etcdctl backup` has a new identity that is not a voter yet, and Raft needs at least one.
-        let votes = copy.member.is_some_and(|own| copy.voters.contains(&own));
-        let others = copy.voters.iter().filter(|id| votes && Some(**id) != copy.member);
+        let votes = on_disk.member.is_some_and(|own| on_disk.voters.contains(&own));
+        let others = on_disk.voters.iter().filter(|id| votes && Some(**id) != on_disk.member);
         let removed: Vec<u64> = others.map(|id| id.0).collect();
-        let commit = copy.committed() + removed.len() as u64 + count;
-        Some(Appendix { first: copy.committed() + 1, removed, requests, state: HardState { commit, ..state } })
+        let commit = on_disk.committed() + removed.len() as u64 + count;
+        Some(Appendix { first: on_disk.committed() + 1, removed, requests, state: HardState { commit, ..state } })
     }
 }
 
@@ -87,19 +90,19 @@ impl Action for EtcdRevokeLeases {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let copy = observations.ask(context.host_name(), op::ReadCopy)?;
-        if copy.running {
+        let on_disk = observations.ask(context.host_name(), op::ReadDataDir)?;
+        if on_disk.running {
             return conflict("etcd is running, so its WAL cannot be changed");
         }
-        if !copy.intact() {
-            let why = copy.damage.first().map_or("it is empty", String::as_str);
+        if !on_disk.intact() {
+            let why = on_disk.damage.first().map_or("it is empty", String::as_str);
             return conflict(format!("the data directory is not intact: {why}"));
         }
-        let recovered = self.recovered(copy, observations)?;
+        let recovered = self.recovered(on_disk, observations)?;
         if self
             .revoke
             .known()
-            .is_some_and(|revoke| revoke.is_empty() || self.missing(context, copy, recovered).is_none())
+            .is_some_and(|revoke| revoke.is_empty() || self.missing(context, on_disk, recovered).is_none())
         {
             return Ok(json!({}));
         }
@@ -107,10 +110,10 @@ impl Action for EtcdRevokeLeases {
     }
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        let copy = observations.ask(context.host_name(), op::ReadCopy).ok()?;
-        let appendix = self.missing(context, copy, self.recovered(copy, observations).ok()?)?;
-        let data_dir = copy.data_dir.clone()?;
-        Some(observation::on_host(context, op::AppendWal { data_dir, end: copy.wal_end.clone(), appendix }))
+        let on_disk = observations.ask(context.host_name(), op::ReadDataDir).ok()?;
+        let appendix = self.missing(context, on_disk, self.recovered(on_disk, observations).ok()?)?;
+        let data_dir = on_disk.data_dir.clone()?;
+        Some(observation::on_host(context, op::AppendWal { data_dir, end: on_disk.wal_end.clone(), appendix }))
     }
 
     fn repeatable(&self) -> bool {
@@ -157,11 +160,11 @@ mod tests {
             let base = u64::from(crc32c::crc32c(context.run.as_str().as_bytes())) << 30;
             let first = action(false).missing(context, &killed(), &Leased::default()).unwrap();
             assert_eq!((first.first, first.state.commit), (14, 10));
-            let mut copy = killed();
-            (copy.last_index, copy.wal_end.request) = (14, base + 1);
-            assert_eq!(action(false).missing(context, &copy, &copy.leased), Some(first));
-            (copy.last_index, copy.wal_end.request) = (15, base + 2);
-            assert_eq!(action(false).missing(context, &copy, &copy.leased), None);
+            let mut on_disk = killed();
+            (on_disk.last_index, on_disk.wal_end.request) = (14, base + 1);
+            assert_eq!(action(false).missing(context, &on_disk, &on_disk.leased), Some(first));
+            (on_disk.last_index, on_disk.wal_end.request) = (15, base + 2);
+            assert_eq!(action(false).missing(context, &on_disk, &on_disk.leased), None);
         });
     }
 }

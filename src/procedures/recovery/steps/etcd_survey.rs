@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cluster::member::Id;
-use crate::op::copy::{DataDirState, MemberRole, SetAsideData};
+use crate::op::data_dir::{DataDirState, MemberRole, SetAsideData};
 use crate::op::{self, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext};
 
@@ -59,12 +59,12 @@ const OUTPUT: &[Output] = &[
 
 impl EtcdSurvey {
     /// The data that was put aside and would return.
-    fn old_data<'c>(&self, copy: &'c DataDirState) -> Option<&'c SetAsideData> {
+    fn old_data<'c>(&self, data_dir: &'c DataDirState) -> Option<&'c SetAsideData> {
         let Some(wanted) = &self.old_data_of else {
-            return copy.beside.first();
+            return data_dir.beside.first();
         };
         let wanted: Id = wanted.parse().ok()?;
-        copy.beside.iter().find(|old| old.cluster == Some(wanted))
+        data_dir.beside.iter().find(|old| old.cluster == Some(wanted))
     }
 }
 
@@ -79,8 +79,8 @@ impl Action for EtcdSurvey {
 
     /// A host that does not respond is reported as an unusable data directory: the others must still be seen.
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        Ok(match observations.ask(context.host_name(), op::ReadCopy) {
-            Ok(copy) => output(context, (copy, self.old_data(copy)), true, &why(copy)),
+        Ok(match observations.ask(context.host_name(), op::ReadDataDir) {
+            Ok(data_dir) => output(context, (data_dir, self.old_data(data_dir)), true, &why(data_dir)),
             Err(why) => output(context, (&DataDirState::default(), None), false, &why.to_string()),
         })
     }
@@ -89,85 +89,85 @@ impl Action for EtcdSurvey {
 /// `old`: the data that was put aside and would return. `read`: the host has responded.
 fn output(
     context: &StepContext<'_>,
-    (copy, old): (&DataDirState, Option<&SetAsideData>),
+    (data_dir, old): (&DataDirState, Option<&SetAsideData>),
     read: bool,
     why: &str,
 ) -> Value {
-    let hosts = copy.members.iter().filter_map(|member| context.cluster.host_of_member(member));
+    let hosts = data_dir.members.iter().filter_map(|member| context.cluster.host_of_member(member));
     let member_hosts: Vec<&str> = hosts.map(|host| host.name.as_str()).collect();
-    let mut place = copy.data_dir.clone().unwrap_or_default();
+    let mut place = data_dir.data_dir.clone().unwrap_or_default();
     if old.is_some_and(|old| old.only_member) {
         place.push_str("/member");
     }
     json!({
-        "members": copy.members,
+        "members": data_dir.members,
         "member_hosts": member_hosts,
-        "dead_quorum": context.cluster.quorum_on(copy.voting_members(), context.dead),
+        "dead_quorum": context.cluster.quorum_on(data_dir.voting_members(), context.dead),
         "read": read,
-        "intact": copy.intact(),
-        "empty": copy.is_empty(),
-        "blank": copy.is_blank(),
+        "intact": data_dir.intact(),
+        "empty": data_dir.is_empty(),
+        "blank": data_dir.is_blank(),
         "why": why,
-        "running": copy.running,
-        "fenced": copy.fenced,
-        "cluster_id": copy.cluster.map(|id| id.to_string()).unwrap_or_default(),
-        "member_id": copy.member.map(|id| id.to_string()).unwrap_or_default(),
-        "voter": copy.part == MemberRole::Voter,
-        "voters": copy.voters.iter().map(ToString::to_string).collect::<Vec<_>>(),
-        "term": copy.term,
-        "commit": copy.committed(),
-        "log_short": copy.log_short(),
-        "last_term": copy.last_term,
-        "last_index": copy.last_index,
-        "uncommitted": copy.uncommitted(),
-        "revision": copy.revision,
-        "reaches": copy.reaches(),
-        "size": copy.db_size,
-        "data_dir": copy.data_dir.clone().unwrap_or_default(),
-        "wal_dir": copy.wal_dir.clone().unwrap_or_default(),
-        "name": copy.own().map(|member| member.name.as_str()).unwrap_or_default(),
-        "version": copy.version.map(|version| version.to_string()).unwrap_or_default(),
-        "peer_url": copy.peer_url().unwrap_or_default(),
-        "v2_data": copy.v2_data,
-        "alarms": copy.alarms,
-        "kubernetes": copy.kubernetes,
+        "running": data_dir.running,
+        "fenced": data_dir.fenced,
+        "cluster_id": data_dir.cluster.map(|id| id.to_string()).unwrap_or_default(),
+        "member_id": data_dir.member.map(|id| id.to_string()).unwrap_or_default(),
+        "voter": data_dir.part == MemberRole::Voter,
+        "voters": data_dir.voters.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        "term": data_dir.term,
+        "commit": data_dir.committed(),
+        "log_short": data_dir.log_short(),
+        "last_term": data_dir.last_term,
+        "last_index": data_dir.last_index,
+        "uncommitted": data_dir.uncommitted(),
+        "revision": data_dir.revision,
+        "reaches": data_dir.reaches(),
+        "size": data_dir.db_size,
+        "data_dir": data_dir.data_dir.clone().unwrap_or_default(),
+        "wal_dir": data_dir.wal_dir.clone().unwrap_or_default(),
+        "name": data_dir.own().map(|member| member.name.as_str()).unwrap_or_default(),
+        "version": data_dir.version.map(|version| version.to_string()).unwrap_or_default(),
+        "peer_url": data_dir.peer_url().unwrap_or_default(),
+        "v2_data": data_dir.v2_data,
+        "alarms": data_dir.alarms,
+        "kubernetes": data_dir.kubernetes,
         "beside": old.map(|old| old.path.as_str()).unwrap_or_default(),
         "beside_place": place,
         "beside_log": old.and_then(|old| old.log.as_deref()).unwrap_or_default(),
-        SAYS: says(copy, why),
+        SAYS: says(data_dir, why),
     })
 }
 
 /// The reason why the data directory is not intact; empty if it is.
-fn why(copy: &DataDirState) -> String {
-    if copy.there {
-        copy.damage.join("; ")
+fn why(data_dir: &DataDirState) -> String {
+    if data_dir.there {
+        data_dir.damage.join("; ")
     } else {
-        format!("no data in {}", copy.data_dir.as_deref().unwrap_or("its data directory"))
+        format!("no data in {}", data_dir.data_dir.as_deref().unwrap_or("its data directory"))
     }
 }
 
-fn says(copy: &DataDirState, why: &str) -> String {
-    if !copy.intact() {
+fn says(data_dir: &DataDirState, why: &str) -> String {
+    if !data_dir.intact() {
         return why.to_owned();
     }
-    let mut text = copy.position();
-    if copy.revision > 0 {
-        text.push_str(&format!(", revision {}", copy.revision));
+    let mut text = data_dir.position();
+    if data_dir.revision > 0 {
+        text.push_str(&format!(", revision {}", data_dir.revision));
     }
-    match copy.part {
+    match data_dir.part {
         MemberRole::Voter => {}
         MemberRole::Learner => text.push_str(", a learner"),
         MemberRole::Removed => text.push_str(", removed from the cluster"),
         MemberRole::Unknown => text.push_str(", not known to vote"),
     }
-    if copy.running {
+    if data_dir.running {
         text.push_str("; etcd runs, so this is a moment old");
     }
-    if copy.v2_data {
+    if data_dir.v2_data {
         text.push_str("; holds v2 data");
     }
-    for note in copy.unread.iter().chain(&copy.notes).chain(&copy.alarms) {
+    for note in data_dir.unread.iter().chain(&data_dir.notes).chain(&data_dir.alarms) {
         text.push_str("; ");
         text.push_str(note);
     }

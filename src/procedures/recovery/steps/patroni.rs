@@ -50,15 +50,15 @@ pub(super) struct LastState<'a> {
 impl<'a> LastState<'a> {
     /// `serving`: etcd has quorum. `survivor`: the data that is recovered, if it stays in place.
     pub(super) fn of(assessment: &'a Assessment<'_>, serving: bool, survivor: Option<&'a DataDirState>) -> Self {
-        let copies = assessment.copies();
-        let everywhere = copies.read.iter().flat_map(|&(_, copy)| &copy.leased.patroni).collect();
+        let data_dirs = assessment.data_dirs();
+        let everywhere = data_dirs.read.iter().flat_map(|&(_, data_dir)| &data_dir.leased.patroni).collect();
         let Some((_, newest)) = assessment.survivor() else { return Self { everywhere, ..Self::default() } };
-        let newest = survivor.filter(|copy| copy.cluster == newest.cluster).unwrap_or(newest);
+        let newest = survivor.filter(|data_dir| data_dir.cluster == newest.cluster).unwrap_or(newest);
         let loss = assessment.survivor_loss(newest);
         let is_behind =
-            loss.revisions > 0 || loss.other.iter().any(|other| matches!(other, OtherLoss::InDamagedCopy { .. }));
+            loss.revisions > 0 || loss.other.iter().any(|other| matches!(other, OtherLoss::InDamagedDataDir { .. }));
         // A cluster that serves is always a little ahead of its files.
-        let evidence = if loss.is_nothing() || copies.quorum(newest).is_some() && (serving || !is_behind) {
+        let evidence = if loss.is_nothing() || data_dirs.quorum(newest).is_some() && (serving || !is_behind) {
             Evidence::Quorum
         } else if newest.running && !is_behind {
             Evidence::Survivor

@@ -44,11 +44,11 @@ impl Action for RecoveryDead {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let copies = observations.ask_each(&self.copies_on, &op::ReadCopy);
-        let copies = copies.iter().filter_map(|(_, copy)| copy.ok());
+        let data_dirs = observations.ask_each(&self.copies_on, &op::ReadDataDir);
+        let data_dirs = data_dirs.iter().filter_map(|(_, data_dir)| data_dir.ok());
         let backup = self.backup.as_ref().and_then(|name| observations.backup_list().ok()?.find(name));
         let mut members: Vec<&Member> = Vec::new();
-        for member in self.known.members.iter().chain(copies.clone().flat_map(|copy| &copy.members)) {
+        for member in self.known.members.iter().chain(data_dirs.clone().flat_map(|data_dir| &data_dir.members)) {
             if !members.contains(&member) {
                 members.push(member);
             }
@@ -56,7 +56,7 @@ impl Action for RecoveryDead {
         if let Some(backup) = backup.filter(|_| members.is_empty()) {
             members.extend(&backup.manifest.content.members);
         }
-        Ok(json!({ "members": members, "quorum": have_quorum(context, &self.known, backup, copies) }))
+        Ok(json!({ "members": members, "quorum": have_quorum(context, &self.known, backup, data_dirs) }))
     }
 }
 
@@ -72,11 +72,11 @@ pub(super) fn have_quorum<'c>(
     context: &StepContext<'_>,
     known: &Remembered,
     backup: Option<&StoredBackup>,
-    mut copies: impl Iterator<Item = &'c DataDirState>,
+    mut data_dirs: impl Iterator<Item = &'c DataDirState>,
 ) -> bool {
     let among =
         |members: &[Member]| context.cluster.quorum_on(members.iter().filter(|member| !member.learner), context.dead);
     among(&known.members)
         || backup.is_some_and(|backup| among(&backup.manifest.content.members))
-        || copies.any(|copy| context.cluster.quorum_on(copy.voting_members(), context.dead))
+        || data_dirs.any(|data_dir| context.cluster.quorum_on(data_dir.voting_members(), context.dead))
 }

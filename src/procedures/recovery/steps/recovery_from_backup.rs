@@ -131,8 +131,8 @@ impl Restoration<'_> {
         let last = LastState::of(&assessment, self.may_take_writes(), None);
         // The preview of `--from-copy` has no backup to read yet.
         let previewed = self.wanted.copy_of.as_deref().filter(|_| self.backup.is_forecast);
-        let leased = match previewed.and_then(|host| assessment.copies().on(host)) {
-            Some(copy) => copy.leased.clone(),
+        let leased = match previewed.and_then(|host| assessment.data_dirs().on(host)) {
+            Some(data_dir) => data_dir.leased.clone(),
             None => leases::of_backup(observations, self.backup, self.wanted.leases, &last)?,
         };
         Ok(LeasePlan::new(&leased, self.wanted.leases, !loss.is_nothing(), &last))
@@ -240,8 +240,8 @@ impl Restoration<'_> {
         let of_backup = self.remains.backup_loss(self.context, known, self.backup);
         let assessment = self.remains.assess(self.context, known);
         let host = self.wanted.copy_of.as_deref();
-        let Some(copy) = host.and_then(|host| assessment.copies().on(host)) else { return of_backup };
-        let mut loss = assessment.restore_loss(copy);
+        let Some(data_dir) = host.and_then(|host| assessment.data_dirs().on(host)) else { return of_backup };
+        let mut loss = assessment.restore_loss(data_dir);
         if self.may_take_writes() {
             let rest = of_backup.other.into_iter().filter(|other| !other.is_history());
             return Loss {
@@ -260,7 +260,7 @@ impl Restoration<'_> {
     }
 
     fn may_take_writes(&self) -> bool {
-        self.remains.model.has_quorum() || serves_behind_login(self.remains.copies())
+        self.remains.model.has_quorum() || serves_behind_login(self.remains.data_dirs())
     }
 
     fn warnings(&self, briefing: &mut Briefing<'_>) {
@@ -323,7 +323,7 @@ impl Restoration<'_> {
             enable_auth::next_steps(briefing, self.context.cluster, members.first().copied(), v2_default);
         }
         briefing.unfenced_hosts(
-            recovery_dead::have_quorum(self.context, known, Some(self.backup), self.remains.copies()),
+            recovery_dead::have_quorum(self.context, known, Some(self.backup), self.remains.data_dirs()),
             &self.wanted.without,
         );
         if !self.revisions.passes_clients() {

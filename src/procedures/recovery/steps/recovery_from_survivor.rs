@@ -109,20 +109,21 @@ impl Action for RecoveryFromSurvivor {
         if let Some(dead) = self.onto.iter().find(|host| context.dead.contains(host)) {
             return conflict(recovery_dead::cannot_take_part(dead));
         }
-        let chosen = newest.zip(survivor.copy.ok()).filter(|_| self.survivor.is_none());
+        let chosen = newest.zip(survivor.data_dir.ok()).filter(|_| self.survivor.is_none());
         if let Some(choice) = chosen.and_then(|chosen| assessment.history_choice(chosen, context.dead)) {
             return conflict(format!("{}\n{}", choice.saw, choice.hint));
         }
         // If this read fails, the plan announces the unverified pages as a possible loss.
-        if survivor.copy.is_ok_and(|copy| copy.eligible() && copy.unread.is_some()) {
-            let _replaces_the_partial_read = observations.ask(name, op::ReadWholeCopy);
+        if survivor.data_dir.is_ok_and(|data_dir| data_dir.eligible() && data_dir.unread.is_some()) {
+            let _replaces_the_partial_read = observations.ask(name, op::VerifyDataDir);
         }
         let state_root = context.cluster.host(name).map(Host::state_root).unwrap_or_default();
         let free = observations.ask(name, op::Disk { path: state_root }).map(|disk| disk.free);
         let unread = DataDirState::default();
-        let last = LastState::of(&assessment, false, survivor.copy.ok());
-        let rebuild = Rebuild::new(self, context, &remains, &assessment, survivor, survivor.copy.unwrap_or(&unread));
-        let has_room = free.ok().is_none_or(|free| free >= rebuild.copy_size());
+        let last = LastState::of(&assessment, false, survivor.data_dir.ok());
+        let rebuild =
+            Rebuild::new(self, context, &remains, &assessment, survivor, survivor.data_dir.unwrap_or(&unread));
+        let has_room = free.ok().is_none_or(|free| free >= rebuild.archive_size());
         Ok(rebuild.output(&last, has_room))
     }
 }
@@ -130,20 +131,20 @@ impl Action for RecoveryFromSurvivor {
 impl RecoveryFromSurvivor {
     /// The newest intact voter, preferably among `onto`.
     fn default_survivor<'a>(&self, assessment: &'a Assessment<'_>) -> Option<&'a str> {
-        let (newest, copy) = assessment.survivor()?;
+        let (newest, data_dir) = assessment.survivor()?;
         let is_listed = |host: &str, other: &DataDirState| {
-            other.eligible() && other.cluster == copy.cluster && self.onto.iter().any(|listed| listed == host)
+            other.eligible() && other.cluster == data_dir.cluster && self.onto.iter().any(|listed| listed == host)
         };
-        Some(assessment.copies().most_advanced(is_listed).map_or(newest, |(host, _)| host))
+        Some(assessment.data_dirs().most_advanced(is_listed).map_or(newest, |(host, _)| host))
     }
 
     /// Whether the data on this host is given up in favor of the survivor's.
     fn discards(&self, host: &HostRemains<'_>, survivor: &DataDirState, is_rolled_back: bool) -> bool {
         let is_in = |hosts: &[String]| hosts.iter().any(|listed| listed == host.name);
         let is_overruled = is_rolled_back || is_in(&self.overrule) || !self.onto.is_empty() && !is_in(&self.onto);
-        host.copy.map_or(is_in(&self.without), |copy| {
-            let has_no_more = copy.committed() <= survivor.committed() || copy.reaches() < survivor.revision;
-            !copy.damage.is_empty() || is_overruled && has_no_more
+        host.data_dir.map_or(is_in(&self.without), |data_dir| {
+            let has_no_more = data_dir.committed() <= survivor.committed() || data_dir.reaches() < survivor.revision;
+            !data_dir.damage.is_empty() || is_overruled && has_no_more
         })
     }
 }
@@ -153,7 +154,7 @@ struct Rebuild<'a> {
     context: &'a StepContext<'a>,
     remains: &'a Remains<'a>,
     survivor: &'a HostRemains<'a>,
-    copy: &'a DataDirState,
+    data_dir: &'a DataDirState,
     stopped: Vec<&'a str>,
     /// The hosts of the rebuilt cluster, besides the survivor.
     members: Vec<&'a str>,
@@ -170,14 +171,14 @@ impl<'a> Rebuild<'a> {
         remains: &'a Remains<'a>,
         assessment: &Assessment<'_>,
         survivor: &'a HostRemains<'a>,
-        copy: &'a DataDirState,
+        data_dir: &'a DataDirState,
     ) -> Self {
-        let homes = copy.members.iter().filter_map(|member| context.cluster.host_of_member(member));
+        let homes = data_dir.members.iter().filter_map(|member| context.cluster.host_of_member(member));
         let homes: Vec<&str> = homes.map(|host| host.name.as_str()).collect();
         // On an empty host that carries no member there is nothing to keep from serving.
         let is_idle = |host: &HostRemains<'_>| {
             let carries = homes.contains(&host.name) || remains.model.on_host(host.name).is_some();
-            !carries && host.copy.is_ok_and(|copy| copy.is_empty() && !copy.running)
+            !carries && host.data_dir.is_ok_and(|data_dir| data_dir.is_empty() && !data_dir.running)
         };
         let is_listed = |name: &str| wanted.onto.iter().any(|host| host == name);
         let stopped = remains.names(|host| {
@@ -188,17 +189,18 @@ impl<'a> Rebuild<'a> {
         let is_rolled_back = assessment.is_rolled_back();
         let discarded = remains.names(|host| {
             host.name != survivor.name
-                && (assessment.is_superseded_on(host.name) || wanted.discards(host, copy, is_rolled_back))
+                && (assessment.is_superseded_on(host.name) || wanted.discards(host, data_dir, is_rolled_back))
         });
-        let (highest, mut loss) = (assessment.highest_revision_for(copy.cluster), assessment.survivor_loss(copy));
+        let (highest, mut loss) =
+            (assessment.highest_revision_for(data_dir.cluster), assessment.survivor_loss(data_dir));
         let serves =
             |host: &&&str| remains.model.has_quorum() && remains.model.on_host(host).is_some_and(|member| member.up);
         let serving: Vec<String> = discarded.iter().filter(serves).map(|host| (*host).to_owned()).collect();
         loss.other.extend((!serving.is_empty()).then_some(OtherLoss::SinceRollback(serving)));
-        Self { wanted, context, remains, survivor, copy, stopped, members, discarded, highest, loss }
+        Self { wanted, context, remains, survivor, data_dir, stopped, members, discarded, highest, loss }
     }
 
-    fn copy_size(&self) -> u64 {
+    fn archive_size(&self) -> u64 {
         self.survivor.service.map_or(0, cold_copy::needed_space) + NOTES
     }
 
@@ -208,13 +210,13 @@ impl<'a> Rebuild<'a> {
 
     /// Whether Kubernetes may have cached writes that the survivor lacks. A restore that follows deals with them itself.
     fn has_stale_caches(&self) -> bool {
-        let is_unread = self.copy.unread.is_some();
-        let is_kubernetes = self.copy.kubernetes || is_unread && self.remains.suggests_kubernetes();
+        let is_unread = self.data_dir.unread.is_some();
+        let is_kubernetes = self.data_dir.kubernetes || is_unread && self.remains.suggests_kubernetes();
         is_kubernetes && !self.loss.is_nothing() && self.wanted.then.is_empty()
     }
 
     fn raise_to(&self) -> Option<u64> {
-        let raised = || revisions::raised(self.copy.reaches(), self.highest, self.remains, &self.wanted.known);
+        let raised = || revisions::raised(self.data_dir.reaches(), self.highest, self.remains, &self.wanted.known);
         (self.wanted.raise && self.has_stale_caches()).then(raised)
     }
 
@@ -224,7 +226,7 @@ impl<'a> Rebuild<'a> {
             .iter()
             .zip(1..)
             .map(|(host, after)| ((*host).to_owned(), json!(joiners.get(after..=after).unwrap_or_default())));
-        let leases = LeasePlan::new(&self.copy.leased, self.wanted.leases, !self.loss.is_nothing(), last);
+        let leases = LeasePlan::new(&self.data_dir.leased, self.wanted.leases, !self.loss.is_nothing(), last);
         let mut briefing = self.briefing(&leases);
         if !has_room {
             let name = self.survivor.name;
@@ -242,12 +244,12 @@ impl<'a> Rebuild<'a> {
             "empty": self.remains.names(HostRemains::is_empty),
             "latest": self.highest.max(self.wanted.known.revision),
             "missing": self.loss.revisions,
-            "size": self.copy.db_size,
-            "copy_size": self.copy_size(),
+            "size": self.data_dir.db_size,
+            "copy_size": self.archive_size(),
             // A member that runs may still be killed.
-            "log_may_be_short": self.copy.log_short() || self.copy.running,
+            "log_may_be_short": self.data_dir.log_short() || self.data_dir.running,
             "raise_to": self.raise_to().unwrap_or_default(),
-            "has_unapplied": self.copy.has_unapplied(),
+            "has_unapplied": self.data_dir.has_unapplied(),
         }))
     }
 
@@ -257,12 +259,12 @@ impl<'a> Rebuild<'a> {
         if self.loss.revisions > 0 {
             briefing.warn(format!(
                 "{name} is at revision {}, but clients have seen {}. A host that is only powered off may have the rest.",
-                self.copy.revision_after_start().unwrap_or_default(),
+                self.data_dir.revision_after_start().unwrap_or_default(),
                 self.highest
             ));
         }
         briefing.unfenced_hosts(
-            recovery_dead::have_quorum(self.context, &self.wanted.known, None, self.remains.copies()),
+            recovery_dead::have_quorum(self.context, &self.wanted.known, None, self.remains.data_dirs()),
             &self.wanted.without,
         );
         leases.brief(&mut briefing);
@@ -282,7 +284,7 @@ impl<'a> Rebuild<'a> {
         let members = [&[name], self.joiners()].concat();
         let fenced: Vec<&str> = self.stopped.iter().copied().filter(|host| !members.contains(host)).collect();
         if !self.wanted.followed {
-            briefing.grow_back(&members, self.copy.voters.len(), &fenced);
+            briefing.grow_back(&members, self.data_dir.voters.len(), &fenced);
             briefing.next("Take a backup", "etcdops backup");
         }
         briefing.old_data(self.joiners());

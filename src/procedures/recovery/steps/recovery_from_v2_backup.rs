@@ -75,7 +75,8 @@ impl Action for RecoveryFromV2Backup {
         let loss = remains.backup_loss(context, &self.known, backup);
         let mut briefing = Briefing::new(context, &remains, &loss);
         briefing.replaces_data(backup, &self.known);
-        briefing.unfenced_hosts(recovery_dead::have_quorum(context, &self.known, Some(backup), remains.copies()), &[]);
+        briefing
+            .unfenced_hosts(recovery_dead::have_quorum(context, &self.known, Some(backup), remains.data_dirs()), &[]);
         let assessment = remains.assess(context, &self.known);
         let last = LastState::of(&assessment, remains.model.has_quorum(), None);
         let leased = leases::of_backup(observations, backup, self.leases, &last)?;

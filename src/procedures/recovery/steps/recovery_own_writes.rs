@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::observed::{Observed, Remembered, Standing};
 use crate::host::service::cold_copy;
 use crate::op::{self, DataDirState, Observations};
-use crate::procedures::recovery::assess::{Footprint, read_copy};
+use crate::procedures::recovery::assess::{Footprint, read_data_dir};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
 /// Determines whether a host outside the serving cluster has writes that the cluster lacks. Read-only.
@@ -52,8 +52,8 @@ impl Action for RecoveryOwnWrites {
         Ok(json!({
             "found": found.is_some(),
             "with_wal": found.is_some_and(DataDirState::is_restored_with_log) && has_space() == Some(true),
-            "database": found.and_then(|copy| copy.data_dir.as_ref()).map(|path| format!("{path}/member/snap/db")),
-            "cluster_id": found.and_then(|copy| copy.cluster.or(self.known.cluster_id)),
+            "database": found.and_then(|data_dir| data_dir.data_dir.as_ref()).map(|path| format!("{path}/member/snap/db")),
+            "cluster_id": found.and_then(|data_dir| data_dir.cluster.or(self.known.cluster_id)),
         }))
     }
 }
@@ -75,20 +75,23 @@ impl RecoveryOwnWrites {
             .service(&self.on)
             .ok()
             .filter(|service| service.exists && service.data_dir_exists && !service.data_dir_empty)?;
-        let copy = read_copy(observations, &self.on).ok().filter(|copy| copy.store_revision().is_some());
+        let data_dir =
+            read_data_dir(observations, &self.on).ok().filter(|data_dir| data_dir.store_revision().is_some());
         if self.assume {
-            return copy;
+            return data_dir;
         }
         let kept = healthy().find_map(|row| {
             // One member is enough, so the next one is read only if this one is unreadable.
             let host = row.host.as_deref()?;
             observations
-                .decide(|observations| read_copy(observations, host).is_ok_and(|kept| kept.store_revision().is_some()))
+                .decide(|observations| {
+                    read_data_dir(observations, host).is_ok_and(|kept| kept.store_revision().is_some())
+                })
                 .unwrap_or(true)
-                .then(|| read_copy(observations, host))
+                .then(|| read_data_dir(observations, host))
         });
-        let (copy, kept) = (copy?, kept?.ok()?);
-        let is_unrelated = Footprint { cluster: context.cluster, known: &self.known }.excludes(host, copy);
-        (copy.may_have_own_writes(kept) && !is_unrelated).then_some(copy)
+        let (data_dir, kept) = (data_dir?, kept?.ok()?);
+        let is_unrelated = Footprint { cluster: context.cluster, known: &self.known }.excludes(host, data_dir);
+        (data_dir.may_have_own_writes(kept) && !is_unrelated).then_some(data_dir)
     }
 }

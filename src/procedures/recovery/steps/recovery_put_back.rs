@@ -14,7 +14,7 @@ use crate::cluster::observed::Remembered;
 use crate::cluster::runs::placement::Placement;
 use crate::etcd_files::leased::Leased;
 use crate::op::Observations;
-use crate::op::copy::{DataDirState, SetAsideData};
+use crate::op::data_dir::{DataDirState, SetAsideData};
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Assessment, OldData};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
@@ -95,10 +95,10 @@ impl Action for RecoveryPutBack {
         let Some(old) = found.first() else { return Ok(output) };
         let is_stale = old.directories.iter().any(|(_, data)| data.kubernetes) && !old.loss.is_nothing();
         let raised = first_member(old).filter(|_| is_stale && self.raise);
-        let copies = assessment.copies();
+        let data_dirs = assessment.data_dirs();
         let first = match raised {
             Some((host, data, _)) => FirstVoters { hosts: vec![host], leased: &data.leased, term: 0 },
-            None => FirstVoters::of(old, &copies.read).ok_or_else(|| "no old data was found".to_owned())?,
+            None => FirstVoters::of(old, &data_dirs.read).ok_or_else(|| "no old data was found".to_owned())?,
         };
         // Nothing may have recorded the writes after the data was set aside, so its locks are never trusted.
         let rewinds = !old.loss.is_nothing() || !first.leased.locks.is_empty() || !first.leased.patroni.is_empty();
@@ -175,15 +175,16 @@ impl<'a> FirstVoters<'a> {
     /// No leader is ever elected in a term that is this far ahead, so no other entry can have it.
     const TERMS_AHEAD: u64 = 1000;
 
-    fn of(old: &OldData<'a>, copies: &[(&'a str, &'a DataDirState)]) -> Option<Self> {
+    fn of(old: &OldData<'a>, data_dirs: &[(&'a str, &'a DataDirState)]) -> Option<Self> {
         let (_, best) = old.directories.iter().max_by_key(|(_, data)| data.rank())?;
         let returning = old.directories.iter();
         let returning = returning.map(|&(host, data)| (host, (data.last_term, data.last_index), false, &data.leased));
-        let in_place = copies.iter().filter(|(host, copy)| {
-            copy.eligible() && copy.unit && copy.cluster == Some(old.cluster) && !old.hosts().contains(host)
+        let in_place = data_dirs.iter().filter(|(host, data_dir)| {
+            data_dir.eligible() && data_dir.unit && data_dir.cluster == Some(old.cluster) && !old.hosts().contains(host)
         });
-        let in_place =
-            in_place.map(|&(host, copy)| (host, (copy.last_term, copy.last_index), copy.running, &copy.leased));
+        let in_place = in_place.map(|&(host, data_dir)| {
+            (host, (data_dir.last_term, data_dir.last_index), data_dir.running, &data_dir.leased)
+        });
         let mut voters: Vec<_> = returning.chain(in_place).collect();
         // The newest WAL of a quorum has every committed entry.
         let (newest, (term, _), _, leased) = *voters.iter().rev().max_by_key(|(_, position, ..)| *position)?;

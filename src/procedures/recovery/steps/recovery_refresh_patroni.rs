@@ -44,7 +44,7 @@ impl Action for RecoveryRefreshPatroni {
         for election in &mut revoke.patroni {
             let Some(rules) = election.rules.as_mut().filter(|rules| !rules.manual) else { continue };
             let assessment = Assessment::ask(context.cluster, observations, &self.among, History::of(&self.known));
-            let last = assessment.survivor().and_then(|(_, copy)| copy.leased.patroni_at(&election.prefix));
+            let last = assessment.survivor().and_then(|(_, data_dir)| data_dir.leased.patroni_at(&election.prefix));
             if let Some(last) = last.filter(|last| last.system == election.system && !last.unsettled) {
                 *rules = rules_of(last);
                 election.optime = election.optime.max(last.optime);

@@ -9,7 +9,7 @@ use crate::etcd_files::{BackupList, StoredBackup};
 use crate::host::service::ServiceState;
 use crate::op::{Answered, BackupStoreOp, DataDirState, Observations, Query};
 use crate::procedures::recovery::assess::{
-    Assessment, BackupCandidate, BackupRevision, History, Loss, RestoredBackup, read_copy,
+    Assessment, BackupCandidate, BackupRevision, History, Loss, RestoredBackup, read_data_dir,
 };
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
 use crate::step::api_server::ApiServer;
@@ -29,7 +29,7 @@ pub(super) struct HostRemains<'a> {
     /// `None`: the host did not respond.
     pub(super) service: Option<&'a ServiceState>,
     /// Its data directory, or the reason why it could not be read.
-    pub(super) copy: Answered<'a, DataDirState>,
+    pub(super) data_dir: Answered<'a, DataDirState>,
 }
 
 impl HostRemains<'_> {
@@ -50,7 +50,7 @@ impl HostRemains<'_> {
 
     /// It was searched, and has no data.
     pub(super) fn is_empty(&self) -> bool {
-        self.copy.is_ok_and(DataDirState::is_empty)
+        self.data_dir.is_ok_and(DataDirState::is_empty)
     }
 }
 
@@ -72,7 +72,7 @@ impl<'a> Remains<'a> {
         let hosts = alive.map(|Host { name, .. }| HostRemains {
             name,
             service: observations.service(name).ok(),
-            copy: read_copy(observations, name),
+            data_dir: read_data_dir(observations, name),
         });
         let hosts: Vec<_> = hosts.collect();
         let has_control_plane =
@@ -87,8 +87,8 @@ impl<'a> Remains<'a> {
     }
 
     pub(super) fn assess(&self, context: &StepContext<'a>, known: &Remembered) -> Assessment<'a> {
-        let copies = self.hosts.iter().map(|host| (host.name, host.copy));
-        Assessment::of(context.cluster, copies, history(context, known, self.backup_store))
+        let data_dirs = self.hosts.iter().map(|host| (host.name, host.data_dir));
+        Assessment::of(context.cluster, data_dirs, history(context, known, self.backup_store))
     }
 
     /// How far a backup goes, and how it relates to the cluster.
@@ -112,9 +112,14 @@ impl<'a> Remains<'a> {
     /// What the restore of a backup loses.
     pub(super) fn backup_loss(&self, context: &StepContext<'a>, known: &Remembered, kept: &StoredBackup) -> Loss {
         let (assessment, manifest) = (self.assess(context, known), &kept.manifest);
-        let voters =
-            UnmanagedVoters::of(context.cluster, context.dead, &assessment.copies(), known, &manifest.content.members);
-        let has_v2_data = self.copies().any(|copy| copy.v2_data) || self.v2_backup(context, known).is_some();
+        let voters = UnmanagedVoters::of(
+            context.cluster,
+            context.dead,
+            &assessment.data_dirs(),
+            known,
+            &manifest.content.members,
+        );
+        let has_v2_data = self.data_dirs().any(|data_dir| data_dir.v2_data) || self.v2_backup(context, known).is_some();
         let fewer_keys = self
             .backup_store
             .filter(|_| !kept.is_forecast)
@@ -136,9 +141,11 @@ impl<'a> Remains<'a> {
     fn data_of(&self, assessment: &Assessment<'_>, kept: &StoredBackup) -> DataDirState {
         let revision = kept.manifest.content.store_revision();
         let is_idle = self.model.has_quorum()
-            && self.copies().all(|copy| {
-                !copy.there
-                    || copy.running && copy.revision == revision && copy.cluster == kept.manifest.source.cluster_id
+            && self.data_dirs().all(|data_dir| {
+                !data_dir.there
+                    || data_dir.running
+                        && data_dir.revision == revision
+                        && data_dir.cluster == kept.manifest.source.cluster_id
             });
         let query = Query::BackupStore(BackupStoreOp::RecentWrites(Box::new(kept.clone())));
         let writes =
@@ -156,8 +163,8 @@ impl<'a> Remains<'a> {
     }
 
     /// The data directories that could be read.
-    pub(super) fn copies(&self) -> impl Iterator<Item = &'a DataDirState> + Clone {
-        self.hosts.iter().filter_map(|host| host.copy.ok())
+    pub(super) fn data_dirs(&self) -> impl Iterator<Item = &'a DataDirState> + Clone {
+        self.hosts.iter().filter_map(|host| host.data_dir.ok())
     }
 
     pub(super) fn backups(&self) -> &'a [StoredBackup] {
@@ -171,7 +178,7 @@ impl<'a> Remains<'a> {
 
     /// Whether etcd could serve old data there: the host has some, may have some, or carries a member.
     pub(super) fn may_serve(&self, host: &HostRemains<'_>) -> bool {
-        host.has_data() || host.copy.is_err() || self.model.on_host(host.name).is_some()
+        host.has_data() || host.data_dir.is_err() || self.model.on_host(host.name).is_some()
     }
 
     /// Whether one of these is the host's peer URL: that of the inventory, or else the one that etcd lists.

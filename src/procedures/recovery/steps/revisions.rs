@@ -15,7 +15,7 @@ const MOST_HEADROOM: u64 = 1000 * LEAST_BUMP;
 /// The highest revision under any cluster ID. Each restore changes the ID, but clients have seen all of them.
 fn highest_ever(remains: &Remains<'_>, known: &Remembered, at_least: u64) -> u64 {
     let in_backups = remains.backups().iter().map(|other| other.manifest.highest_seen_revision());
-    remains.copies().map(|copy| copy.revision).chain(in_backups).fold(at_least.max(known.revision), u64::max)
+    remains.data_dirs().map(|data_dir| data_dir.revision).chain(in_backups).fold(at_least.max(known.revision), u64::max)
 }
 
 /// The bump if the operator gives no number. `ever`: the highest known revision.
@@ -56,12 +56,15 @@ impl Revisions {
         let cluster = revision.cluster.or(known.cluster_id);
         // A salvage has replayed the logs of its hosts, and a corrupt data directory has not grown since.
         let salvaged = backup.salvaged.as_ref().map_or(&[][..], |salvaged| salvaged.from.as_slice());
-        let is_replayed = |name: &str, copy: &DataDirState| !copy.intact() && salvaged.iter().any(|from| from == name);
-        let copies =
-            remains.hosts.iter().filter_map(|host| host.copy.ok().filter(|copy| !is_replayed(host.name, copy)));
-        let copies = copies.filter(|copy| cluster.is_none() || copy.cluster == cluster);
+        let is_replayed =
+            |name: &str, data_dir: &DataDirState| !data_dir.intact() && salvaged.iter().any(|from| from == name);
+        let data_dirs = remains
+            .hosts
+            .iter()
+            .filter_map(|host| host.data_dir.ok().filter(|data_dir| !is_replayed(host.name, data_dir)));
+        let data_dirs = data_dirs.filter(|data_dir| cluster.is_none() || data_dir.cluster == cluster);
         // Without a quorum nothing adds to a log, and what it has beyond its database may be requests of clients.
-        let reached = copies.map(DataDirState::reaches).fold(lost.highest, u64::max);
+        let reached = data_dirs.map(DataDirState::reaches).fold(lost.highest, u64::max);
         let ever = highest_ever(remains, known, lost.highest);
         let raise = wanted.raise.unwrap_or(kubernetes || backup.rewound().is_some());
         let bump = if wanted.bump == 0 && raise { default_bump(ever) } else { wanted.bump };

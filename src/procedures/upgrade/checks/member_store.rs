@@ -29,9 +29,9 @@ impl Condition for MemberStore {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        for (host, copy) in observations.ask_each(&self.on, &op::ReadCopy) {
-            let copy = copy?;
-            if let Some(id) = copy.wrongly_removed.first() {
+        for (host, data_dir) in observations.ask_each(&self.on, &op::ReadDataDir) {
+            let data_dir = data_dir?;
+            if let Some(id) = data_dir.wrongly_removed.first() {
                 return refuse_without_hint(format!("{host}: {}", why_wrong(*id)));
             }
         }

@@ -142,7 +142,8 @@ impl UpgradePath {
         let (units, observed) = (observations.ask_each(&self.hosts, &op::InspectForUpgrade), observations.cluster());
         let _asked = self.offers(context, observations);
         let old = || self.hosts.iter().filter(|_| self.old);
-        let copies: Vec<&DataDirState> = old().filter_map(|host| observations.ask(host, op::ReadCopy).ok()).collect();
+        let data_dirs: Vec<&DataDirState> =
+            old().filter_map(|host| observations.ask(host, op::ReadDataDir).ok()).collect();
         let client_url = |host: &String| {
             let listed = || Some(observed.as_ref().ok()?.on_host(host)?.endpoint.as_str());
             context.cluster.host(host)?.client_url.as_deref().or_else(listed)
@@ -175,11 +176,11 @@ impl UpgradePath {
             down: self.down,
             v2_keys: match has_v2_keys {
                 Some(true) => gates::V2Keys::Present,
-                None if copies.iter().any(|copy| copy.v2_data) => gates::V2Keys::Unknown,
+                None if data_dirs.iter().any(|data_dir| data_dir.v2_data) => gates::V2Keys::Unknown,
                 Some(false) | None => gates::V2Keys::Absent,
             },
         };
-        let checked = path.check(&units, &copies)?;
+        let checked = path.check(&units, &data_dirs)?;
         let validator =
             validation::Validator { source: install(self.from.as_ref(), context).ok(), units: &units, observations };
         let notes = [checked.notes, validator.validate(&checked.settings)?].concat();

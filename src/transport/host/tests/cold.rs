@@ -20,7 +20,8 @@ async fn the_timer_that_starts_etcd_again_counts_from_the_end_of_the_copy() {
     world.ask(stop.into()).await.unwrap();
     let timer = || fs::read_to_string(world.path("state/start-again.pid")).unwrap();
     let armed = timer();
-    let op = op::ColdCopy { data_dir: world.path("data"), wal_dir: None, to: world.path("state/copy.tar"), v2: None };
+    let op =
+        op::ArchiveDataDir { data_dir: world.path("data"), wal_dir: None, to: world.path("state/copy.tar"), v2: None };
     world.change(op.into(), "1").await.unwrap();
     assert_ne!(timer(), armed, "it begins again");
     let last = op::Stop { disable: false, start_again: None };
@@ -39,7 +40,7 @@ async fn a_cold_copy_has_only_the_members_files_and_its_log_once() {
         write(world.path(&format!("{log}/0-0.wal")), "log");
         write(world.path(&format!("{log}/1.tmp")), [0; 4096]);
         let to = world.path("state/copy.tar");
-        let op = op::ColdCopy {
+        let op = op::ArchiveDataDir {
             data_dir: world.path("data"),
             wal_dir: (log != "data/member/wal").then(|| world.path(log)),
             to: to.clone(),

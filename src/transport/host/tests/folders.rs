@@ -103,7 +103,7 @@ async fn an_unknown_data_directory_is_not_taken_for_an_empty_one() {
     let world = World::new();
     for flags in ["60", "--data-dir=default.etcd"] {
         write(world.path("argv"), format!("sleep\n{flags}\n"));
-        let error = world.ask(op::ReadCopy.into()).await.unwrap_err();
+        let error = world.ask(op::ReadDataDir.into()).await.unwrap_err();
         assert!(error.message.contains("name it with `data_dir:`"), "{error}");
     }
 }

@@ -11,7 +11,7 @@ use crate::base::hash::sha256_hex;
 use crate::base::quote::quote;
 use crate::etcd_files::archive::head;
 use crate::op::host::script::OWNER;
-use crate::op::host::{HostPrompt, read_copy};
+use crate::op::host::{HostPrompt, read_data_dir};
 use crate::transport::host::frame::Frame;
 use crate::transport::host::script::COMMON;
 use crate::transport::process;
@@ -94,7 +94,7 @@ fn data_directory(world: &World, name: &str, owner: u32) -> String {
 /// The records of a search for old data, limited to this test's directory, with paths relative to it.
 async fn search(world: &World, user: &str, key: &str) -> Vec<String> {
     let [data, log] = ["lib/etcd/data", "lib/etcd/wal"].map(|name| quote(&world.path(name)));
-    let functions = read_copy::FUNCTIONS;
+    let functions = read_data_dir::FUNCTIONS;
     let script = format!("{COMMON}{OWNER}{functions}data={data} log={log} user={user}\nop_old_data\necho end N 0");
     let ended = process::run(&["sh", "-c", &script], &[], BOUND).await.unwrap();
     let records = Frame::parse(ended.stdout.as_bytes(), "N").unwrap().all(key);
@@ -149,16 +149,16 @@ async fn a_directory_of_another_user_is_neither_offered_nor_cleaned() {
     }
     write(world.path("argv"), format!("etcd\n--data-dir={data}\n"));
 
-    let HostAnswer::OldCopies(state) = world.ask(op::OldCopies { whole: false }.into()).await.unwrap() else {
+    let HostAnswer::OldDataDirs(state) = world.ask(op::ListOldDataDirs { whole: false }.into()).await.unwrap() else {
         panic!("unexpected answer");
     };
-    assert_eq!(state.copies.iter().map(|copy| &copy.path).collect::<Vec<_>>(), [&own]);
-    world.ask(op::RemoveCopies { paths: vec![planted.clone()] }.into()).await.unwrap();
+    assert_eq!(state.entries.iter().map(|data_dir| &data_dir.path).collect::<Vec<_>>(), [&own]);
+    world.ask(op::RemoveOldDataDirs { paths: vec![planted.clone()] }.into()).await.unwrap();
     assert!(fs::exists(&planted).unwrap());
 
-    let HostAnswer::Copy(copy) = world.ask(op::ReadCopy.into()).await.unwrap() else {
+    let HostAnswer::DataDir(data_dir) = world.ask(op::ReadDataDir.into()).await.unwrap() else {
         panic!("unexpected answer");
     };
     let note = format!("Ignored {planted}: it contains data owned by UID {STRANGER}, not by root or etcd's account.");
-    assert!(copy.notes.contains(&note), "{:?}", copy.notes);
+    assert!(data_dir.notes.contains(&note), "{:?}", data_dir.notes);
 }

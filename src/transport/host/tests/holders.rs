@@ -5,7 +5,7 @@ use std::fs;
 use super::*;
 use crate::base::quote::quote;
 use crate::etcd_files::wal::Appendix;
-use crate::op::copy::WalEnd;
+use crate::op::data_dir::WalEnd;
 
 /// A shell that keeps a file open.
 #[derive(Clone, Copy, Debug)]
@@ -99,7 +99,7 @@ async fn a_query_does_not_block_the_removal_of_old_data() {
         let world = fenced();
         fs::create_dir(world.path("state/2026-11-19-0900-a1b2")).unwrap();
         let old = world.path("data.etcdops-2026-11-19-0900-a1b2.old");
-        let remove = Box::pin(world.ask(op::RemoveCopies { paths: vec![old.clone()] }.into()));
+        let remove = Box::pin(world.ask(op::RemoveOldDataDirs { paths: vec![old.clone()] }.into()));
         reader.assert_outcome(reader.during(&world, &format!("{old}/member/snap/db"), remove).await);
         assert_eq!(fs::exists(&old).unwrap(), reader.is_holder, "{reader:?}");
     }

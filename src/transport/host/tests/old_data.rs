@@ -8,7 +8,7 @@ use super::*;
 use crate::base::hash::sha256_hex;
 use crate::etcd_files::wal::Appendix;
 use crate::op;
-use crate::op::copy::WalEnd;
+use crate::op::data_dir::WalEnd;
 use crate::op::host::OldDataState;
 use crate::transport::process;
 

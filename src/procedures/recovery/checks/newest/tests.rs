@@ -6,7 +6,7 @@ mod dead;
 use super::Newest;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
-use crate::op::copy::{DataDirState, MemberRole, SetAsideData};
+use crate::op::data_dir::{DataDirState, MemberRole, SetAsideData};
 use crate::op::host::{HostAnswer, RunOutput};
 use crate::op::{CallError, Fault, HttpAnswer, Observation, Query};
 use crate::procedures::recovery::assess::{Assessment, History};
@@ -18,7 +18,7 @@ use crate::step::condition::{Unmet, Verdict};
 use crate::step::membership::tests::{observed, three, with_context};
 
 /// The data directory of member `number` of five.
-fn copy(number: u64, commit: u64, last: (u64, u64), term: u64) -> DataDirState {
+fn member_data(number: u64, commit: u64, last: (u64, u64), term: u64) -> DataDirState {
     let member = |number: u64| Member {
         id: Id(number),
         name: format!("etcd-{number}"),
@@ -56,8 +56,8 @@ fn old(number: u64) -> SetAsideData {
     }
 }
 
-fn read(copy: DataDirState) -> Observation {
-    Observation::Host(HostAnswer::Copy(Box::new(copy)))
+fn read(data_dir: DataDirState) -> Observation {
+    Observation::Host(HostAnswer::DataDir(Box::new(data_dir)))
 }
 
 fn ran(code: i32) -> Observation {
@@ -104,10 +104,10 @@ fn newest(is: &str, dead: &[u64]) -> Newest {
 }
 
 /// The verdict when the dead are silent.
-fn judge(context: &StepContext<'_>, condition: &Newest, copies: Vec<Observation>) -> Verdict {
+fn judge(context: &StepContext<'_>, condition: &Newest, data_dirs: Vec<Observation>) -> Verdict {
     let wanted = condition.asks(context).len();
     let mut observations = vec![no_members()];
-    observations.extend(copies);
+    observations.extend(data_dirs);
     observations.resize_with(wanted, || gone(Fault::Connect));
     condition.judged(context, &observations)
 }
@@ -128,15 +128,20 @@ fn refused(verdict: Verdict, word: &str) -> String {
 fn a_member_that_lost_its_data_does_not_count_for_the_quorum() {
     on_five(|context| {
         // Two have all, and a third that had lost its data was started at a boot.
-        let copies =
-            || vec![read(copy(1, 400, (5, 401), 5)), read(copy(2, 400, (5, 401), 5)), read(copy(3, 4, (2, 5), 2))];
+        let data_dirs = || {
+            vec![
+                read(member_data(1, 400, (5, 401), 5)),
+                read(member_data(2, 400, (5, 401), 5)),
+                read(member_data(3, 4, (2, 5), 2)),
+            ]
+        };
         let wanted = newest("etcd-1", &[4, 5]);
-        refused(judge(context, &wanted, copies()), "makes a quorum (3 of 5 voters)");
+        refused(judge(context, &wanted, data_dirs()), "makes a quorum (3 of 5 voters)");
         let knowing = Newest { empty: names(&[3]), ..wanted };
-        let verdict = judge(context, &knowing, copies());
+        let verdict = judge(context, &knowing, data_dirs());
         assert!(verdict.is_ok(), "{verdict:?}");
         // A newer data directory still counts, even if the host had no data before.
-        let newer = vec![read(copy(1, 400, (5, 401), 5)), read(copy(3, 500, (5, 500), 5))];
+        let newer = vec![read(member_data(1, 400, (5, 401), 5)), read(member_data(3, 500, (5, 500), 5))];
         let knowing = Newest { among: names(&[1, 3]), ..knowing };
         refused(judge(context, &knowing, newer), "the data on etcd-3 is newer");
     });
@@ -145,8 +150,8 @@ fn a_member_that_lost_its_data_does_not_count_for_the_quorum() {
 #[test]
 fn the_commit_index_decides_and_an_inflated_term_does_not() {
     on_five(|context| {
-        let stale = || read(copy(1, 51, (5, 60), 21));
-        let good = || read(copy(2, 400, (5, 401), 5));
+        let stale = || read(member_data(1, 51, (5, 60), 21));
+        let good = || read(member_data(2, 400, (5, 401), 5));
         let dead = &[3, 4, 5];
         let verdict = judge(context, &newest("etcd-1", dead), vec![stale(), good()]);
         refused(verdict, "--from-survivor etcd-2");
@@ -163,30 +168,32 @@ fn the_commit_index_decides_and_an_inflated_term_does_not() {
 fn the_last_entry_settles_a_tie_and_the_database_counts_as_committed() {
     on_five(|context| {
         let dead = &[3, 4, 5];
-        let copies = || vec![read(copy(1, 400, (5, 410), 9)), read(copy(2, 400, (6, 405), 6))];
-        refused(judge(context, &newest("etcd-1", dead), copies()), "etcd-2 is newer");
-        assert!(judge(context, &newest("etcd-2", dead), copies()).is_ok());
-        let ahead = DataDirState { consistent_index: 401, ..copy(1, 390, (5, 410), 9) };
-        let copies = vec![read(ahead), read(copy(2, 400, (6, 405), 6))];
-        refused(judge(context, &newest("etcd-2", dead), copies), "etcd-1 is newer");
+        let data_dirs = || vec![read(member_data(1, 400, (5, 410), 9)), read(member_data(2, 400, (6, 405), 6))];
+        refused(judge(context, &newest("etcd-1", dead), data_dirs()), "etcd-2 is newer");
+        assert!(judge(context, &newest("etcd-2", dead), data_dirs()).is_ok());
+        let ahead = DataDirState { consistent_index: 401, ..member_data(1, 390, (5, 410), 9) };
+        let data_dirs = vec![read(ahead), read(member_data(2, 400, (6, 405), 6))];
+        refused(judge(context, &newest("etcd-2", dead), data_dirs), "etcd-1 is newer");
     });
 }
 
 #[test]
 fn enough_intact_voters_are_started_instead() {
     on_five(|context| {
-        let copies = |third: Observation| vec![read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), third];
+        let data_dirs =
+            |third: Observation| vec![read(member_data(1, 9, (2, 9), 2)), read(member_data(2, 9, (2, 9), 2)), third];
         let dead = &[4, 5];
-        let verdict = judge(context, &newest("etcd-1", dead), copies(read(copy(3, 8, (2, 8), 2))));
+        let verdict = judge(context, &newest("etcd-1", dead), data_dirs(read(member_data(3, 8, (2, 8), 2))));
         let text = refused(verdict, "recover --start");
         assert!(text.contains("3 of 5 voters"), "{text}");
-        let broken = DataDirState { damage: vec!["log: a record's checksum".to_owned()], ..copy(3, 8, (2, 8), 2) };
-        let Ok(saw) = judge(context, &newest("etcd-1", dead), copies(read(broken))) else {
+        let broken =
+            DataDirState { damage: vec!["log: a record's checksum".to_owned()], ..member_data(3, 8, (2, 8), 2) };
+        let Ok(saw) = judge(context, &newest("etcd-1", dead), data_dirs(read(broken))) else {
             panic!("a damaged copy makes no quorum");
         };
         assert!(saw.contains("the data on etcd-3 is corrupt"), "{saw}");
-        let learner = DataDirState { part: MemberRole::Learner, ..copy(9, 8, (2, 8), 2) };
-        assert!(judge(context, &newest("etcd-1", dead), copies(read(learner))).is_ok());
+        let learner = DataDirState { part: MemberRole::Learner, ..member_data(9, 8, (2, 8), 2) };
+        assert!(judge(context, &newest("etcd-1", dead), data_dirs(read(learner))).is_ok());
     });
 }
 
@@ -194,8 +201,8 @@ fn enough_intact_voters_are_started_instead() {
 #[test]
 fn no_survivor_is_forced_while_others_have_a_unit_with_another_name() {
     on_five(|context| {
-        let unnamed = |number| read(DataDirState { unit: false, ..copy(number, 9, (2, 9), 2) });
-        let survivor = || read(copy(1, 9, (2, 9), 2));
+        let unnamed = |number| read(DataDirState { unit: false, ..member_data(number, 9, (2, 9), 2) });
+        let survivor = || read(member_data(1, 9, (2, 9), 2));
         let wanted = newest("etcd-1", &[4, 5]);
         let verdict = judge(context, &wanted, vec![survivor(), unnamed(2), unnamed(3)]);
         refused(verdict, "unit that the inventory names does not exist on etcd-2 and etcd-3");
@@ -205,15 +212,16 @@ fn no_survivor_is_forced_while_others_have_a_unit_with_another_name() {
 }
 
 #[test]
-fn an_unread_copy_may_be_newer() {
+fn unread_data_dir_may_be_newer() {
     on_five(|context| {
-        let copies = vec![read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), gone(Fault::Timeout)];
-        let text = refused(judge(context, &newest("etcd-1", &[4, 5]), copies), "--dead etcd-3");
+        let data_dirs =
+            vec![read(member_data(1, 9, (2, 9), 2)), read(member_data(2, 9, (2, 9), 2)), gone(Fault::Timeout)];
+        let text = refused(judge(context, &newest("etcd-1", &[4, 5]), data_dirs), "--dead etcd-3");
         assert!(text.contains("may be newer"), "{text}");
         // A host that was read and has no data any more cannot be newer.
         let wiped = read(DataDirState { unit: true, ..DataDirState::default() });
-        let copies = vec![read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), wiped];
-        let Ok(saw) = judge(context, &newest("etcd-1", &[4, 5]), copies) else {
+        let data_dirs = vec![read(member_data(1, 9, (2, 9), 2)), read(member_data(2, 9, (2, 9), 2)), wiped];
+        let Ok(saw) = judge(context, &newest("etcd-1", &[4, 5]), data_dirs) else {
             panic!("it does not refuse the restore");
         };
         assert!(saw.contains("etcd-3 has no data in its data directory (is its disk mounted?)"), "{saw}");
@@ -225,7 +233,7 @@ fn no_survivor_is_forced_while_a_member_knows_a_leader() {
     on_five(|context| {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
         let mut observations = vec![Observation::Cluster(Box::new(observed(three())))];
-        observations.push(read(copy(1, 9, (2, 9), 2)));
+        observations.push(read(member_data(1, 9, (2, 9), 2)));
         refused(condition.judged(context, &observations), "knows a leader");
     });
 }
@@ -241,13 +249,13 @@ fn a_remembered_leader_is_waited_out() {
 #[test]
 fn a_forced_start_may_be_finished() {
     on_five(|context| {
-        let alone = || DataDirState { voters: vec![Id(1)], ..copy(1, 9, (2, 9), 2) };
+        let alone = || DataDirState { voters: vec![Id(1)], ..member_data(1, 9, (2, 9), 2) };
         let serves = Observation::Cluster(Box::new(observed(three())));
         // It leads, and a learner is left to be removed; or its host was restarted, and it does not run.
         for cluster in [serves.clone(), no_members()] {
-            let judged = |forced, copy| {
+            let judged = |forced, data_dir| {
                 let condition = Newest { forced, ..newest("etcd-1", &[2, 3, 4, 5]) };
-                let mut observations = vec![cluster.clone(), read(copy)];
+                let mut observations = vec![cluster.clone(), read(data_dir)];
                 observations.resize_with(condition.asks(context).len(), || gone(Fault::Connect));
                 condition.judged(context, &observations)
             };
@@ -255,7 +263,7 @@ fn a_forced_start_may_be_finished() {
             assert!(matches!(judged(false, alone()), Err(Unmet::No { .. })), "a cluster of one is not lost");
         }
         let condition = Newest { forced: true, ..newest("etcd-1", &[2, 3, 4, 5]) };
-        let others = [serves, read(copy(1, 9, (2, 9), 2))];
+        let others = [serves, read(member_data(1, 9, (2, 9), 2))];
         refused(condition.judged(context, &others), "knows a leader");
     });
 }
@@ -266,7 +274,7 @@ fn a_host_that_answers_any_other_host_is_not_dead() {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
         let queries = condition.asks(context);
         let with = |place: usize, observation: Observation| {
-            let mut observations = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
+            let mut observations = vec![no_members(), read(member_data(1, 9, (2, 9), 2))];
             observations.resize_with(queries.len(), || gone(Fault::Connect));
             observations[place] = observation;
             condition.judged(context, &observations)
@@ -294,14 +302,14 @@ fn too_few_voters_are_not_started() {
     on_five(|context| {
         let condition = Startable { hosts: names(&[1, 2, 3]), seen: 0, of_cluster: None };
         let judge = |third: Observation| {
-            let observations = [read(copy(1, 9, (2, 9), 2)), read(copy(2, 9, (2, 9), 2)), third];
+            let observations = [read(member_data(1, 9, (2, 9), 2)), read(member_data(2, 9, (2, 9), 2)), third];
             condition.judged(context, &observations)
         };
-        assert!(judge(read(copy(3, 1, (1, 1), 1))).is_ok());
+        assert!(judge(read(member_data(3, 1, (1, 1), 1))).is_ok());
         let wiped = DataDirState { unit: true, ..DataDirState::default() };
         refused(judge(read(wiped)), "2 of 5 voters intact, 3 needed; etcd-3 has no data");
         // Its unit has another name: it may be one more, wherever its data is.
-        let unnamed = DataDirState { unit: false, ..copy(3, 9, (2, 9), 2) };
+        let unnamed = DataDirState { unit: false, ..member_data(3, 9, (2, 9), 2) };
         refused(judge(read(unnamed)), "unit that the inventory names does not exist on etcd-3");
         refused(judge(read(DataDirState::default())), "service: {unit: …}");
         refused(judge(gone(Fault::Timeout)), "etcd-3 cannot be read");
@@ -312,7 +320,7 @@ fn too_few_voters_are_not_started() {
 #[test]
 fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
     on_five(|context| {
-        let young = |number: u64| DataDirState { revision: 1, ..copy(number, 8, (2, 8), 2) };
+        let young = |number: u64| DataDirState { revision: 1, ..member_data(number, 8, (2, 8), 2) };
         let observations: Vec<Observation> = (1..=5).map(|number| read(young(number))).collect();
         let start = |seen_at: u64, cluster: u64| {
             let of_cluster = Some(Id(cluster).to_string());
@@ -327,9 +335,9 @@ fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
             let beside = |number: u64| if numbers.contains(&number) { vec![old(number)] } else { Vec::new() };
             (1..=5).map(|number| DataDirState { beside: beside(number), running: true, ..young(number) }).collect()
         };
-        let back = |copies: &[DataDirState]| {
+        let back = |data_dirs: &[DataDirState]| {
             let hosts = names(&[1, 2, 3, 4, 5]);
-            let read = hosts.iter().map(String::as_str).zip(copies.iter().map(Ok));
+            let read = hosts.iter().map(String::as_str).zip(data_dirs.iter().map(Ok));
             let assessment = Assessment::of(context.cluster, read, History::default());
             assessment.old_data(None, |_| true).first().map(|found| found.directories.len())
         };
@@ -373,19 +381,19 @@ fn dead_hosts_are_checked_from_all_others() {
 }
 
 #[test]
-fn copies_of_several_clusters_are_refused() {
+fn data_dirs_of_several_clusters_are_refused() {
     on_five(|context| {
         // The leftovers of an earlier recovery have the higher index.
-        let old = DataDirState { cluster: Some(Id(0xc0)), ..copy(1, 900, (5, 900), 5) };
-        let copies = || vec![read(old.clone()), read(copy(2, 400, (5, 400), 5))];
+        let old = DataDirState { cluster: Some(Id(0xc0)), ..member_data(1, 900, (5, 900), 5) };
+        let data_dirs = || vec![read(old.clone()), read(member_data(2, 400, (5, 400), 5))];
         let dead = &[3, 4, 5];
         for host in ["etcd-1", "etcd-2"] {
-            refused(judge(context, &newest(host, dead), copies()), "data of several clusters");
+            refused(judge(context, &newest(host, dead), data_dirs()), "data of several clusters");
         }
         let named = Newest { named: true, ..newest("etcd-2", dead) };
-        let verdict = judge(context, &named, copies());
+        let verdict = judge(context, &named, data_dirs());
         assert!(matches!(&verdict, Ok(saw) if saw.contains("data of another cluster")), "{verdict:?}");
         let start = Startable { hosts: names(&[1, 2]), seen: 0, of_cluster: None };
-        refused(start.judged(context, &copies()), "data of several clusters");
+        refused(start.judged(context, &data_dirs()), "data of several clusters");
     });
 }

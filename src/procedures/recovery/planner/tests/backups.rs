@@ -23,15 +23,15 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
     assert_eq!(nothing.refusal().as_deref(), Some("no host is reachable"));
 
     let mut shut = found(&[Some(empty()), None, None]);
-    shut.copies[2].1 = Err(CallError::new(Fault::Sudo, "read", "etcd-3", "a password is required"));
+    shut.data_dirs[2].1 = Err(CallError::new(Fault::Sudo, "read", "etcd-3", "a password is required"));
     let refused = from_backup(&shut, &[backup(1)]).remove(0).refusal().unwrap();
     assert!(refused.starts_with("etcd-3 responds, but etcd can be neither stopped"), "{refused}");
 
     // A masked unit, or an unknown data directory, only matters if the member comes back on that host.
     for fault in [Fault::Missing, Fault::Masked] {
-        shut.copies[2].1 = Err(CallError::new(fault, "read", "etcd-3", "it is hidden"));
+        shut.data_dirs[2].1 = Err(CallError::new(fault, "read", "etcd-3", "it is hidden"));
         let on = |numbers: &[usize]| BackupFound {
-            members: numbers.iter().map(|number| copy(1, 1, 1).members[number - 1].clone()).collect(),
+            members: numbers.iter().map(|number| member_data(1, 1, 1).members[number - 1].clone()).collect(),
             ..backup(1)
         };
         let choice = from_backup(&shut, &[on(&[1, 2])]).remove(0);
@@ -41,7 +41,8 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
         // It joined after the backup was taken, or was removed because it was lost: the larger number of members counts.
         for (recorded, in_backup, hinders) in [(3, 2, true), (2, 3, true), (2, 2, false)] {
             let numbers: Vec<usize> = (1..=in_backup).collect();
-            let record = LastKnown { members: copy(1, 1, 1).members[..recorded].to_vec(), ..LastKnown::default() };
+            let record =
+                LastKnown { members: member_data(1, 1, 1).members[..recorded].to_vec(), ..LastKnown::default() };
             let choices = shut.choices(&cluster(), &[on(&numbers)], Some(&record));
             let choice = choices.all.into_iter().find(|choice| choice.method.name() == "from-backup").unwrap();
             assert_eq!(choice.refused.is_some(), hinders, "{:?}", choice.refused);
@@ -63,7 +64,7 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
 fn a_backup_is_not_recommended_next_to_unmanaged_members() {
     let mut cluster = cluster();
     cluster.hosts.truncate(1);
-    let found = found(&[Some(copy(1, 9, 9))]);
+    let found = found(&[Some(member_data(1, 9, 9))]);
     let choices = found.choices(&cluster, &[backup(1)], None);
     assert_eq!(choices.recommended, None);
     let choice = choices.all.into_iter().find(|choice| choice.method.name() == "from-backup").unwrap();
@@ -75,8 +76,8 @@ fn a_backup_is_not_recommended_next_to_unmanaged_members() {
     assert_eq!(choice.anyway, None, "two majorities cannot be accepted");
 
     // Only the backup contains them: another cluster's members may be restored on new hosts.
-    let new = Findings { copies: vec![("etcd-1".to_owned(), Ok(DataDirState::default()))], ..Findings::default() };
-    let strange = BackupFound { members: copy(1, 1, 1).members, ..backup(1) };
+    let new = Findings { data_dirs: vec![("etcd-1".to_owned(), Ok(DataDirState::default()))], ..Findings::default() };
+    let strange = BackupFound { members: member_data(1, 1, 1).members, ..backup(1) };
     let choice = new.choices(&cluster, &[strange], None).all.remove(1);
     let anyway = "etcdops recover --from-backup b1 --accept strangers";
     assert_eq!(choice.anyway.as_deref(), Some(anyway));
@@ -112,7 +113,7 @@ fn missing_data_and_doubts_about_a_snapshot_are_reported() {
 /// Data restored below a mount point is hidden once the disk is mounted, and the old cluster is back.
 #[test]
 fn if_no_host_has_data_the_disks_are_mentioned_before_a_backup_is_used() {
-    let backup = BackupFound { members: copy(1, 1, 1).members, ..backup(1) };
+    let backup = BackupFound { members: member_data(1, 1, 1).members, ..backup(1) };
     let choices = found(&[Some(empty()), Some(empty()), Some(empty())]).choices(&cluster(), &[backup], None);
     let start = choices.all[0].refusal().unwrap();
     assert!(start.ends_with("has data (are the disks mounted?)"), "{start}");

@@ -7,9 +7,10 @@ use crate::op::host::upgrade_backups::UpgradeBackup;
 const PATH: &str = "/etc/kubernetes/tmp/kubeadm-backup-etcd-2026-03-01-10-00-00";
 
 fn with_upgrade_backup(findings: &Findings, known: &Remembered) -> Choices {
-    let (taken, copy) =
-        ("2026-03-01T10:00:00Z".parse().unwrap(), DataDirState { sound_database: true, ..copy(1, 5, 5) });
-    let backup = ("etcd-1".to_owned(), UpgradeBackup { path: PATH.to_owned(), database: String::new(), taken, copy });
+    let (taken, data_dir) =
+        ("2026-03-01T10:00:00Z".parse().unwrap(), DataDirState { sound_database: true, ..member_data(1, 5, 5) });
+    let backup =
+        ("etcd-1".to_owned(), UpgradeBackup { path: PATH.to_owned(), database: String::new(), taken, data_dir });
     let mut choices = findings.choices(&cluster(), &[], None);
     let now = "2026-11-20T00:00:00Z".parse().unwrap();
     findings.offer_upgrade_backup(&mut choices, &backup, &cluster(), (known, &BackupList::default()), now);
@@ -18,7 +19,8 @@ fn with_upgrade_backup(findings: &Findings, known: &Remembered) -> Choices {
 
 #[test]
 fn the_backup_of_an_upgrade_is_offered_next_to_a_salvage_and_never_recommended() {
-    let damaged = |number| Some(DataDirState { damage: vec!["database: page 7".to_owned()], ..copy(number, 90, 90) });
+    let damaged =
+        |number| Some(DataDirState { damage: vec!["database: page 7".to_owned()], ..member_data(number, 90, 90) });
     let findings = found(&[damaged(1), damaged(2), damaged(3)]);
     let choices = with_upgrade_backup(&findings, &Remembered::default());
     let open: Vec<&Choice> = choices.possible().collect();
@@ -34,7 +36,7 @@ fn the_backup_of_an_upgrade_is_offered_next_to_a_salvage_and_never_recommended()
 
 #[test]
 fn nothing_is_recommended_while_a_lost_address_prevents_the_start() {
-    let mut findings = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), Some(copy(3, 9, 9))]);
+    let mut findings = found(&[Some(member_data(1, 9, 9)), Some(member_data(2, 9, 9)), Some(member_data(3, 9, 9))]);
     assert_eq!(findings.choices(&cluster(), &[backup(5)], None).recommended, Some(0));
     for host in ["etcd-1", "etcd-2"] {
         findings.services.insert(host.to_owned(), ServiceState::default());

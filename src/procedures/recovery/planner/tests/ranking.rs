@@ -4,12 +4,12 @@ use super::*;
 use crate::host::service::ServiceState;
 
 /// The data of this member in each state. The cluster has reached revision 30.
-fn list_copies(number: u64) -> Vec<Option<DataDirState>> {
+fn list_data_dirs(number: u64) -> Vec<Option<DataDirState>> {
     let at = |revision: u64| DataDirState {
         sound_database: true,
         consistent_index: revision,
         recent_writes: (2..=revision).map(|revision| (revision, 0, 0)).collect(),
-        ..copy(number, revision, revision)
+        ..member_data(number, revision, revision)
     };
     let without_wal = |revision| DataDirState {
         damage: vec!["log: crc mismatch".to_owned()],
@@ -25,14 +25,14 @@ fn list_copies(number: u64) -> Vec<Option<DataDirState>> {
 }
 
 /// `faulty`: a bit for each member's host on which etcd cannot run.
-fn check(copies: &[Option<DataDirState>], faulty: usize, backed_up: u64) {
+fn check(data_dirs: &[Option<DataDirState>], faulty: usize, backed_up: u64) {
     let mut cluster = cluster();
     let spare = |name: &str| Host { peer_url: Some(format!("http://{name}:2380")), ..Host::named(name) };
     cluster.hosts.extend(["etcd-4", "etcd-5", "etcd-6"].map(spare));
-    let mut findings = found(&[copies, &vec![Some(empty()); 3]].concat());
+    let mut findings = found(&[data_dirs, &vec![Some(empty()); 3]].concat());
     let mut goal = Goal::default();
-    for (at, (host, copy)) in findings.copies.iter().enumerate() {
-        if copy.is_err() {
+    for (at, (host, data_dir)) in findings.data_dirs.iter().enumerate() {
+        if data_dir.is_err() {
             goal.dead.push(host.clone());
             continue;
         }
@@ -44,7 +44,7 @@ fn check(copies: &[Option<DataDirState>], faulty: usize, backed_up: u64) {
     let record = LastKnown {
         cluster_id: Some(Id(9)),
         revision: Some(30),
-        members: copy(1, 1, 1).members,
+        members: member_data(1, 1, 1).members,
         ..LastKnown::default()
     };
     let mut backups = [backup(backed_up)];
@@ -53,18 +53,20 @@ fn check(copies: &[Option<DataDirState>], faulty: usize, backed_up: u64) {
         Planner { cluster: &cluster, found: &findings, backups: &backups, record: Some(&record), goal: &goal };
     let (choices, sequence) = (planner.list_choices(), planner.plan_full());
     let context = || {
-        let data: Vec<_> = copies
+        let data: Vec<_> = data_dirs
             .iter()
-            .map(|copy| copy.as_ref().map(|copy| (copy.revision, copy.unapplied, copy.intact())))
+            .map(|data_dir| {
+                data_dir.as_ref().map(|data_dir| (data_dir.revision, data_dir.unapplied, data_dir.intact()))
+            })
             .collect();
         format!("{data:?}, faulty {faulty:b}, backup {backed_up}\n{sequence:?}\n{choices:?}")
     };
     let best = choices.preferred().unwrap_or_else(|| panic!("{}", context()));
     assert!(choices.offered().all(|other| other.loss.size() >= best.loss.size()), "{}", context());
 
-    let newest = copies.iter().flatten().map(DataDirState::reaches).fold(backed_up, u64::max);
+    let newest = data_dirs.iter().flatten().map(DataDirState::reaches).fold(backed_up, u64::max);
     let sequence = sequence.as_ref().unwrap_or_else(|_| panic!("{}", context()));
-    let kept = sequence.source.as_ref().map_or(backed_up, |host| findings.copy_on(host).unwrap().reaches());
+    let kept = sequence.source.as_ref().map_or(backed_up, |host| findings.data_dir_on(host).unwrap().reaches());
     assert_eq!((&best.method, kept, best.loss.revisions), (&Method::Full, newest, 30 - newest), "{}", context());
     let is_usable =
         |host: &String| findings.refused_hosts.iter().all(|fault| fault.host != *host) && !goal.dead.contains(host);
@@ -73,7 +75,7 @@ fn check(copies: &[Option<DataDirState>], faulty: usize, backed_up: u64) {
 
 #[test]
 fn the_recommendation_keeps_the_newest_readable_data_and_uses_no_faulty_host() {
-    let [first, second, third] = [1, 2, 3].map(list_copies);
+    let [first, second, third] = [1, 2, 3].map(list_data_dirs);
     for (at, one) in first.iter().enumerate() {
         for (next, two) in second.iter().enumerate().skip(at) {
             for three in &third[next..] {

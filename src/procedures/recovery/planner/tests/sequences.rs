@@ -285,6 +285,6 @@ fn the_data_of_a_survivor_with_a_full_disk_moves_to_other_hosts() {
     let states = [voter(Process::Waits, Data::Current), away(Reach::Dead), away(Reach::Dead)];
     let full = |spares| Situation { full: vec![host(1)], ..situation(&states, spares).unwrap() };
     assert!(full(2).find_survivor().is_none() && full(0).find_survivor().is_some());
-    let moved = Sequence::of(&full(2), Some(&Method::Copy(Some(host(1))))).unwrap();
+    let moved = Sequence::of(&full(2), Some(&Method::DataDir(Some(host(1))))).unwrap();
     assert_eq!((moved.voters.len(), &moved.gaps[0]), (2, &Gap::DiskFull(vec![host(1)])));
 }

@@ -99,9 +99,9 @@ impl VersionPath<'_> {
     pub(super) fn check<'a>(
         &self,
         units: &BTreeMap<&'a str, &'a ServiceState>,
-        copies: &[&DataDirState],
+        data_dirs: &[&DataDirState],
     ) -> Result<CheckedPath<'a>, String> {
-        self.check_data(copies)?;
+        self.check_data(data_dirs)?;
         let mut hosts: Vec<PlannedHost<'a>> = units
             .iter()
             .map(|(host, service)| PlannedHost { host, service, config: ConfigState::clone(&service.config) })
@@ -173,7 +173,7 @@ impl VersionPath<'_> {
     }
 
     /// Checks the data for keys of the v2 API, wrongly removed members and authentication.
-    fn check_data(&self, copies: &[&DataDirState]) -> Result<(), String> {
+    fn check_data(&self, data_dirs: &[&DataDirState]) -> Result<(), String> {
         let goal = self.steps.last().map_or(self.from, WantedVersion::version);
         let reaches = |version: Version| self.from < version && goal >= version;
         if reaches(V3_6) && self.v2_keys == V2Keys::Unknown {
@@ -190,11 +190,11 @@ impl VersionPath<'_> {
                     .to_owned(),
             );
         }
-        let wrongly_removed = copies.iter().flat_map(|copy| &copy.wrongly_removed).next();
+        let wrongly_removed = data_dirs.iter().flat_map(|data_dir| &data_dir.wrongly_removed).next();
         if let Some(id) = wrongly_removed.filter(|_| reaches(V3_6)) {
             return Err(why_wrong(*id));
         }
-        if reaches(V3_5) && copies.iter().any(|copy| copy.auth) {
+        if reaches(V3_5) && data_dirs.iter().any(|data_dir| data_dir.auth) {
             return Err(
                 "authentication is on, and members of 3.4 and 3.5 cannot work together with it. Turn it off for the upgrade, while only trusted \
                  clients reach etcd: etcdctl auth disable; afterwards: etcdctl auth enable"

@@ -1,14 +1,15 @@
 //! Hosts on which etcd began again without its data, and the old data that may return.
 
 use super::*;
-use crate::procedures::recovery::checks::old_copies::OldCopiesUsable;
+use crate::procedures::recovery::checks::old_copies::OldDataDirsUsable;
 
 /// A disk that was not mounted: etcd founded the cluster again there, with nothing in it.
 #[test]
-fn a_copy_without_a_key_is_neither_a_survivor_nor_started() {
+fn blank_data_dir_is_neither_a_survivor_nor_started() {
     on_five(|context| {
-        let blank = |number| read(DataDirState { sound_database: true, ..copy(number, 3, (1, 3), 1) });
-        let full = |number| read(DataDirState { sound_database: true, revision: 90, ..copy(number, 99, (2, 99), 2) });
+        let blank = |number| read(DataDirState { sound_database: true, ..member_data(number, 3, (1, 3), 1) });
+        let full =
+            |number| read(DataDirState { sound_database: true, revision: 90, ..member_data(number, 99, (2, 99), 2) });
         let began_again = "restarted with an empty data directory";
         let dead = &[3, 4, 5];
         refused(judge(context, &Newest { seen: 90, ..newest("etcd-1", dead) }, vec![blank(1), blank(2)]), began_again);
@@ -29,10 +30,11 @@ fn a_copy_without_a_key_is_neither_a_survivor_nor_started() {
 fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
     on_five(|context| {
         let aside = |number| read(DataDirState { unit: true, beside: vec![old(number)], ..DataDirState::default() });
-        let blank = |running| read(DataDirState { sound_database: true, running, ..copy(3, 3, (1, 3), 1) });
-        let full = || read(DataDirState { revision: 36, ..copy(3, 40, (1, 40), 1) });
+        let blank = |running| read(DataDirState { sound_database: true, running, ..member_data(3, 3, (1, 3), 1) });
+        let full = || read(DataDirState { revision: 36, ..member_data(3, 40, (1, 40), 1) });
         let judged = |on: &[u64], third: Observation| {
-            let condition = OldCopiesUsable { on: names(on), among: names(&[1, 2, 3]), ..OldCopiesUsable::default() };
+            let condition =
+                OldDataDirsUsable { on: names(on), among: names(&[1, 2, 3]), ..OldDataDirsUsable::default() };
             condition.judged(context, &[aside(1), aside(2), third])
         };
         assert!(judged(&[1, 2], full()).is_ok(), "a host that is not named has the third copy");
@@ -41,8 +43,11 @@ fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
         refused(judged(&[1], full()), "not enough of them");
 
         let with_new_data = |running| {
-            let condition =
-                OldCopiesUsable { on: names(&[1, 2, 3]), among: names(&[1, 2, 3, 4]), ..OldCopiesUsable::default() };
+            let condition = OldDataDirsUsable {
+                on: names(&[1, 2, 3]),
+                among: names(&[1, 2, 3, 4]),
+                ..OldDataDirsUsable::default()
+            };
             condition.judged(context, &[aside(1), aside(2), aside(3), blank(running)])
         };
         assert!(with_new_data(false).is_ok(), "etcd is stopped on the fourth host");
@@ -70,7 +75,7 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
         let judged =
             |beside: [Vec<SetAsideData>; 3], of_cluster: Option<&str>, last: Option<&str>, in_use: DataDirState| {
                 let aside = |beside| read(DataDirState { unit: true, beside, ..DataDirState::default() });
-                let condition = OldCopiesUsable {
+                let condition = OldDataDirsUsable {
                     on: names(&[1, 2, 3]),
                     among: names(&[1, 2, 3, 4]),
                     of_cluster: of_cluster.map(str::to_owned),
@@ -93,9 +98,9 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
         let only_before = || [1, 2, 3].map(|number| vec![before(number)]);
         let saw = refused(judged(only_before(), None, Some("c1"), nothing()), "cluster c1 may have newer data");
         assert!(saw.contains("--set of_cluster=c0 --set hosts=etcd-1,etcd-2,etcd-3"), "{saw}");
-        let damaged = DataDirState { damage: vec!["database: page 7".to_owned()], ..copy(4, 9, (2, 9), 2) };
+        let damaged = DataDirState { damage: vec!["database: page 7".to_owned()], ..member_data(4, 9, (2, 9), 2) };
         refused(judged(only_before(), None, None, damaged), "cluster c1 may have newer data");
-        let restored = DataDirState { damage: vec!["log: page 7".to_owned()], ..copy(4, 5, (1, 5), 1) };
+        let restored = DataDirState { damage: vec!["log: page 7".to_owned()], ..member_data(4, 5, (1, 5), 1) };
         assert!(judged(only_before(), None, None, restored).is_ok(), "it has never served");
 
         let rest_of_newer = [vec![after(1), before(1)], vec![before(2)], vec![before(3)]];

@@ -12,7 +12,7 @@ fn dead_hosts_are_tried_at_the_urls_of_their_members() {
             ..context.cluster.clone()
         };
         let context = &StepContext { cluster: &cluster, ..*context };
-        let mut members = copy(1, 9, (2, 9), 2).members;
+        let mut members = member_data(1, 9, (2, 9), 2).members;
         members[1].client_urls = vec!["http://localhost:2379".to_owned(), "http://0.0.0.0:2379".to_owned()];
         let condition = Newest { members, forced: true, ..newest("etcd-1", &[2, 3]) };
         let queries = condition.asks(context);
@@ -21,7 +21,7 @@ fn dead_hosts_are_tried_at_the_urls_of_their_members() {
                 let command = |command: &Command| matches!(command, Command::Argv(words) if words.ends_with(&["etcd-2".to_owned(), port.to_owned()]));
                 matches!(query, Query::Host { host, op: HostOp::RunQuery(op::RunQuery { command: asked, .. }) } if host == "etcd-1" && command(asked))
             };
-            let mut observations = vec![no_members(), read(copy(1, 9, (2, 9), 2))];
+            let mut observations = vec![no_members(), read(member_data(1, 9, (2, 9), 2))];
             observations.resize_with(queries.len(), || gone(Fault::Connect));
             observations[queries.iter().position(knocks).unwrap()] = observation;
             condition.judged(context, &observations)

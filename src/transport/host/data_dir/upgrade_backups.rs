@@ -6,8 +6,8 @@ use jiff::Timestamp;
 
 use super::HostCall;
 use crate::op::CallError;
-use crate::op::copy::DataDirState;
-use crate::op::host::read_copy;
+use crate::op::data_dir::DataDirState;
+use crate::op::host::read_data_dir;
 use crate::op::host::script::{OWNER, Script};
 use crate::op::host::upgrade_backups::{self, UpgradeBackup};
 
@@ -26,7 +26,7 @@ impl HostCall<'_> {
         &self,
         prefix: &str,
     ) -> Result<Vec<UpgradeBackup>, CallError> {
-        let functions = [OWNER, read_copy::FUNCTIONS, upgrade_backups::FUNCTIONS];
+        let functions = [OWNER, read_data_dir::FUNCTIONS, upgrade_backups::FUNCTIONS];
         let frame = self.run_query(&Script::new(&functions, "op_upgrade_backups").with("prefix", prefix)).await?;
         let mut listed: Vec<_> = frame.all("backup").iter().filter_map(|record| parse(record)).collect();
         listed.sort_by_cached_key(|(taken, path, _)| Reverse((*taken, path.clone())));
@@ -34,9 +34,9 @@ impl HostCall<'_> {
         for (taken, path, member) in listed.into_iter().take(MOST) {
             let log = format!("{member}/wal");
             let listing = self.listing(&member, &log).await?;
-            let mut copy = DataDirState { there: true, ..DataDirState::default() };
-            self.read(&mut copy, (&member, &log), listing).await?;
-            let backup = UpgradeBackup { path, database: format!("{member}/snap/db"), taken, copy };
+            let mut data_dir = DataDirState { there: true, ..DataDirState::default() };
+            self.read(&mut data_dir, (&member, &log), listing).await?;
+            let backup = UpgradeBackup { path, database: format!("{member}/snap/db"), taken, data_dir };
             let is_usable = backup.is_usable();
             found.push(backup);
             if is_usable {

@@ -14,7 +14,7 @@ const OLD: Id = Id(0xa);
 const NEW: Id = Id(0xb);
 
 /// Of a member that was stopped before its database had the last entry.
-fn copy(path: &str, cluster: Id, index: u64) -> OldCopy {
+fn old_data_dir(path: &str, cluster: Id, index: u64) -> OldDataDir {
     let held = DataDirState {
         there: true,
         member: Some(Id(1)),
@@ -26,16 +26,16 @@ fn copy(path: &str, cluster: Id, index: u64) -> OldCopy {
         voters: vec![Id(1), Id(2), Id(3)],
         ..DataDirState::default()
     };
-    OldCopy { path: path.to_owned(), size: 1 << 30, changed: 100, holds: Some(held), ..OldCopy::default() }
+    OldDataDir { path: path.to_owned(), size: 1 << 30, changed: 100, holds: Some(held), ..OldDataDir::default() }
 }
 
-fn with(mut copy: OldCopy, change: impl FnOnce(&mut DataDirState)) -> OldCopy {
-    change(copy.holds.as_mut().unwrap());
-    copy
+fn with(mut data_dir: OldDataDir, change: impl FnOnce(&mut DataDirState)) -> OldDataDir {
+    change(data_dir.holds.as_mut().unwrap());
+    data_dir
 }
 
-fn on(host: &str, copies: Vec<OldCopy>) -> CopiesOnHost {
-    (host.to_owned(), Ok(OldDataDirList { copies }))
+fn on(host: &str, entries: Vec<OldDataDir>) -> OldDataOnHost {
+    (host.to_owned(), Ok(OldDataDirList { entries }))
 }
 
 /// Three healthy members at this index.
@@ -75,17 +75,17 @@ fn backup_list(manifest: Manifest) -> BackupList {
     BackupList { backups: vec![StoredBackup::new(manifest, String::new())], broken: Vec::new() }
 }
 
-fn going(found: &[CopiesOnHost], observed: &Observed, backup_list: &BackupList) -> Vec<String> {
+fn going(found: &[OldDataOnHost], observed: &Observed, backup_list: &BackupList) -> Vec<String> {
     let fates = decide(found, observed, backup_list);
-    fates.into_iter().filter(|fate| fate.goes).map(|fate| fate.copy.path).collect()
+    fates.into_iter().filter(|fate| fate.goes).map(|fate| fate.data_dir.path).collect()
 }
 
 #[test]
-fn the_newest_copy_that_nothing_covers_stays() {
+fn newest_uncovered_data_dir_is_kept() {
     let found = [
-        on("etcd-1", vec![copy("/a.old", OLD, 50)]),
-        on("etcd-2", vec![copy("/b.old", OLD, 60), copy("/c.old", NEW, 60)]),
-        on("etcd-3", vec![copy("/d.old", OLD, 60)]),
+        on("etcd-1", vec![old_data_dir("/a.old", OLD, 50)]),
+        on("etcd-2", vec![old_data_dir("/b.old", OLD, 60), old_data_dir("/c.old", NEW, 60)]),
+        on("etcd-3", vec![old_data_dir("/d.old", OLD, 60)]),
     ];
     let none = BackupList::default();
     // The cluster was restored: it has another ID, and less than the old data.
@@ -102,8 +102,8 @@ fn the_newest_copy_that_nothing_covers_stays() {
 
 /// This holds even if the backup claims to have every key.
 #[test]
-fn a_salvaged_backup_and_one_made_from_another_do_not_cover_a_whole_copy() {
-    let found = [on("etcd-1", vec![copy("/a.old", OLD, 50)])];
+fn salvaged_and_derived_backups_do_not_cover_intact_data() {
+    let found = [on("etcd-1", vec![old_data_dir("/a.old", OLD, 50)])];
     let going_with = |manifest: Manifest| going(&found, &serving(NEW, 70), &backup_list(manifest));
     assert_eq!(going_with(backup(OLD, 60)), ["/a.old"]);
     assert_eq!(going_with(Manifest { salvaged: Some(Box::default()), ..backup(OLD, 60) }), [""; 0]);
@@ -114,8 +114,8 @@ fn a_salvaged_backup_and_one_made_from_another_do_not_cover_a_whole_copy() {
 /// A host that was declared dead is switched on later, and etcd touches its files.
 #[test]
 fn after_a_forced_start_members_and_backups_do_not_cover_what_was_there_before() {
-    let before = OldCopy { changed: 5000, ..copy("/before.old", OLD, 50) };
-    let since = with(copy("/since.old", OLD, 60), |held| held.voters = vec![Id(1), Id(12), Id(13)]);
+    let before = OldDataDir { changed: 5000, ..old_data_dir("/before.old", OLD, 50) };
+    let since = with(old_data_dir("/since.old", OLD, 60), |held| held.voters = vec![Id(1), Id(12), Id(13)]);
     let found = [on("etcd-2", vec![before, since])];
     let forced = members([1, 12, 13], OLD, 900);
     let mut later = Manifest { taken: Timestamp::MAX, ..backup(OLD, 900) };
@@ -127,9 +127,9 @@ fn after_a_forced_start_members_and_backups_do_not_cover_what_was_there_before()
 }
 
 #[test]
-fn copies_of_members_that_were_replaced_one_after_another_go() {
-    let second = with(copy("/b.old", OLD, 60), |held| held.voters = vec![Id(1), Id(12), Id(3)]);
-    let found = [on("etcd-2", vec![copy("/a.old", OLD, 50)]), on("etcd-3", vec![second])];
+fn data_of_successively_replaced_members_is_removed() {
+    let second = with(old_data_dir("/b.old", OLD, 60), |held| held.voters = vec![Id(1), Id(12), Id(3)]);
+    let found = [on("etcd-2", vec![old_data_dir("/a.old", OLD, 50)]), on("etcd-3", vec![second])];
     let now = members([1, 12, 13], OLD, 900);
     assert_eq!(going(&found, &now, &BackupList::default()), ["/a.old", "/b.old"]);
     assert_eq!(going(&found[..1], &now, &BackupList::default()), [""; 0], "a forced start looks the same");
@@ -138,8 +138,8 @@ fn copies_of_members_that_were_replaced_one_after_another_go() {
 /// A leader that was cut off kept writing, and the others have elected another one.
 #[test]
 fn entries_that_were_never_committed_do_not_cover_later_ones() {
-    let cut_off = copy("/a.old", OLD, 60);
-    let elected = with(copy("/b.old", OLD, 58), |held| held.last_term = 3);
+    let cut_off = old_data_dir("/a.old", OLD, 60);
+    let elected = with(old_data_dir("/b.old", OLD, 58), |held| held.last_term = 3);
     let found = [on("etcd-1", vec![cut_off]), on("etcd-2", vec![elected])];
     assert_eq!(going(&found, &serving(NEW, 900), &BackupList::default()), [""; 0]);
 }
@@ -147,25 +147,27 @@ fn entries_that_were_never_committed_do_not_cover_later_ones() {
 /// The same settings give the same IDs.
 #[test]
 fn a_cluster_that_began_again_does_not_cover_the_old_data() {
-    let found = [on("etcd-1", vec![copy("/a.old", OLD, 50)])];
+    let found = [on("etcd-1", vec![old_data_dir("/a.old", OLD, 50)])];
     let mut restored = serving(OLD, 60);
     for state in &mut restored.members {
         state.revision = Some(400);
     }
     assert_eq!(going(&found, &restored, &BackupList::default()), [""; 0], "its log is too short for its revision");
-    let elected_often = [on("etcd-1", vec![with(copy("/a.old", OLD, 50), |held| held.last_term = 7)])];
+    let elected_often = [on("etcd-1", vec![with(old_data_dir("/a.old", OLD, 50), |held| held.last_term = 7)])];
     assert_eq!(going(&elected_often, &serving(OLD, 60), &BackupList::default()), [""; 0], "its term is lower");
     // The reverse: the directory received writes, and then the cluster was restored from an earlier backup.
-    let written_since = [on("etcd-1", vec![OldCopy { changed: 300, ..copy("/a.old", OLD, 50) }])];
+    let written_since = [on("etcd-1", vec![OldDataDir { changed: 300, ..old_data_dir("/a.old", OLD, 50) }])];
     assert_eq!(going(&written_since, &serving(NEW, 900), &backup_list(backup(OLD, 900))), [""; 0]);
 }
 
 /// It has what was written after etcd had begun again without its data.
 #[test]
 fn data_that_was_replaced_by_older_data_stays() {
-    let replaced = |path| OldCopy { dead_end: true, run: Some("r".to_owned()), ..copy(path, OLD, 50) };
-    let found =
-        [on("etcd-1", vec![replaced("/a.old")]), on("etcd-2", vec![replaced("/b.old"), copy("/c.old", OLD, 40)])];
+    let replaced = |path| OldDataDir { dead_end: true, run: Some("r".to_owned()), ..old_data_dir(path, OLD, 50) };
+    let found = [
+        on("etcd-1", vec![replaced("/a.old")]),
+        on("etcd-2", vec![replaced("/b.old"), old_data_dir("/c.old", OLD, 40)]),
+    ];
     assert_eq!(going(&found, &serving(OLD, 900), &BackupList::default()), ["/b.old", "/c.old"]);
     assert_eq!(
         going(&found, &serving(NEW, 900), &BackupList::default()),
@@ -176,8 +178,8 @@ fn data_that_was_replaced_by_older_data_stays() {
 }
 
 #[test]
-fn a_cold_copy_covers_all_of_its_log() {
-    let found = [on("etcd-1", vec![copy("/a.old", OLD, 50)])];
+fn offline_backup_covers_its_entire_wal() {
+    let found = [on("etcd-1", vec![old_data_dir("/a.old", OLD, 50)])];
     let going_with = |manifest| going(&found, &serving(NEW, 900), &backup_list(manifest));
     assert_eq!(going_with(cold(OLD, 40, 50)), ["/a.old"]);
     assert_eq!(going_with(cold(OLD, 40, 49)), [""; 0]);
@@ -187,15 +189,15 @@ fn a_cold_copy_covers_all_of_its_log() {
 /// For a single-member cluster, nothing else shows that the old data is redundant.
 #[test]
 fn old_data_in_the_backup_store_is_removed() {
-    let alone = with(copy("/a.old", OLD, 50), |held| held.voters = vec![Id(1)]);
-    let found = [on("etcd-1", vec![OldCopy { changed: 5000, ..alone }])];
+    let alone = with(old_data_dir("/a.old", OLD, 50), |held| held.voters = vec![Id(1)]);
+    let found = [on("etcd-1", vec![OldDataDir { changed: 5000, ..alone }])];
     assert_eq!(going(&found, &serving(OLD, 900), &BackupList::default()), [""; 0]);
     assert_eq!(going(&found, &serving(OLD, 900), &backup_list(cold(OLD, 49, 50))), ["/a.old"]);
 }
 
 #[test]
-fn a_copy_without_any_key_goes() {
-    let blank = with(copy("/a.old", OLD, 50), |held| {
+fn data_dir_without_keys_is_removed() {
+    let blank = with(old_data_dir("/a.old", OLD, 50), |held| {
         held.revision = 1;
         held.sound_database = true;
     });
@@ -204,12 +206,12 @@ fn a_copy_without_any_key_goes() {
 
 #[test]
 fn programs_and_broken_uploads_go_once_their_run_is_over() {
-    let sent = OldCopy { program: true, holds: None, ..copy("/r/files/etcd-3.5.35", OLD, 1) };
-    let replaced = OldCopy { path: "/r/programs-before-3.5.35".to_owned(), ..sent.clone() };
-    let busy = OldCopy { path: "/busy/files/etcd-3.5.35".to_owned(), in_use: true, ..sent.clone() };
+    let sent = OldDataDir { program: true, holds: None, ..old_data_dir("/r/files/etcd-3.5.35", OLD, 1) };
+    let replaced = OldDataDir { path: "/r/programs-before-3.5.35".to_owned(), ..sent.clone() };
+    let busy = OldDataDir { path: "/busy/files/etcd-3.5.35".to_owned(), in_use: true, ..sent.clone() };
     let data =
-        OldCopy { path: "/r/files/b.db".to_owned(), backup: Some("0".to_owned()), program: false, ..sent.clone() };
-    let part = OldCopy { path: "/r/files/b.db.etcdops-part".to_owned(), ..data.clone() };
+        OldDataDir { path: "/r/files/b.db".to_owned(), backup: Some("0".to_owned()), program: false, ..sent.clone() };
+    let part = OldDataDir { path: "/r/files/b.db.etcdops-part".to_owned(), ..data.clone() };
     let found = [on("etcd-1", vec![sent, replaced, busy, data, part])];
     let mut observed = serving(OLD, 50);
     let gone = ["/r/files/b.db.etcdops-part", "/r/files/etcd-3.5.35"];
@@ -221,15 +223,15 @@ fn programs_and_broken_uploads_go_once_their_run_is_over() {
 
 #[test]
 fn what_is_in_use_or_cannot_be_read_stays_and_a_log_goes_with_its_data() {
-    let mut used = copy("/a.old", OLD, 50);
+    let mut used = old_data_dir("/a.old", OLD, 50);
     used.in_use = true;
-    let mut torn = copy("/b.old", OLD, 50);
+    let mut torn = old_data_dir("/b.old", OLD, 50);
     torn.holds.as_mut().unwrap().damage.push("torn".to_owned());
-    let log = OldCopy { holds: None, ..copy("/wal.etcdops-1.old", OLD, 1) };
-    let lone = OldCopy { path: "/wal.etcdops-2.old".to_owned(), ..log.clone() };
-    let unfinished = OldCopy { path: "/srv/.etcdops-x".to_owned(), ..log.clone() };
-    let copies = vec![used, torn, log, lone, unfinished, copy("/data.etcdops-1.old", OLD, 50)];
-    let found = [on("etcd-1", copies)];
+    let log = OldDataDir { holds: None, ..old_data_dir("/wal.etcdops-1.old", OLD, 1) };
+    let lone = OldDataDir { path: "/wal.etcdops-2.old".to_owned(), ..log.clone() };
+    let unfinished = OldDataDir { path: "/srv/.etcdops-x".to_owned(), ..log.clone() };
+    let data_dirs = vec![used, torn, log, lone, unfinished, old_data_dir("/data.etcdops-1.old", OLD, 50)];
+    let found = [on("etcd-1", data_dirs)];
     let going = going(&found, &serving(OLD, 50), &BackupList::default());
     assert_eq!(going, ["/data.etcdops-1.old", "/srv/.etcdops-x", "/wal.etcdops-1.old"]);
 }

@@ -8,7 +8,7 @@ use crate::etcd_files::judge::{Judged, Task};
 use crate::etcd_files::summary::Summary;
 use crate::etcd_files::wal::SegmentName;
 use crate::op::CallError;
-use crate::op::host::read_copy;
+use crate::op::host::read_data_dir;
 use crate::op::host::script::Script;
 use crate::transport::host::shell::Feed;
 use crate::transport::lock;
@@ -62,7 +62,8 @@ impl HostCall<'_> {
             log: folder.log.to_owned(),
             segments: names.iter().map(ToString::to_string).collect(),
         };
-        let judge = Script::new(&[read_copy::FUNCTIONS], "eval \"op_judge $words\"").with("words", join(task.words()));
+        let judge =
+            Script::new(&[read_data_dir::FUNCTIONS], "eval \"op_judge $words\"").with("words", join(task.words()));
         let frame = self.run(self.scripts().step(&judge, Feed::Bytes(reader.to_vec()))).await?;
         let answer = frame.text("judged").unwrap_or_default();
         let Ok(found) = serde_json::from_str::<Judged>(&answer) else {

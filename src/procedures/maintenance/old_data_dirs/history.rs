@@ -4,7 +4,7 @@ use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::etcd_files::Manifest;
 use crate::etcd_files::wal::Position;
-use crate::op::host::OldCopy;
+use crate::op::host::OldDataDir;
 
 /// This many common voters rule out a `--force-new-cluster` in between. That keeps only one voter, and then reuses
 /// indexes for different entries under the same cluster ID.
@@ -25,15 +25,15 @@ pub(super) struct History {
 
 impl History {
     /// `None`: the data directory cannot be read.
-    pub(super) fn of_copy(copy: &OldCopy) -> Option<Self> {
-        let held = copy.holds.as_ref()?;
+    pub(super) fn from_data_dir(data_dir: &OldDataDir) -> Option<Self> {
+        let held = data_dir.holds.as_ref()?;
         Some(Self {
             cluster: held.cluster.filter(|_| held.intact())?,
             member: held.member,
             last: Position { term: held.last_term, index: held.last_index },
             store: (held.consistent_index, held.revision.max(1)),
             members: held.voters.clone(),
-            ended_by: copy.run.clone().filter(|_| copy.dead_end),
+            ended_by: data_dir.run.clone().filter(|_| data_dir.dead_end),
         })
     }
 

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::model;
-use crate::op::copy::{DataDirState, MemberRole};
+use crate::op::data_dir::{DataDirState, MemberRole};
 use crate::op::{Answered, CallError};
 
 /// The data directory on each host, or the reason why it was not read.
 #[derive(Clone, Debug, Default)]
-pub struct Copies<'a> {
+pub struct DataDirs<'a> {
     pub read: Vec<(&'a str, &'a DataDirState)>,
     pub blind: Vec<(&'a str, &'a CallError)>,
     /// The only cluster whose data directories may be chosen, if known.
@@ -19,7 +19,7 @@ pub struct Copies<'a> {
 
 /// The hosts with intact data directories of one cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClusterCopies {
+pub struct ClusterDataDirs {
     pub id: Id,
     pub hosts: Vec<String>,
 }
@@ -54,12 +54,12 @@ pub enum Unfit {
 
 impl Unfit {
     /// `None`: it is an intact data directory of a voter.
-    pub fn of(copy: &DataDirState) -> Option<Self> {
-        Some(match copy.part {
-            _ if copy.eligible() => return None,
-            _ if copy.began_again => Self::Blank,
-            _ if !copy.there => Self::NoData { data_dir: copy.data_dir.clone() },
-            _ if !copy.damage.is_empty() => Self::Damaged(copy.damage.clone()),
+    pub fn of(data_dir: &DataDirState) -> Option<Self> {
+        Some(match data_dir.part {
+            _ if data_dir.eligible() => return None,
+            _ if data_dir.began_again => Self::Blank,
+            _ if !data_dir.there => Self::NoData { data_dir: data_dir.data_dir.clone() },
+            _ if !data_dir.damage.is_empty() => Self::Damaged(data_dir.damage.clone()),
             MemberRole::Learner => Self::Learner,
             MemberRole::Removed => Self::Removed,
             MemberRole::Voter | MemberRole::Unknown => Self::RoleUnknown,
@@ -89,12 +89,12 @@ impl Absent {
     }
 }
 
-impl<'a> Copies<'a> {
+impl<'a> DataDirs<'a> {
     pub(super) fn of(answers: impl Iterator<Item = (&'a str, Answered<'a, DataDirState>)>) -> Self {
         let mut found = Self::default();
         for (host, answer) in answers {
             match answer {
-                Ok(copy) => found.read.push((host, copy)),
+                Ok(data_dir) => found.read.push((host, data_dir)),
                 Err(error) => found.blind.push((host, error)),
             }
         }
@@ -103,18 +103,18 @@ impl<'a> Copies<'a> {
 
     /// The hosts whose data directory matches `wanted`.
     pub fn hosts(&self, wanted: impl Fn(&str, &DataDirState) -> bool) -> Vec<&'a str> {
-        self.read.iter().filter(|(host, copy)| wanted(host, copy)).map(|(host, _)| *host).collect()
+        self.read.iter().filter(|(host, data_dir)| wanted(host, data_dir)).map(|(host, _)| *host).collect()
     }
 
     /// The hosts of the voters in `chosen`: by their own data directories, or else by the inventory.
     pub fn voter_hosts(&self, chosen: &DataDirState, cluster: &ClusterConfig) -> Vec<String> {
-        let votes = |copy: &DataDirState| {
-            copy.cluster == chosen.cluster && copy.member.is_some_and(|id| chosen.voters.contains(&id))
+        let votes = |data_dir: &DataDirState| {
+            data_dir.cluster == chosen.cluster && data_dir.member.is_some_and(|id| chosen.voters.contains(&id))
         };
-        let is_read = |id: Id| self.read.iter().any(|(_, copy)| votes(copy) && copy.member == Some(id));
+        let is_read = |id: Id| self.read.iter().any(|(_, data_dir)| votes(data_dir) && data_dir.member == Some(id));
         let missing = chosen.members.iter().filter(|member| member.started() && !is_read(member.id));
         let homes = missing.filter_map(|member| cluster.host_of_member(member)).map(|host| host.name.as_str());
-        let all: BTreeSet<&str> = self.hosts(|_, copy| votes(copy)).into_iter().chain(homes).collect();
+        let all: BTreeSet<&str> = self.hosts(|_, data_dir| votes(data_dir)).into_iter().chain(homes).collect();
         all.into_iter().map(str::to_owned).collect()
     }
 
@@ -136,42 +136,43 @@ impl<'a> Copies<'a> {
     /// The data directory on a host.
     pub fn on(&self, host: &str) -> Option<&'a DataDirState> {
         let found = self.read.iter().find(|(name, _)| *name == host);
-        found.map(|(_, copy)| *copy)
+        found.map(|(_, data_dir)| *data_dir)
     }
 
     /// The matching data directory with the most recent log. Ties go to the first.
     pub fn most_advanced(&self, wanted: impl Fn(&str, &DataDirState) -> bool) -> Option<(&'a str, &'a DataDirState)> {
-        let wanted = self.read.iter().filter(|(host, copy)| self.may_choose(copy) && wanted(host, copy));
+        let wanted = self.read.iter().filter(|(host, data_dir)| self.may_choose(data_dir) && wanted(host, data_dir));
         // `max_by_key` takes the last of equal ones.
-        wanted.rev().max_by_key(|(_, copy)| copy.rank()).copied()
+        wanted.rev().max_by_key(|(_, data_dir)| data_dir.rank()).copied()
     }
 
     /// The newest intact data directory of a voter.
     pub(super) fn newest(&self) -> Option<(&'a str, &'a DataDirState)> {
-        self.most_advanced(|_, copy| copy.eligible())
+        self.most_advanced(|_, data_dir| data_dir.eligible())
     }
 
     /// The clusters that have intact data directories of voters. After an earlier recovery there may be two.
-    pub(super) fn clusters(&self) -> Vec<ClusterCopies> {
-        let mut found: Vec<ClusterCopies> = Vec::new();
-        for (host, copy) in self.read.iter().filter(|(_, copy)| copy.eligible()) {
-            let (Some(id), host) = (copy.cluster, (*host).to_owned()) else { continue };
+    pub(super) fn clusters(&self) -> Vec<ClusterDataDirs> {
+        let mut found: Vec<ClusterDataDirs> = Vec::new();
+        for (host, data_dir) in self.read.iter().filter(|(_, data_dir)| data_dir.eligible()) {
+            let (Some(id), host) = (data_dir.cluster, (*host).to_owned()) else { continue };
             match found.iter_mut().find(|known| known.id == id) {
                 Some(known) => known.hosts.push(host),
-                None => found.push(ClusterCopies { id, hosts: vec![host] }),
+                None => found.push(ClusterDataDirs { id, hosts: vec![host] }),
             }
         }
         found
     }
 
-    fn may_choose(&self, copy: &DataDirState) -> bool {
-        self.only.is_none() || copy.cluster == self.only
+    fn may_choose(&self, data_dir: &DataDirState) -> bool {
+        self.only.is_none() || data_dir.cluster == self.only
     }
 
     /// Other data directories of the same cluster.
     pub fn beside(&self, host: &str, chosen: &DataDirState) -> Vec<(&'a str, &'a DataDirState)> {
-        let same =
-            |(name, copy): &&(&'a str, &'a DataDirState)| *name != host && copy.cluster == chosen.cluster && copy.there;
+        let same = |(name, data_dir): &&(&'a str, &'a DataDirState)| {
+            *name != host && data_dir.cluster == chosen.cluster && data_dir.there
+        };
         self.read.iter().filter(same).copied().collect()
     }
 
@@ -182,7 +183,7 @@ impl<'a> Copies<'a> {
 
     /// The hosts of voters whose data directories are intact.
     pub fn voters_of(&self, chosen: &DataDirState) -> Vec<&'a str> {
-        let counted = self.read.iter().filter(|(_, copy)| counts(copy, chosen));
+        let counted = self.read.iter().filter(|(_, data_dir)| counts(data_dir, chosen));
         counted.map(|(host, _)| *host).collect()
     }
 
@@ -200,8 +201,8 @@ impl<'a> Copies<'a> {
     /// only the others have. This happens if two of three have started again without data, or their disks were rolled
     /// back. Running members do not count, because they have continued since their data directory was read.
     pub(super) fn voters_lacking_commits(&self, chosen: &DataDirState) -> Option<Vec<&'a str>> {
-        let lacks = |(_, copy): &&(&'a str, &'a DataDirState)| {
-            !copy.running && counts(copy, chosen) && copy.last_index < chosen.committed()
+        let lacks = |(_, data_dir): &&(&'a str, &'a DataDirState)| {
+            !data_dir.running && counts(data_dir, chosen) && data_dir.last_index < chosen.committed()
         };
         enough(chosen, self.read.iter().filter(lacks).map(|(host, _)| *host).collect())
     }
@@ -216,9 +217,9 @@ impl<'a> Copies<'a> {
 
     /// The data directory with the newest intact database, even if its log is damaged: it can be restored on all hosts.
     pub(super) fn newest_intact_database(&self) -> Option<(&'a str, &'a DataDirState)> {
-        let is_sound = |copy: &DataDirState| copy.there && copy.sound_database && copy.revision > 0;
-        let sound = self.read.iter().rev().filter(|(_, copy)| is_sound(copy) && self.may_choose(copy));
-        sound.max_by_key(|(_, copy)| copy.consistent_index).copied()
+        let is_sound = |data_dir: &DataDirState| data_dir.there && data_dir.sound_database && data_dir.revision > 0;
+        let sound = self.read.iter().rev().filter(|(_, data_dir)| is_sound(data_dir) && self.may_choose(data_dir));
+        sound.max_by_key(|(_, data_dir)| data_dir.consistent_index).copied()
     }
 
     /// Hosts of voters that lack the unit that the inventory names, if a quorum may exist with them: their data is intact, or its place is
@@ -231,12 +232,12 @@ impl<'a> Copies<'a> {
     ) -> Option<Vec<&'a str>> {
         let mut obscure = self.hosts_without_data(chosen, cluster);
         obscure.retain(|host| self.on(host).is_some_and(DataDirState::is_unknown));
-        let intact = self.read.iter().filter(|(_, copy)| votes(copy, chosen));
+        let intact = self.read.iter().filter(|(_, data_dir)| votes(data_dir, chosen));
         let intact: Vec<&str> = intact.map(|(host, _)| *host).filter(|host| !left_out(host)).collect();
         if obscure.is_empty() {
             enough(chosen, intact.clone())?;
         }
-        let unnamed = intact.into_iter().filter(|host| self.on(host).is_some_and(|copy| !copy.unit));
+        let unnamed = intact.into_iter().filter(|host| self.on(host).is_some_and(|data_dir| !data_dir.unit));
         let unnamed: Vec<&str> = unnamed.chain(obscure).collect();
         (!unnamed.is_empty()).then_some(unnamed)
     }
@@ -250,14 +251,14 @@ impl<'a> Copies<'a> {
         if !self.blind.is_empty() || self.clusters().len() > 1 {
             return Vec::new();
         }
-        let freed = self.read.iter().filter(|(_, copy)| copy.fenced && counts(copy, newest));
+        let freed = self.read.iter().filter(|(_, data_dir)| data_dir.fenced && counts(data_dir, newest));
         freed.map(|(host, _)| *host).collect()
     }
 
     /// The hosts that must stay fenced.
     pub(super) fn held(&self) -> Vec<&'a str> {
         let freed = self.freed();
-        let fenced = self.read.iter().filter(|(_, copy)| copy.fenced);
+        let fenced = self.read.iter().filter(|(_, data_dir)| data_dir.fenced);
         fenced.map(|(host, _)| *host).filter(|host| !freed.contains(host)).collect()
     }
 
@@ -274,7 +275,9 @@ impl<'a> Copies<'a> {
     pub(super) fn absent(&self, chosen: &DataDirState, cluster: &ClusterConfig) -> Vec<Absent> {
         let mut found = Vec::new();
         for id in &chosen.voters {
-            let read = |(_, copy): &(&str, &DataDirState)| copy.member == Some(*id) && copy.cluster == chosen.cluster;
+            let read = |(_, data_dir): &(&str, &DataDirState)| {
+                data_dir.member == Some(*id) && data_dir.cluster == chosen.cluster
+            };
             if self.read.iter().any(read) {
                 continue;
             }
@@ -304,7 +307,7 @@ impl<'a> Copies<'a> {
         let voters = chosen.members.iter().filter(|member| chosen.voters.contains(&member.id) && member.started());
         let hosts: Vec<&str> =
             voters.filter_map(|member| cluster.host_of_member(member)).map(|host| host.name.as_str()).collect();
-        self.hosts(|host, copy| !copy.there && hosts.contains(&host))
+        self.hosts(|host, data_dir| !data_dir.there && hosts.contains(&host))
     }
 }
 
@@ -315,12 +318,12 @@ fn enough<'a>(chosen: &DataDirState, hosts: Vec<&'a str>) -> Option<Vec<&'a str>
 }
 
 /// A voter of `chosen`, with intact data.
-fn votes(copy: &DataDirState, chosen: &DataDirState) -> bool {
-    let votes = copy.member.is_some_and(|id| chosen.voters.contains(&id));
-    copy.eligible() && copy.cluster == chosen.cluster && votes
+fn votes(data_dir: &DataDirState, chosen: &DataDirState) -> bool {
+    let votes = data_dir.member.is_some_and(|id| chosen.voters.contains(&id));
+    data_dir.eligible() && data_dir.cluster == chosen.cluster && votes
 }
 
 /// A voter of `chosen` that needs only a start.
-fn counts(copy: &DataDirState, chosen: &DataDirState) -> bool {
-    copy.unit && votes(copy, chosen)
+fn counts(data_dir: &DataDirState, chosen: &DataDirState) -> bool {
+    data_dir.unit && votes(data_dir, chosen)
 }

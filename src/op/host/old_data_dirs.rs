@@ -1,7 +1,7 @@
 //! Lists the old data directories that runs have left on the host.
 
 use super::inspect_service;
-use super::script::{COPIES, FILE, OWNER, Script, Values};
+use super::script::{FILE, OLD_DATA_DIRS, OWNER, Script, Values};
 use super::{HostQuery, Inspection, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -9,18 +9,18 @@ use crate::host::service::{ServiceState, manager};
 use crate::op::DataDirState;
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct OldCopies {
+pub struct ListOldDataDirs {
     /// Also read the state of each data directory.
     pub whole: bool,
 }
 
-impl Op for OldCopies {
+impl Op for ListOldDataDirs {
     fn what(&self) -> String {
         "list old data directories".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(on_copies(host, include_str!("old_copies.sh"), "op_old_copies").flag("whole", self.whole))
+        Ok(old_data_script(host, include_str!("old_copies.sh"), "op_old_copies").flag("whole", self.whole))
     }
 
     fn inspection(&self) -> Option<Inspection> {
@@ -32,23 +32,23 @@ impl Op for OldCopies {
     }
 }
 
-impl HostQuery for OldCopies {
+impl HostQuery for ListOldDataDirs {
     type Answer = OldDataDirList;
 
     fn read(records: &Frame) -> Result<OldDataDirList, String> {
-        let copies = records.all("copy").iter().map(|text| copy(text)).collect::<Option<_>>();
-        Ok(OldDataDirList { copies: copies.ok_or("the host returned an invalid list of old data directories")? })
+        let data_dirs = records.all("copy").iter().map(|text| parse_entry(text)).collect::<Option<_>>();
+        Ok(OldDataDirList { entries: data_dirs.ok_or("the host returned an invalid list of old data directories")? })
     }
 }
 
 /// The old data and etcd binaries that runs have left on a host.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OldDataDirList {
-    pub copies: Vec<OldCopy>,
+    pub entries: Vec<OldDataDir>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct OldCopy {
+pub struct OldDataDir {
     /// A data directory, a WAL directory or a file.
     pub path: String,
     /// The run that left it.
@@ -69,7 +69,7 @@ pub struct OldCopy {
     pub holds: Option<DataDirState>,
 }
 
-impl OldCopy {
+impl OldDataDir {
     /// Whether this is an archive of another host's data, rather than a file in a run's directory.
     pub fn is_archive(&self) -> bool {
         let is_tar = std::path::Path::new(&self.path).extension() == Some("tar".as_ref());
@@ -77,11 +77,11 @@ impl OldCopy {
     }
 }
 
-fn copy(text: &str) -> Option<OldCopy> {
+fn parse_entry(text: &str) -> Option<OldDataDir> {
     let (head, path) = text.split_once('\n')?;
     let [run, busy, size, changed, made_of, program, dead_end] = head.split(' ').collect::<Vec<_>>().try_into().ok()?;
     let known = |word: &str| (word != "-").then(|| word.to_owned());
-    Some(OldCopy {
+    Some(OldDataDir {
         path: path.trim_end_matches('\n').to_owned(),
         run: known(run),
         in_use: busy == "yes",
@@ -95,8 +95,8 @@ fn copy(text: &str) -> Option<OldCopy> {
 }
 
 /// Builds a script that visits every old data directory.
-pub(super) fn on_copies(host: &Host, functions: &'static str, call: &'static str) -> Script {
-    Script::new(&[FILE, manager(host).script(), inspect_service::FUNCTIONS, OWNER, COPIES, functions], call)
+pub(super) fn old_data_script(host: &Host, functions: &'static str, call: &'static str) -> Script {
+    Script::new(&[FILE, manager(host).script(), inspect_service::FUNCTIONS, OWNER, OLD_DATA_DIRS, functions], call)
 }
 
 /// The script variables for etcd's user and directories. Old data is searched for next to these directories.

@@ -18,26 +18,26 @@ use crate::cluster::observed::{Observed, Standing};
 use crate::etcd_files::{BackupList, Manifest};
 use crate::findings::problem::{Code, Problem, notice};
 use crate::observe::ask_hosts;
-use crate::op::copy::{DataDirState, Relation};
-use crate::op::host::{OldCopy, OldDataDirList};
+use crate::op::data_dir::{DataDirState, Relation};
+use crate::op::host::{OldDataDir, OldDataDirList};
 use crate::op::{self, CallError};
 use crate::transport::{Transport, ask_host};
 
 /// A host, and what is on it.
-pub type CopiesOnHost = (String, Result<OldDataDirList, CallError>);
+pub type OldDataOnHost = (String, Result<OldDataDirList, CallError>);
 
 /// Queries the hosts in parallel. `with_last_entry` also reads the last entry of each data directory, which is slower.
-pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span, whole: bool) -> Vec<CopiesOnHost> {
-    ask_hosts(hosts, op::OldCopies { whole }, transport, bound).await
+pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span, whole: bool) -> Vec<OldDataOnHost> {
+    ask_hosts(hosts, op::ListOldDataDirs { whole }, transport, bound).await
 }
 
 /// Reports old data directories and their size. Hosts that do not respond are reported elsewhere.
-pub fn problems(found: &[CopiesOnHost]) -> Vec<Problem> {
+pub fn problems(found: &[OldDataOnHost]) -> Vec<Problem> {
     let problems = found.iter().filter_map(|(host, state)| {
-        let copies = &state.as_ref().ok()?.copies;
-        let total = copies.iter().map(|copy| copy.size).sum();
+        let data_dirs = &state.as_ref().ok()?.entries;
+        let total = data_dirs.iter().map(|data_dir| data_dir.size).sum();
         let paths: Vec<String> =
-            copies.iter().map(|copy| format!("{} ({})", copy.path, size::bytes(copy.size))).collect();
+            data_dirs.iter().map(|data_dir| format!("{} ({})", data_dir.path, size::bytes(data_dir.size))).collect();
         (!paths.is_empty()).then(|| {
             let (total, paths) = (size::bytes(total), paths.join(", "));
             notice(
@@ -52,9 +52,9 @@ pub fn problems(found: &[CopiesOnHost]) -> Vec<Problem> {
 
 /// Whether an old data directory can be deleted, and why.
 #[derive(Clone, Debug, PartialEq)]
-pub struct CopyDecision {
+pub struct CleanupDecision {
     pub host: String,
-    pub copy: OldCopy,
+    pub data_dir: OldDataDir,
     pub goes: bool,
     pub why: String,
     /// `recover --put-back` could use it now.
@@ -72,10 +72,10 @@ struct Cover {
 }
 
 impl Cover {
-    fn has_all_of(&self, copy: &OldCopy, history: &History) -> bool {
+    fn has_all_of(&self, data_dir: &OldDataDir, history: &History) -> bool {
         // If etcd began again without its data, it has the same IDs and low indexes, and what was written then is in no earlier backup.
-        let may_include = self.taken.is_none_or(|taken| copy.changed <= taken);
-        let needs_v2_data = copy.holds.as_ref().is_some_and(|held| held.v2_data);
+        let may_include = self.taken.is_none_or(|taken| data_dir.changed <= taken);
+        let needs_v2_data = data_dir.holds.as_ref().is_some_and(|held| held.v2_data);
         (self.v2_data || !needs_v2_data)
             && (self.history.is_same(history) || may_include && self.history.includes(history))
     }
@@ -83,54 +83,55 @@ impl Cover {
 
 /// An old data directory is removable only if all its entries are certainly in a healthy member, a verified backup, or
 /// another directory that is kept.
-pub fn decide(found: &[CopiesOnHost], observed: &Observed, backup_list: &BackupList) -> Vec<CopyDecision> {
-    let states = found.iter().filter_map(|(host, state)| Some((host, &state.as_ref().ok()?.copies)));
-    let mut copies: Vec<(&String, &OldCopy)> =
-        states.flat_map(|(host, copies)| copies.iter().map(move |copy| (host, copy))).collect();
+pub fn decide(found: &[OldDataOnHost], observed: &Observed, backup_list: &BackupList) -> Vec<CleanupDecision> {
+    let states = found.iter().filter_map(|(host, state)| Some((host, &state.as_ref().ok()?.entries)));
+    let mut data_dirs: Vec<(&String, &OldDataDir)> =
+        states.flat_map(|(host, data_dirs)| data_dirs.iter().map(move |data_dir| (host, data_dir))).collect();
     // The newest first: it may cover the others.
-    let last = |copy: &OldCopy| copy.holds.as_ref().map(|held| (held.last_index, held.last_term));
-    copies.sort_by_key(|(host, copy)| (Reverse(last(copy)), *host, &copy.path));
+    let last = |data_dir: &OldDataDir| data_dir.holds.as_ref().map(|held| (held.last_index, held.last_term));
+    data_dirs.sort_by_key(|(host, data_dir)| (Reverse(last(data_dir)), *host, &data_dir.path));
     let mut covers = member_covers(observed);
     covers.extend(backup_covers(backup_list));
-    let mut fates: Vec<CopyDecision> = Vec::new();
-    for (host, copy) in copies {
-        let history = History::of_copy(copy);
-        let covering = history.as_ref().and_then(|own| covers.iter().find(|cover| cover.has_all_of(copy, own)));
+    let mut fates: Vec<CleanupDecision> = Vec::new();
+    for (host, data_dir) in data_dirs {
+        let history = History::from_data_dir(data_dir);
+        let covering = history.as_ref().and_then(|own| covers.iter().find(|cover| cover.has_all_of(data_dir, own)));
         let covering = covering.map(|cover| cover.name.clone());
-        let judged = if copy.program && !copy.in_use {
-            judge_programs(host, copy, observed)
+        let judged = if data_dir.program && !data_dir.in_use {
+            judge_programs(host, data_dir, observed)
         } else {
-            judge(copy, covering.as_deref(), backup_list)
+            judge(data_dir, covering.as_deref(), backup_list)
         };
         // Coverage is transitive, which matters if members were replaced one after another.
-        let name = covering.or_else(|| judged.is_err().then(|| format!("{} on {host}, which stays,", copy.path)));
+        let name = covering.or_else(|| judged.is_err().then(|| format!("{} on {host}, which stays,", data_dir.path)));
         covers.extend(history.zip(name).map(|(history, name)| Cover { history, taken: None, v2_data: true, name }));
         let goes = judged.is_ok();
         let (Ok(why) | Err(why)) = judged;
-        fates.push(CopyDecision { host: host.clone(), copy: copy.clone(), goes, why, put_back: false });
+        fates.push(CleanupDecision { host: host.clone(), data_dir: data_dir.clone(), goes, why, put_back: false });
     }
     keep_logs_with_their_data(&mut fates);
-    fates.sort_by(|one, other| (&one.host, &one.copy.path).cmp(&(&other.host, &other.copy.path)));
+    fates.sort_by(|one, other| (&one.host, &one.data_dir.path).cmp(&(&other.host, &other.data_dir.path)));
     fates
 }
 
 /// Marks the data whose writes differ from those of the serving cluster. After a rollback or a manual restore, the IDs
 /// and the Raft indexes do not show that.
 pub async fn mark_other_histories(
-    found: &mut [CopiesOnHost],
+    found: &mut [OldDataOnHost],
     observed: &Observed,
     transport: &dyn Transport,
     timeout: Span,
 ) {
     let serving =
         found.iter().find(|(host, state)| state.is_ok() && healthy_on(observed, host)).map(|(host, _)| host.clone());
-    let copies = found.iter_mut().filter_map(|(_, state)| state.as_mut().ok()).flat_map(|state| &mut state.copies);
-    let copies: Vec<&mut OldCopy> =
-        copies.filter(|copy| copy.holds.as_ref().is_some_and(|held| held.cluster == observed.cluster_id)).collect();
-    let Some(host) = serving.filter(|_| !copies.is_empty()) else { return };
-    let kept = ask_host(&host, op::ReadCopy, transport, timeout).await;
-    for copy in copies {
-        copy.dead_end |= copy
+    let data_dirs = found.iter_mut().filter_map(|(_, state)| state.as_mut().ok()).flat_map(|state| &mut state.entries);
+    let data_dirs: Vec<&mut OldDataDir> = data_dirs
+        .filter(|data_dir| data_dir.holds.as_ref().is_some_and(|held| held.cluster == observed.cluster_id))
+        .collect();
+    let Some(host) = serving.filter(|_| !data_dirs.is_empty()) else { return };
+    let kept = ask_host(&host, op::ReadDataDir, transport, timeout).await;
+    for data_dir in data_dirs {
+        data_dir.dead_end |= data_dir
             .holds
             .as_ref()
             .zip(kept.as_ref().ok())
@@ -140,17 +141,17 @@ pub async fn mark_other_histories(
 
 /// Marks data directories with which etcd could start again, on hosts without a healthy member. Those on hosts that do
 /// not respond are not marked.
-pub async fn find_put_back(fates: &mut [CopyDecision], observed: &Observed, transport: &dyn Transport, bound: Span) {
+pub async fn find_put_back(fates: &mut [CleanupDecision], observed: &Observed, transport: &dyn Transport, bound: Span) {
     let hosts: BTreeSet<String> = fates
         .iter()
-        .filter(|fate| fate.goes && fate.copy.holds.is_some() && !healthy_on(observed, &fate.host))
+        .filter(|fate| fate.goes && fate.data_dir.holds.is_some() && !healthy_on(observed, &fate.host))
         .map(|fate| fate.host.clone())
         .collect();
-    let queries = hosts.iter().map(async |host| (host, ask_host(host, op::ReadCopy, transport, bound).await));
+    let queries = hosts.iter().map(async |host| (host, ask_host(host, op::ReadDataDir, transport, bound).await));
     let read: BTreeMap<&String, Result<DataDirState, CallError>> = join_all(queries).await.into_iter().collect();
     for fate in fates.iter_mut().filter(|fate| fate.goes) {
-        let startable = read.get(&fate.host).into_iter().flatten().flat_map(|copy| &copy.beside);
-        fate.put_back = startable.into_iter().any(|copy| copy.path == fate.copy.path);
+        let startable = read.get(&fate.host).into_iter().flatten().flat_map(|data_dir| &data_dir.beside);
+        fate.put_back = startable.into_iter().any(|copy| copy.path == fate.data_dir.path);
     }
 }
 
@@ -180,8 +181,8 @@ fn backup_covers(backup_list: &BackupList) -> Vec<Cover> {
 
 /// Like `judge`, for binaries. They can be downloaded again, but those that an upgrade replaced allow the quickest
 /// rollback.
-fn judge_programs(host: &str, copy: &OldCopy, observed: &Observed) -> Result<String, String> {
-    if !copy.path.contains("/programs-before-") {
+fn judge_programs(host: &str, data_dir: &OldDataDir, observed: &Observed) -> Result<String, String> {
+    if !data_dir.path.contains("/programs-before-") {
         return Ok("binary uploaded by a run".to_owned());
     }
     if healthy_on(observed, host) {
@@ -197,27 +198,27 @@ fn healthy_on(observed: &Observed, host: &str) -> bool {
 
 /// Returns the reason to delete the directory (`Ok`) or to keep it (`Err`). `covering` names a source that has all its
 /// entries.
-fn judge(copy: &OldCopy, covering: Option<&str>, backup_list: &BackupList) -> Result<String, String> {
-    if copy.in_use {
-        let run = copy.run.as_deref().unwrap_or("a run");
+fn judge(data_dir: &OldDataDir, covering: Option<&str>, backup_list: &BackupList) -> Result<String, String> {
+    if data_dir.in_use {
+        let run = data_dir.run.as_deref().unwrap_or("a run");
         return Err(format!("{run} is unfinished: etcdops runs list"));
     }
-    let name = copy.path.rsplit('/').next();
+    let name = data_dir.path.rsplit('/').next();
     if name.is_some_and(|name| name.starts_with(".etcdops-") || name.ends_with(".etcdops-part")) {
         return Ok("left by an interrupted upload or restore".to_owned());
     }
-    if let Some(sha256) = &copy.backup {
+    if let Some(sha256) = &data_dir.backup {
         let mut manifests = backup_list.backups.iter().map(|kept| &kept.manifest);
         return match manifests.find(|manifest| manifest.is_good() && manifest.sha256 == *sha256) {
             Some(manifest) => Ok(format!("made from backup {}", manifest.name)),
-            None if copy.is_archive() => {
+            None if data_dir.is_archive() => {
                 Err("old data of another host (--old-data-to), kept until it is imported (etcdops backups add)"
                     .to_owned())
             }
             None => Err("no verified backup has the same content".to_owned()),
         };
     }
-    let Some(held) = &copy.holds else {
+    let Some(held) = &data_dir.holds else {
         return Err("contains no database".to_owned());
     };
     let Some(cluster) = held.cluster.filter(|_| held.intact()) else {
@@ -236,16 +237,18 @@ fn judge(copy: &OldCopy, covering: Option<&str>, backup_list: &BackupList) -> Re
 }
 
 /// A log that was moved aside with a data directory goes or stays with it.
-fn keep_logs_with_their_data(fates: &mut [CopyDecision]) {
-    let ending = |fate: &CopyDecision| Some((fate.host.clone(), fate.copy.path.rsplit_once(".etcdops-")?.1.to_owned()));
-    let data: Vec<_> = fates.iter().filter(|fate| fate.copy.holds.is_some()).cloned().collect();
-    for fate in
-        fates.iter_mut().filter(|fate| fate.copy.holds.is_none() && fate.copy.backup.is_none() && !fate.copy.program)
+fn keep_logs_with_their_data(fates: &mut [CleanupDecision]) {
+    let ending =
+        |fate: &CleanupDecision| Some((fate.host.clone(), fate.data_dir.path.rsplit_once(".etcdops-")?.1.to_owned()));
+    let data: Vec<_> = fates.iter().filter(|fate| fate.data_dir.holds.is_some()).cloned().collect();
+    for fate in fates
+        .iter_mut()
+        .filter(|fate| fate.data_dir.holds.is_none() && fate.data_dir.backup.is_none() && !fate.data_dir.program)
     {
         let own = ending(fate);
         if let Some(data) = data.iter().find(|data| own.is_some() && ending(data) == own) {
             fate.goes = data.goes;
-            fate.why = format!("WAL of {}", data.copy.path);
+            fate.why = format!("WAL of {}", data.data_dir.path);
         }
     }
 }

@@ -4,19 +4,19 @@ use std::fs;
 
 use super::*;
 use crate::op;
-use crate::op::host::{OldCopy, OldDataDirList};
+use crate::op::host::{OldDataDir, OldDataDirList};
 
 const RUN: &str = "2026-11-20-1304-k3f9";
 
 async fn list_old_data_dirs(world: &World) -> OldDataDirList {
-    match world.ask(op::OldCopies { whole: true }.into()).await.unwrap() {
-        HostAnswer::OldCopies(state) => state,
+    match world.ask(op::ListOldDataDirs { whole: true }.into()).await.unwrap() {
+        HostAnswer::OldDataDirs(state) => state,
         other => panic!("{other:?}"),
     }
 }
 
 #[tokio::test]
-async fn old_copies_are_found_and_only_named_ones_are_removed() {
+async fn only_named_data_dirs_are_removed() {
     let world = World::new();
     let (data, log) = (world.path("data"), world.path("log"));
     let old = format!("{data}.etcdops-{RUN}.old");
@@ -41,21 +41,22 @@ async fn old_copies_are_found_and_only_named_ones_are_removed() {
     write(world.path("state/archives/1"), format!("{archive}\n"));
     write(world.path("state/archives/2"), "/nowhere/gone.tar\n");
     let found = list_old_data_dirs(&world).await;
-    let paths: Vec<&str> = found.copies.iter().map(|copy| copy.path.as_str()).collect();
+    let paths: Vec<&str> = found.entries.iter().map(|data_dir| data_dir.path.as_str()).collect();
     assert_eq!(paths, [&old, &old_log, &sent, &program, &replaced, &archive]);
-    let programs: Vec<bool> = found.copies.iter().map(|copy| copy.program).collect();
+    let programs: Vec<bool> = found.entries.iter().map(|data_dir| data_dir.program).collect();
     assert_eq!(programs, [false, false, false, true, true, false]);
-    let of_run = |copy: &OldCopy| copy.run.as_deref() == Some(RUN) && !copy.in_use && copy.size > 0;
-    assert!(found.copies.iter().all(of_run), "{found:?}");
-    assert!(found.copies.iter().all(|copy| !copy.dead_end));
+    let of_run = |data_dir: &OldDataDir| data_dir.run.as_deref() == Some(RUN) && !data_dir.in_use && data_dir.size > 0;
+    assert!(found.entries.iter().all(of_run), "{found:?}");
+    assert!(found.entries.iter().all(|data_dir| !data_dir.dead_end));
     write(world.path(&format!("state/{RUN}/journal")), r#"{"plan":{"runbook":"recover-put-back","title":""}}"#);
-    assert!(list_old_data_dirs(&world).await.copies.iter().all(|copy| copy.dead_end));
-    assert!(found.copies[0].holds.as_ref().is_some_and(|held| !held.intact()));
-    assert_eq!(found.copies[2].backup, Some(crate::base::hash::sha256_hex(b"backup")));
+    assert!(list_old_data_dirs(&world).await.entries.iter().all(|data_dir| data_dir.dead_end));
+    assert!(found.entries[0].holds.as_ref().is_some_and(|held| !held.intact()));
+    assert_eq!(found.entries[2].backup, Some(crate::base::hash::sha256_hex(b"backup")));
 
-    let remove = |paths: &[&String]| op::RemoveCopies { paths: paths.iter().map(|path| (*path).clone()).collect() };
+    let remove =
+        |paths: &[&String]| op::RemoveOldDataDirs { paths: paths.iter().map(|path| (*path).clone()).collect() };
     world.ask(write_marker(&marker(RUN), false)).await.unwrap();
-    assert!(list_old_data_dirs(&world).await.copies.iter().all(|copy| copy.in_use));
+    assert!(list_old_data_dirs(&world).await.entries.iter().all(|data_dir| data_dir.in_use));
     let refused = world.ask(remove(&[&old]).into()).await.unwrap_err();
     assert!(refused.message.contains("is not over"), "{refused}");
     fs::remove_file(world.path("state/c.run")).unwrap();
@@ -66,7 +67,7 @@ async fn old_copies_are_found_and_only_named_ones_are_removed() {
     drop(open);
     world.ask(remove(&[&old, &data, &world.path("data.mine")]).into()).await.unwrap();
     assert!(!fs::exists(&old).unwrap() && fs::exists(&data).unwrap() && fs::exists(world.path("data.mine")).unwrap());
-    assert_eq!(list_old_data_dirs(&world).await.copies.len(), 5);
+    assert_eq!(list_old_data_dirs(&world).await.entries.len(), 5);
     world.ask(remove(&[&program, &replaced]).into()).await.unwrap();
     assert!(!fs::exists(&program).unwrap() && !fs::exists(&replaced).unwrap());
     world.ask(remove(&[&archive]).into()).await.unwrap();
@@ -74,7 +75,7 @@ async fn old_copies_are_found_and_only_named_ones_are_removed() {
 }
 
 #[tokio::test]
-async fn a_directory_that_only_has_the_name_of_a_copy_is_not_deleted() {
+async fn similarly_named_directory_is_kept() {
     let world = World::new();
     let data = world.path("data");
     let paths = vec![format!("{data}.etcdops-manual.old"), format!("{data}.etcdops-{RUN}.old")];
@@ -82,7 +83,7 @@ async fn a_directory_that_only_has_the_name_of_a_copy_is_not_deleted() {
         fs::create_dir_all(directory).unwrap();
     }
     write(world.path("argv"), format!("etcd\n--data-dir={data}\n"));
-    assert!(list_old_data_dirs(&world).await.copies.is_empty());
-    world.ask(op::RemoveCopies { paths: paths.clone() }.into()).await.unwrap();
+    assert!(list_old_data_dirs(&world).await.entries.is_empty());
+    world.ask(op::RemoveOldDataDirs { paths: paths.clone() }.into()).await.unwrap();
     assert!(paths.iter().all(|path| fs::exists(path).unwrap()));
 }

@@ -5,14 +5,14 @@ use super::data::{Change, Entry};
 use super::state::State;
 use etcdops::cluster::member::Id;
 use etcdops::etcd_files::summary::WriteDigest;
-use etcdops::op::copy::{DataDirState, MemberRole, SetAsideData};
+use etcdops::op::data_dir::{DataDirState, MemberRole, SetAsideData};
 
 impl World {
     /// The WAL is damaged on disk. A running etcd continues, but cannot start again.
     pub fn damage_wal(&self, host: &str) {
         let mut state = self.state();
-        let copy = state.find(host).and_then(|host| state.copy_in_place(host));
-        state.damaged.insert(copy.expect("the host has data"));
+        let member_data = state.find(host).and_then(|host| state.current_data(host));
+        state.damaged.insert(member_data.expect("the host has data"));
     }
 }
 
@@ -27,21 +27,21 @@ impl State {
     fn beside(&self, host: usize, data: &str) -> Vec<SetAsideData> {
         let files = self.hosts[host].files.iter();
         let others = files.filter(|(path, entry)| entry.dir && path.len() > data.len() && path.starts_with(data));
-        let copies = others.filter_map(|(path, entry)| Some((path, &self.copies[entry.copy?])));
-        let mut found: Vec<SetAsideData> = copies
-            .map(|(path, copy)| SetAsideData {
+        let data_dirs = others.filter_map(|(path, entry)| Some((path, &self.data_dirs[entry.data?])));
+        let mut found: Vec<SetAsideData> = data_dirs
+            .map(|(path, member_data)| SetAsideData {
                 path: path.clone(),
-                member: Some(Id(copy.member)),
-                cluster: Some(Id(copy.cluster)),
-                voters: copy.applied.voters().map(|member| member.id).collect(),
-                commit: copy.log_commit() as u64,
-                last_term: copy.last_term(),
-                last_index: copy.entries.len() as u64,
-                revision: copy.applied.revision(),
-                members: copy.applied.members.values().cloned().collect(),
+                member: Some(Id(member_data.member)),
+                cluster: Some(Id(member_data.cluster)),
+                voters: member_data.applied.voters().map(|member| member.id).collect(),
+                commit: member_data.log_commit() as u64,
+                last_term: member_data.last_term(),
+                last_index: member_data.entries.len() as u64,
+                revision: member_data.applied.revision(),
+                members: member_data.applied.members.values().cloned().collect(),
                 kubernetes: self.kubernetes,
                 leased: self.leased.clone(),
-                recent_writes: digests(&copy.applied.writes),
+                recent_writes: digests(&member_data.applied.writes),
                 ..SetAsideData::default()
             })
             .collect();
@@ -49,7 +49,7 @@ impl State {
         found
     }
 
-    pub(super) fn read_copy(&self, host: usize) -> DataDirState {
+    pub(super) fn read_data_dir(&self, host: usize) -> DataDirState {
         let service = self.inspect(host);
         let target = &self.hosts[host];
         let mut state = DataDirState {
@@ -61,47 +61,47 @@ impl State {
             ..DataDirState::default()
         };
         let path = service.data_dir.or_else(|| Some(super::build::DATA_DIR.to_owned()));
-        let place = path.as_ref().and_then(|path| target.files.get(path)?.copy);
+        let place = path.as_ref().and_then(|path| target.files.get(path)?.data);
         state.data_dir = path;
         let Some(place) = place else {
             state.beside = self.beside(host, state.data_dir.as_deref().unwrap_or_default());
             return state;
         };
-        let copy = &self.copies[place];
-        let applied = &copy.applied;
-        let own = applied.members.get(&copy.member);
+        let member_data = &self.data_dirs[place];
+        let applied = &member_data.applied;
+        let own = applied.members.get(&member_data.member);
         state.there = true;
-        state.member = Some(Id(copy.member));
-        state.cluster = Some(Id(copy.cluster));
-        state.term = copy.term;
-        state.commit = copy.log_commit() as u64;
+        state.member = Some(Id(member_data.member));
+        state.cluster = Some(Id(member_data.cluster));
+        state.term = member_data.term;
+        state.commit = member_data.log_commit() as u64;
         state.consistent_index = applied.index as u64;
-        state.last_term = copy.last_term();
-        state.last_index = copy.entries.len() as u64;
+        state.last_term = member_data.last_term();
+        state.last_index = member_data.entries.len() as u64;
         state.revision = applied.revision();
         let is_write =
             |entry: &&Entry| matches!(entry.change, Change::Write(_) | Change::Delete(_) | Change::Restore(_));
-        state.unapplied = copy.entries.iter().skip(applied.index).filter(is_write).count() as u64;
+        state.unapplied = member_data.entries.iter().skip(applied.index).filter(is_write).count() as u64;
         state.voters = applied.voters().map(|member| member.id).collect();
         state.members = applied.members.values().cloned().collect();
         state.db_size = 20 << 10;
         state.sound_database = true;
         state.removed = applied.removed.iter().copied().map(Id).collect();
         state.recent_writes = digests(&applied.writes);
-        state.restored = copy.entries.iter().take_while(|entry| entry.term == 1).any(|entry| is_write(&entry));
+        state.restored = member_data.entries.iter().take_while(|entry| entry.term == 1).any(|entry| is_write(&entry));
         if self.damaged.contains(&place) {
             state.damage.push("member/wal: crc mismatch".to_owned());
         }
         state.v2_data = self.v2_data;
         state.kubernetes = self.kubernetes;
         state.leased = self.leased.clone();
-        state.wal_end.request = copy.last_request();
+        state.wal_end.request = member_data.last_request();
         state.alarms = self.alarm_names();
-        state.wrongly_removed = copy.forgot.then_some(Id(copy.member)).into_iter().collect();
+        state.wrongly_removed = member_data.forgot.then_some(Id(member_data.member)).into_iter().collect();
         state.part = match own {
             Some(member) if member.learner => MemberRole::Learner,
             Some(_) => MemberRole::Voter,
-            None if applied.removed.contains(&copy.member) => MemberRole::Removed,
+            None if applied.removed.contains(&member_data.member) => MemberRole::Removed,
             None => MemberRole::Unknown,
         };
         // As on a real host, old data is also reported next to data that has never served.

@@ -18,8 +18,8 @@ use crate::etcd_files::judge::Judged;
 use crate::etcd_files::voters::Voters;
 use crate::etcd_files::wal::{self, Position, SegmentName, Snap};
 use crate::host::service::{ServiceState, manager};
-use crate::op::copy::DataDirState;
-use crate::op::host::read_copy;
+use crate::op::data_dir::DataDirState;
+use crate::op::host::read_data_dir;
 use crate::op::host::script::Script;
 use crate::op::{CallError, Fault};
 
@@ -50,70 +50,70 @@ impl MemberFolder<'_> {
 impl HostCall<'_> {
     /// Reads the data directory. Damage is reported in the result. Fails if the directory cannot be determined or the
     /// host does not respond.
-    pub(super) async fn copy(&self, service: ServiceState) -> Result<DataDirState, CallError> {
+    pub(super) async fn read_data_dir(&self, service: ServiceState) -> Result<DataDirState, CallError> {
         if let Some((fault, why)) = service.why_data_unknown() {
             return Err(self.error(fault, why));
         }
-        let mut copy = beginning(&service);
+        let mut data_dir = beginning(&service);
         let Some(data) = service.data_dir.clone() else {
-            return Ok(copy);
+            return Ok(data_dir);
         };
         let log = service.wal_dir.clone().unwrap_or_else(|| format!("{data}/member/wal"));
         let member = format!("{data}/member");
         let listing = self.listing(&member, &log).await?;
-        copy.there &= !listing.is_nothing();
+        data_dir.there &= !listing.is_nothing();
         let mut is_young = false;
-        if copy.there {
-            let folder = self.read(&mut copy, (&member, &log), listing).await?;
-            if let Some(other) = folder.listing.other_log.as_ref().filter(|_| !copy.damage.is_empty()) {
-                copy.notes.push(format!(
+        if data_dir.there {
+            let folder = self.read(&mut data_dir, (&member, &log), listing).await?;
+            if let Some(other) = folder.listing.other_log.as_ref().filter(|_| !data_dir.damage.is_empty()) {
+                data_dir.notes.push(format!(
                     "the unit has its log in {log}, and there is another one in {other}, as a restore without --wal-dir leaves it"
                 ));
             }
-            if !copy.running {
+            if !data_dir.running {
                 match verdict::refused_by_etcd(&folder.listing) {
-                    Some(why) => copy.damage.push(why),
-                    None => copy.notes.extend(verdict::last_words(&folder.listing)),
+                    Some(why) => data_dir.damage.push(why),
+                    None => data_dir.notes.extend(verdict::last_words(&folder.listing)),
                 }
             }
             is_young = folder.covered() == 0;
-            let is_behind = copy.consistent_index < copy.last_index || !copy.sound_database;
+            let is_behind = data_dir.consistent_index < data_dir.last_index || !data_dir.sound_database;
             // etcd replaces a missing database with an empty one before it fails.
-            let is_replaced = copy.consistent_index == 0 && copy.revision == 0 && !is_young;
-            if copy.member.is_some() && is_behind && (!copy.intact() || is_replaced) {
-                self.read_whole_wal(&mut copy, folder).await;
+            let is_replaced = data_dir.consistent_index == 0 && data_dir.revision == 0 && !is_young;
+            if data_dir.member.is_some() && is_behind && (!data_dir.intact() || is_replaced) {
+                self.read_whole_wal(&mut data_dir, folder).await;
             }
-            copy.lost_address = self.lost_address(&copy, &service).await?;
+            data_dir.lost_address = self.lost_address(&data_dir, &service).await?;
         }
         // If `data-dir` points to the wrong directory, etcd creates new data there and the old data still exists. A
         // restore that was abandoned before it started etcd also leaves old data.
-        let is_new = is_young || !copy.has_served();
-        if copy.intact() && is_new || !copy.intact() && !copy.running {
-            self.put_aside(&mut copy, &data, &service).await?;
+        let is_new = is_young || !data_dir.has_served();
+        if data_dir.intact() && is_new || !data_dir.intact() && !data_dir.running {
+            self.put_aside(&mut data_dir, &data, &service).await?;
         }
-        Ok(copy)
+        Ok(data_dir)
     }
 
     /// Reads one `member` directory, and adds the results to `data_dir`.
     async fn read<'a>(
         &self,
-        copy: &mut DataDirState,
+        data_dir: &mut DataDirState,
         (member, log): (&'a str, &'a str),
         listing: Listing,
     ) -> Result<MemberFolder<'a>, CallError> {
         let (snap, notes) = self.newest_snap(&format!("{member}/snap"), &listing).await?;
-        copy.notes.extend(notes);
-        let folder = MemberFolder { member, log, live: copy.running, listing, snap };
+        data_dir.notes.extend(notes);
+        let folder = MemberFolder { member, log, live: data_dir.running, listing, snap };
         let mut names: Vec<_> = folder.listing.segments.keys().copied().collect();
         if let Err(why) = wal::needed(&mut names, folder.covered()) {
-            copy.damage.push(why);
+            data_dir.damage.push(why);
             names.sort_unstable();
             names.drain(..names.len().saturating_sub(1));
         }
         let (mut judged, note) = self.judge_files(&folder, &names).await?;
-        copy.notes.extend(note);
+        data_dir.notes.extend(note);
         self.apply_download(&folder, &mut judged);
-        verdict::fill(copy, &folder, &judged);
+        verdict::fill(data_dir, &folder, &judged);
         Ok(folder)
     }
 
@@ -130,7 +130,7 @@ impl HostCall<'_> {
     }
 
     /// Finds out how far the WAL reaches back. etcd itself reads it only from the last raft snapshot on.
-    async fn read_whole_wal(&self, copy: &mut DataDirState, mut folder: MemberFolder<'_>) {
+    async fn read_whole_wal(&self, data_dir: &mut DataDirState, mut folder: MemberFolder<'_>) {
         folder.listing.database = None;
         // The cached result is that of the database.
         folder.listing.database_state.clear();
@@ -139,12 +139,12 @@ impl HostCall<'_> {
             let judged = match self.judge_files(&folder, &names).await {
                 Ok((judged, _)) => judged,
                 Err(error) => {
-                    return copy.notes.push(format!("failed to read the older WAL entries: {}", error.message));
+                    return data_dir.notes.push(format!("failed to read the older WAL entries: {}", error.message));
                 }
             };
             let Some(damaged) = judged.damaged_segment else {
-                if copy.running || judged.log.last.is_some_and(|last| last.index == copy.last_index) {
-                    verdict::add_span(copy, judged.log);
+                if data_dir.running || judged.log.last.is_some_and(|last| last.index == data_dir.last_index) {
+                    verdict::add_span(data_dir, judged.log);
                 }
                 return;
             };
@@ -155,14 +155,14 @@ impl HostCall<'_> {
     }
 
     async fn listing(&self, member: &str, log: &str) -> Result<Listing, CallError> {
-        let functions = [manager(&self.state.host).script(), read_copy::FUNCTIONS];
+        let functions = [manager(&self.state.host).script(), read_data_dir::FUNCTIONS];
         let list = Script::new(&functions, "op_list").with("member", member).with("log", log);
         Ok(Listing::read(&self.run_query(&list).await?))
     }
 
     /// Reads `length` bytes of a file from `offset` on, fewer at its end. Also returns the size of the file.
     pub(super) async fn range(&self, path: &str, offset: u64, length: u64) -> Result<(Vec<u8>, u64), CallError> {
-        let part = Script::new(&[read_copy::FUNCTIONS], "op_range")
+        let part = Script::new(&[read_data_dir::FUNCTIONS], "op_range")
             .with("path", path)
             .with("offset", offset)
             .with("length", length);

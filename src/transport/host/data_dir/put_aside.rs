@@ -7,8 +7,8 @@ use crate::base::printable::one_line;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::{ServiceState, titled};
 use crate::op::CallError;
-use crate::op::copy::{DataDirState, MemberRole, SetAsideData};
-use crate::op::host::read_copy;
+use crate::op::data_dir::{DataDirState, MemberRole, SetAsideData};
+use crate::op::host::read_data_dir;
 use crate::op::host::script::{OWNER, Script};
 use crate::transport::host::frame::Frame;
 
@@ -83,18 +83,18 @@ impl HostCall<'_> {
     /// separate directory, the data must fit that log, or one that was moved aside, too.
     pub(super) async fn put_aside(
         &self,
-        copy: &mut DataDirState,
+        data_dir: &mut DataDirState,
         data: &str,
         service: &ServiceState,
     ) -> Result<(), CallError> {
         let separate = service.wal_dir.as_ref().filter(|_| service.log_inside().is_none());
         let log = separate.map_or("", String::as_str);
-        let query = Script::new(&[OWNER, read_copy::FUNCTIONS], "op_old_data")
+        let query = Script::new(&[OWNER, read_data_dir::FUNCTIONS], "op_old_data")
             .with("data", data)
             .with("log", log)
             .with("user", service.user.as_deref().unwrap_or_default());
         let frame = self.run_query(&query).await?;
-        copy.notes.extend(ignored(&frame, data));
+        data_dir.notes.extend(ignored(&frame, data));
         let old_logs = frame.all("old_log");
         for old in all(&frame) {
             let member = old.member();
@@ -108,32 +108,32 @@ impl HostCall<'_> {
                 let mut other = DataDirState { there: true, ..DataDirState::default() };
                 self.read(&mut other, (&member, &log), listing).await?;
                 // Only the revision of the database in use is compared: the log in use may not belong to it.
-                let older = other.cluster == copy.cluster && other.reaches() < copy.revision;
-                let further = !copy.intact()
-                    || other.cluster != copy.cluster && !copy.has_served()
-                    || other.cluster == copy.cluster && other.reaches() > copy.reaches();
+                let older = other.cluster == data_dir.cluster && other.reaches() < data_dir.revision;
+                let further = !data_dir.intact()
+                    || other.cluster != data_dir.cluster && !data_dir.has_served()
+                    || other.cluster == data_dir.cluster && other.reaches() > data_dir.reaches();
                 let fits = other.intact() && other.part == MemberRole::Voter && !older && further;
                 if !fits || !(old.path.starts_with(data) || is_of_this_host(&other, service)) {
                     continue;
                 }
                 if old.far {
-                    copy.notes.push(format!(
+                    data_dir.notes.push(format!(
                         "{} has intact data of this member, on another file system: copy it with its times (cp -a) to {data}.1 and it can be put back",
                         old.path
                     ));
                 } else {
-                    copy.beside.push(found(&old, other, separate.map(|own| (own, log))));
+                    data_dir.beside.push(found(&old, other, separate.map(|own| (own, log))));
                 }
                 break;
             }
         }
-        SetAsideData::newest_first(&mut copy.beside);
+        SetAsideData::newest_first(&mut data_dir.beside);
         Ok(())
     }
 }
 
 /// `logs`: the separate log that etcd uses, and the one that fits.
-fn found(old: &Old, copy: DataDirState, logs: Option<(&String, String)>) -> SetAsideData {
+fn found(old: &Old, data_dir: DataDirState, logs: Option<(&String, String)>) -> SetAsideData {
     let (with_log, log) = match logs {
         Some((own, fitting)) if *own == fitting => (true, None),
         Some((_, fitting)) => (false, Some(fitting)),
@@ -142,30 +142,30 @@ fn found(old: &Old, copy: DataDirState, logs: Option<(&String, String)>) -> SetA
     SetAsideData {
         path: old.path.clone(),
         only_member: old.only_member,
-        member: copy.member,
-        cluster: copy.cluster,
-        commit: copy.committed(),
-        last_term: copy.last_term,
-        last_index: copy.last_index,
-        revision: copy.reaches(),
+        member: data_dir.member,
+        cluster: data_dir.cluster,
+        commit: data_dir.committed(),
+        last_term: data_dir.last_term,
+        last_index: data_dir.last_index,
+        revision: data_dir.reaches(),
         changed: old.changed,
-        db_size: copy.db_size,
-        kubernetes: copy.kubernetes,
-        unapplied: copy.reaches() - copy.revision,
-        is_restricted: copy.auth || !copy.alarms.is_empty(),
-        members: copy.members,
-        voters: copy.voters,
-        leased: copy.leased,
-        recent_writes: copy.recent_writes,
+        db_size: data_dir.db_size,
+        kubernetes: data_dir.kubernetes,
+        unapplied: data_dir.reaches() - data_dir.revision,
+        is_restricted: data_dir.auth || !data_dir.alarms.is_empty(),
+        members: data_dir.members,
+        voters: data_dir.voters,
+        leased: data_dir.leased,
+        recent_writes: data_dir.recent_writes,
         with_log,
         log,
     }
 }
 
 /// Whether the data belongs to the member of this host, known by its peer URL. Other members may run here, too, even of other clusters.
-fn is_of_this_host(copy: &DataDirState, service: &ServiceState) -> bool {
+fn is_of_this_host(data_dir: &DataDirState, service: &ServiceState) -> bool {
     let urls = service.settings.get("initial-advertise-peer-urls");
-    let known = copy.own().map(|own| own.peer_urls.as_slice()).unwrap_or_default();
+    let known = data_dir.own().map(|own| own.peer_urls.as_slice()).unwrap_or_default();
     urls.is_some_and(|urls| {
         let mut own = urls.value.split(',').filter_map(parse_url);
         own.any(|own| known.iter().filter_map(|url| parse_url(url)).any(|known| known == own))

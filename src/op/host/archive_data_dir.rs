@@ -7,7 +7,7 @@ use crate::cluster::host::Host;
 use crate::host::service::manager;
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct ColdCopy {
+pub struct ArchiveDataDir {
     pub data_dir: String,
     /// The WAL directory, if separate.
     pub wal_dir: Option<String>,
@@ -16,7 +16,7 @@ pub struct ColdCopy {
     pub v2: Option<String>,
 }
 
-impl Op for ColdCopy {
+impl Op for ArchiveDataDir {
     fn what(&self) -> String {
         format!("copy {}", self.data_dir)
     }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::host::service::ServiceState;
-use crate::op::copy::SetAsideData;
+use crate::op::data_dir::SetAsideData;
 
 fn recommended(choices: &Choices) -> Option<(&str, &str, String)> {
     let choice = &choices.all[choices.recommended?];
@@ -24,13 +24,13 @@ fn old(number: u64, revision: u64) -> SetAsideData {
 
 /// After a power cut: a page here, the log there, and one whose database is old.
 #[test]
-fn a_damaged_copy_is_not_started_and_a_sound_database_is_restored() {
+fn damaged_data_dir_with_intact_database_is_restored() {
     let broken = |number, why: &str, sound_database| {
         Some(DataDirState {
             damage: vec![why.to_owned()],
             sound_database,
             consistent_index: 1000,
-            ..copy(number, 1000, 1000)
+            ..member_data(number, 1000, 1000)
         })
     };
     let all = found(&[
@@ -57,7 +57,7 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
             sound_database: true,
             consistent_index: 50,
             lost_address: Some(format!("http://10.77.0.11{number}:2380")),
-            ..copy(number, 50, 50)
+            ..member_data(number, 50, 50)
         })
     };
     let choices = found(&[moved(1), moved(2), moved(3)]).choices(&cluster(), &[], None);
@@ -71,21 +71,26 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
 
     // What only the logs have comes back as well, from the data directory that has most of it.
     let behind = |number: u64, last: u64| {
-        let behind =
-            DataDirState { revision: 20, consistent_index: 20, unapplied: last - 20, ..copy(number, last, last) };
+        let behind = DataDirState {
+            revision: 20,
+            consistent_index: 20,
+            unapplied: last - 20,
+            ..member_data(number, last, last)
+        };
         moved(number).map(|moved| DataDirState { sound_database: true, lost_address: moved.lost_address, ..behind })
     };
     let choices = found(&[behind(1, 40), behind(2, 50), behind(3, 50)]).choices(&cluster(), &[], None);
     assert_eq!(recommended(&choices), Some(("from-copy", "etcdops recover --from-copy etcd-2", "nothing".to_owned())));
 
     // The same before the first key was written: etcd itself calls that revision 1.
-    let unused = |number: u64| moved(number).map(|copy| DataDirState { revision: 0, ..copy });
+    let unused = |number: u64| moved(number).map(|data_dir| DataDirState { revision: 0, ..data_dir });
     let record = LastKnown { revision: Some(1), ..LastKnown::default() };
     let choices = found(&[unused(1), unused(2), unused(3)]).choices(&cluster(), &[], Some(&record));
     assert_eq!(recommended(&choices), Some(wanted));
 
     // Two that are at their old addresses are a quorum, and the third does not need a recovery.
-    let still = |number| Some(DataDirState { sound_database: true, consistent_index: 50, ..copy(number, 50, 50) });
+    let still =
+        |number| Some(DataDirState { sound_database: true, consistent_index: 50, ..member_data(number, 50, 50) });
     let choices = found(&[moved(1), still(2), still(3)]).choices(&cluster(), &[], None);
     assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
 }
@@ -99,7 +104,7 @@ fn old_data_that_fits_the_log_is_put_back() {
             beside: vec![SetAsideData { commit: 600, with_log: true, ..old(number, 500) }],
             sound_database: true,
             consistent_index: 3,
-            ..copy(number, 300, 300)
+            ..member_data(number, 300, 300)
         })
     };
     let choices = found(&[restored(1), restored(2), restored(3)]).choices(&cluster(), &[backup(300)], None);
@@ -130,10 +135,10 @@ fn unapplied_requests_do_not_hide_the_loss_of_old_data() {
 #[test]
 fn members_that_never_started_are_counted_and_not_waited_for() {
     let grown = |number, more: u64| {
-        let mut copy = copy(number, 9, 9);
+        let mut data_dir = member_data(number, 9, 9);
         for id in 4..4 + more {
-            copy.voters.push(Id(id));
-            copy.members.push(Member {
+            data_dir.voters.push(Id(id));
+            data_dir.members.push(Member {
                 id: Id(id),
                 name: String::new(),
                 peer_urls: vec![format!("http://10.77.0.9{id}:2380")],
@@ -141,7 +146,7 @@ fn members_that_never_started_are_counted_and_not_waited_for() {
                 learner: false,
             });
         }
-        Some(copy)
+        Some(data_dir)
     };
     let choices = found(&[grown(1, 3), grown(2, 3), grown(3, 3)]).choices(&cluster(), &[], None);
     let start = choices.all[0].refusal().unwrap();
@@ -154,7 +159,7 @@ fn members_that_never_started_are_counted_and_not_waited_for() {
 
 #[test]
 fn a_way_that_has_just_failed_is_not_recommended_again() {
-    let mut findings = found(&[Some(copy(1, 9, 9)), Some(copy(2, 9, 9)), None]);
+    let mut findings = found(&[Some(member_data(1, 9, 9)), Some(member_data(2, 9, 9)), None]);
     findings.services.insert("etcd-1".to_owned(), ServiceState { exists: true, ..ServiceState::default() });
     let mut after_failure_on = |hosts: &[&str]| {
         findings.failed_attempts = vec![FailedAttempt {
@@ -180,23 +185,28 @@ fn a_way_that_has_just_failed_is_not_recommended_again() {
 /// Two began again with empty data, or their disks were rolled back, while the third was away.
 #[test]
 fn a_majority_that_has_forgotten_is_not_started() {
-    let mut copies = [Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), Some(copy(3, 6, 7))];
+    let mut data_dirs = [Some(member_data(1, 106, 106)), Some(member_data(2, 6, 6)), Some(member_data(3, 6, 7))];
     // Unless their writes can be compared, the two may have served a history of their own.
-    assert_eq!(recommended(&found(&copies).choices(&cluster(), &[], None)), None);
-    for data in copies.iter_mut().flatten() {
+    assert_eq!(recommended(&found(&data_dirs).choices(&cluster(), &[], None)), None);
+    for data in data_dirs.iter_mut().flatten() {
         data.recent_writes = (2..=data.revision).map(|revision| (revision, 0, 0)).collect();
     }
-    let choices = found(&copies).choices(&cluster(), &[], None);
+    let choices = found(&data_dirs).choices(&cluster(), &[], None);
     let refused = choices.all[0].refusal().unwrap();
     assert!(refused.starts_with("etcd-2 and etcd-3 lack entries"), "{refused}");
     let wanted = ("from-survivor", "etcdops recover --from-survivor etcd-1", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
 
     // One that lags needs the vote of another one that has all.
-    let complete = DataDirState { unapplied: 16, ..copy(3, 90, 106) };
-    let choices = found(&[Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), Some(complete)]).choices(&cluster(), &[], None);
+    let complete = DataDirState { unapplied: 16, ..member_data(3, 90, 106) };
+    let choices = found(&[Some(member_data(1, 106, 106)), Some(member_data(2, 6, 6)), Some(complete)]).choices(
+        &cluster(),
+        &[],
+        None,
+    );
     assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
-    let choices = found(&[Some(copy(1, 106, 106)), Some(copy(2, 6, 6)), None]).choices(&cluster(), &[], None);
+    let choices =
+        found(&[Some(member_data(1, 106, 106)), Some(member_data(2, 6, 6)), None]).choices(&cluster(), &[], None);
     assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
 }
 
@@ -204,7 +214,7 @@ fn a_majority_that_has_forgotten_is_not_started() {
 #[test]
 fn a_cluster_that_began_again_is_offered_its_old_data() {
     let serving = |number: u64| MemberState {
-        member: copy(1, 6, 6).members.into_iter().find(|member| member.id == Id(number)),
+        member: member_data(1, 6, 6).members.into_iter().find(|member| member.id == Id(number)),
         host: Some(format!("etcd-{number}")),
         standing: Standing::Healthy,
         revision: Some(1),
@@ -212,8 +222,9 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
         ..MemberState::without_answer(&format!("http://etcd-{number}:2379"))
     };
     let begun_again = |old: Option<DataDirState>| {
-        let live =
-            |number| Some(DataDirState { running: true, revision: 1, sound_database: true, ..copy(number, 6, 7) });
+        let live = |number| {
+            Some(DataDirState { running: true, revision: 1, sound_database: true, ..member_data(number, 6, 7) })
+        };
         let mut all = found(&[old, live(2), live(3)]);
         all.evidence.observed = Observed {
             cluster_id: Some(Id(9)),
@@ -224,7 +235,7 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
         };
         all
     };
-    let old = DataDirState { sound_database: true, revision: 101, ..copy(1, 106, 106) };
+    let old = DataDirState { sound_database: true, revision: 101, ..member_data(1, 106, 106) };
     let all = begun_again(Some(old));
     let fallen = all.revision_drop(&cluster(), None).unwrap();
     assert_eq!((fallen.now, fallen.highest), (1, 101));
@@ -252,7 +263,7 @@ fn followers_that_serve_the_old_data_are_offered_as_sources() {
     let list_sources = |revisions: [u64; 3]| {
         let members = || (1..).zip(revisions);
         let running = |(number, revision)| {
-            Some(DataDirState { running: true, revision, sound_database: true, ..copy(number, 29, 29) })
+            Some(DataDirState { running: true, revision, sound_database: true, ..member_data(number, 29, 29) })
         };
         let serving = |(number, revision)| MemberState {
             host: Some(format!("etcd-{number}")),
@@ -290,7 +301,7 @@ fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
     assert_eq!(recommended(&choices), Some(wanted));
 
     // Without the old data only the restored data can be started, which is not done without a question.
-    let alone = |number| restored(number).map(|copy| DataDirState { beside: Vec::new(), ..copy });
+    let alone = |number| restored(number).map(|data_dir| DataDirState { beside: Vec::new(), ..data_dir });
     let choices = found(&[alone(1), alone(2), alone(3)]).choices(&cluster(), &[], Some(&record));
     assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
     assert_eq!(choices.without_loss(), None);
@@ -300,7 +311,7 @@ fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
 #[test]
 fn stale_data_is_not_started_while_a_host_is_unreachable() {
     let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(101), ..LastKnown::default() };
-    let begun_again = |third| found(&[third, Some(copy(2, 7, 7)), Some(copy(3, 7, 7))]);
+    let begun_again = |third| found(&[third, Some(member_data(2, 7, 7)), Some(member_data(3, 7, 7))]);
     let choices = begun_again(None).choices(&cluster(), &[], Some(&record));
     let refused = choices.all[0].refusal().unwrap();
     assert!(refused.contains("at revision 7; etcd-1 may have the rest"), "{refused}");
@@ -314,7 +325,7 @@ fn stale_data_is_not_started_while_a_host_is_unreachable() {
 
 /// A fully verified database of member `number` at this revision.
 fn sound(number: u64, commit: u64, revision: u64) -> DataDirState {
-    DataDirState { sound_database: true, revision, ..copy(number, commit, commit) }
+    DataDirState { sound_database: true, revision, ..member_data(number, commit, commit) }
 }
 
 fn ways(choices: &Choices) -> Vec<&str> {
@@ -323,9 +334,9 @@ fn ways(choices: &Choices) -> Vec<&str> {
 
 /// Its disk was not mounted when etcd started, another host is off, and a third was emptied.
 #[test]
-fn a_copy_without_a_key_is_no_data_if_the_cluster_had_some() {
+fn blank_data_dir_is_ignored_if_the_cluster_had_keys() {
     let blank = DataDirState { running: true, cluster: Some(Id(8)), ..sound(1, 3, 0) };
-    let record = LastKnown { members: copy(1, 1, 1).members, revision: Some(3411), ..LastKnown::default() };
+    let record = LastKnown { members: member_data(1, 1, 1).members, revision: Some(3411), ..LastKnown::default() };
     let off = found(&[Some(blank.clone()), None, Some(empty())]);
     for (backups, record) in [(vec![backup(3000)], None), (vec![backup(3000)], Some(&record))] {
         let choices = off.choices(&cluster(), &backups, record);
@@ -348,7 +359,7 @@ fn a_copy_without_a_key_is_no_data_if_the_cluster_had_some() {
 #[test]
 fn nothing_is_lost_is_said_only_if_no_host_lost_its_data() {
     let better = |third| {
-        let choices = found(&[Some(copy(1, 9, 9)), None, third]).choices(&cluster(), &[], None);
+        let choices = found(&[Some(member_data(1, 9, 9)), None, third]).choices(&cluster(), &[], None);
         choices.better.unwrap()
     };
     assert_contains(&better(None), "Either one restores quorum without data loss");
@@ -397,7 +408,7 @@ fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommende
 
 #[test]
 fn containers_without_a_unit_are_restored_from_the_survivor_instead_of_forced() {
-    let survivor = DataDirState { sound_database: true, consistent_index: 9, ..copy(2, 9, 9) };
+    let survivor = DataDirState { sound_database: true, consistent_index: 9, ..member_data(2, 9, 9) };
     let all = Findings { has_fixed_settings: true, ..found(&[Some(empty()), Some(survivor), Some(empty())]) };
     let choices = all.choices(&cluster(), &[], None);
     let commands: Vec<&str> = choices.all[1..].iter().map(|choice| choice.command.as_str()).collect();

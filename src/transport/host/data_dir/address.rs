@@ -6,8 +6,8 @@ use super::HostCall;
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::service::ServiceState;
 use crate::op::CallError;
-use crate::op::copy::DataDirState;
-use crate::op::host::read_copy;
+use crate::op::data_dir::DataDirState;
+use crate::op::host::read_data_dir;
 use crate::op::host::script::Script;
 
 impl HostCall<'_> {
@@ -15,10 +15,10 @@ impl HostCall<'_> {
     /// inventory name another URL: behind a router a host does not know the address that others use.
     pub(super) async fn lost_address(
         &self,
-        copy: &DataDirState,
+        data_dir: &DataDirState,
         service: &ServiceState,
     ) -> Result<Option<String>, CallError> {
-        let Some(own) = copy.own() else { return Ok(None) };
+        let Some(own) = data_dir.own() else { return Ok(None) };
         let setting = |name: &str| service.settings.get(name).map(|setting| urls(&setting.value));
         let wanted = setting("initial-advertise-peer-urls").unwrap_or_default();
         let wanted = wanted.into_iter().chain(self.state.host.peer_url.as_deref().and_then(parse_url));
@@ -38,7 +38,8 @@ impl HostCall<'_> {
     }
 
     async fn leads_here(&self, name: &str) -> Result<bool, CallError> {
-        let frame = self.run_query(&Script::new(&[read_copy::FUNCTIONS], "op_addresses").with("name", name)).await?;
+        let frame =
+            self.run_query(&Script::new(&[read_data_dir::FUNCTIONS], "op_addresses").with("name", name)).await?;
         let addresses = |key: &str| -> Vec<IpAddr> {
             let text = frame.text(key).unwrap_or_default();
             text.split_whitespace().filter_map(|word| word.parse().ok()).collect()

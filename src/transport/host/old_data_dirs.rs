@@ -8,23 +8,23 @@ use crate::op::host::{HostAnswer, HostOp};
 /// Lists the leftover data, and reads the content of each data directory in it.
 pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<HostAnswer, CallError> {
     let answer = request.perform(op, None).await?;
-    let HostAnswer::OldCopies(mut state) = answer else {
+    let HostAnswer::OldDataDirs(mut state) = answer else {
         return Ok(answer);
     };
-    let logs: Vec<String> = state.copies.iter().map(|copy| copy.path.clone()).collect();
-    for copy in state.copies.iter_mut().filter(|copy| copy.backup.is_none() && !copy.program) {
-        let own_log = logs.iter().find(|log| **log != copy.path && ending(log) == ending(&copy.path));
+    let logs: Vec<String> = state.entries.iter().map(|data_dir| data_dir.path.clone()).collect();
+    for data_dir in state.entries.iter_mut().filter(|data_dir| data_dir.backup.is_none() && !data_dir.program) {
+        let own_log = logs.iter().find(|log| **log != data_dir.path && ending(log) == ending(&data_dir.path));
         let place = ServiceState {
             exists: true,
-            data_dir: Some(copy.path.clone()),
+            data_dir: Some(data_dir.path.clone()),
             data_dir_exists: true,
             wal_dir: own_log.cloned(),
             ..ServiceState::default()
         };
-        let held = request.copy(place).await?;
-        copy.holds = Some(held).filter(|held| held.there);
+        let held = request.read_data_dir(place).await?;
+        data_dir.holds = Some(held).filter(|held| held.there);
     }
-    Ok(HostAnswer::OldCopies(state))
+    Ok(HostAnswer::OldDataDirs(state))
 }
 
 /// Data and log that were moved away together have names with the same ending.

@@ -5,7 +5,7 @@ use super::*;
 use crate::etcd_files::judge::Judged;
 use crate::etcd_files::summary::Summary;
 use crate::etcd_files::wal::{HardState, MemberChange, ReplayedLog};
-use crate::op::copy::MemberRole;
+use crate::op::data_dir::MemberRole;
 
 fn joined(index: u64, member: u64) -> MemberChange {
     MemberChange {
@@ -42,17 +42,17 @@ fn sound() -> Judged {
 fn data_dir_state(judged: &Judged, snap: Option<Snap>) -> DataDirState {
     let folder =
         MemberFolder { member: "/d/member", log: "/d/member/wal", live: false, listing: Listing::default(), snap };
-    let mut copy = DataDirState { there: true, ..DataDirState::default() };
-    fill(&mut copy, &folder, judged);
-    copy
+    let mut data_dir = DataDirState { there: true, ..DataDirState::default() };
+    fill(&mut data_dir, &folder, judged);
+    data_dir
 }
 
 #[test]
-fn an_intact_copy_shows_its_last_entry_and_the_voters() {
-    let copy = data_dir_state(&sound(), None);
-    assert!(copy.intact() && copy.sound_database && copy.unread.is_none(), "{copy:?}");
-    assert_eq!((copy.part, copy.committed(), copy.uncommitted()), (MemberRole::Voter, 9, 1));
-    assert_eq!(copy.voters.len(), 3);
+fn intact_data_dir_reports_last_entry_and_voters() {
+    let data_dir = data_dir_state(&sound(), None);
+    assert!(data_dir.intact() && data_dir.sound_database && data_dir.unread.is_none(), "{data_dir:?}");
+    assert_eq!((data_dir.part, data_dir.committed(), data_dir.uncommitted()), (MemberRole::Voter, 9, 1));
+    assert_eq!(data_dir.voters.len(), 3);
 }
 
 /// Two members were added and have never started; the log does not call the second change committed yet, the database has applied it.
@@ -72,9 +72,9 @@ fn every_member_that_the_database_has_counts() {
 fn a_log_that_ends_before_its_database_is_damaged_but_not_the_database() {
     let mut judged = sound();
     judged.log.last = Some(Position { term: 2, index: 6 });
-    let copy = data_dir_state(&judged, None);
-    assert!(!copy.intact() && copy.sound_database, "{copy:?}");
-    assert!(copy.damage[0].contains("the log ends at entry 6, and the database has entries up to 9"));
+    let data_dir = data_dir_state(&judged, None);
+    assert!(!data_dir.intact() && data_dir.sound_database, "{data_dir:?}");
+    assert!(data_dir.damage[0].contains("the log ends at entry 6, and the database has entries up to 9"));
 }
 
 #[test]
@@ -84,9 +84,9 @@ fn a_database_behind_the_raft_snapshot_and_one_with_a_bad_page_are_damage() {
     assert_eq!(data_dir_state(&sound(), Some(Snap { at, ..snap.clone() })).damage, [""; 0]);
     assert!(data_dir_state(&sound(), Some(snap)).damage[0].contains("before the raft snapshot at 10"));
     let judged = Judged { database: None, database_damage: Some("page 45: calls itself page 7".to_owned()), ..sound() };
-    let copy = data_dir_state(&judged, None);
-    assert_eq!(copy.damage, ["database: page 45: calls itself page 7"]);
-    assert_eq!((copy.sound_database, copy.voters.len()), (false, 3), "the log still says who votes");
+    let data_dir = data_dir_state(&judged, None);
+    assert_eq!(data_dir.damage, ["database: page 45: calls itself page 7"]);
+    assert_eq!((data_dir.sound_database, data_dir.voters.len()), (false, 3), "the log still says who votes");
 }
 
 #[test]

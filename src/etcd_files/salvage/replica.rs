@@ -17,7 +17,7 @@ const MIN_ENTRY_SIZE: u64 = 16 + 17;
 /// The position of an entry, from which it can be read again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct EntryPosition {
-    pub(super) copy: usize,
+    pub(super) replica: usize,
     pub(super) page: u64,
     pub(super) number: usize,
 }
@@ -156,15 +156,15 @@ pub(super) struct AppliedIndex {
 impl AppliedIndex {
     /// By the most advanced replica whose end was read and that the log continues. If there is none, by the most advanced of all. `begins`: the first
     /// entry of the log.
-    pub(super) fn of(copies: &[Copy<'_>], begins: u64) -> Self {
-        let known = copies.iter().filter(|copy| copy.applied > 0);
-        let continues = |copy: &Copy<'_>| copy.has_end() && begins <= copy.applied + 1;
-        let Some(best) = known.max_by_key(|copy| (continues(copy), copy.applied)) else {
-            let is_empty = copies.iter().all(|copy| copy.revisions.is_empty());
+    pub(super) fn of(replicas: &[Replica<'_>], begins: u64) -> Self {
+        let known = replicas.iter().filter(|replica| replica.applied > 0);
+        let continues = |replica: &Replica<'_>| replica.has_end() && begins <= replica.applied + 1;
+        let Some(best) = known.max_by_key(|replica| (continues(replica), replica.applied)) else {
+            let is_empty = replicas.iter().all(|replica| replica.revisions.is_empty());
             return Self { index: is_empty.then_some(0), revision: None };
         };
         let last = best.revisions.last();
-        if !best.has_end() && copies.iter().any(|copy| copy.applied == 0 && copy.revisions.last() > last) {
+        if !best.has_end() && replicas.iter().any(|replica| replica.applied == 0 && replica.revisions.last() > last) {
             return Self::default();
         }
         // A compaction may have dropped the last entry.
@@ -174,7 +174,7 @@ impl AppliedIndex {
 }
 
 /// One replica of the database.
-pub(super) struct Copy<'a> {
+pub(super) struct Replica<'a> {
     pub(super) database: DamagedDatabase<'a, FileSource>,
     /// The pages that its tree refers to.
     pub(super) visited: Visited,
@@ -202,11 +202,11 @@ pub(super) struct Copy<'a> {
     pub(super) small: BTreeMap<Vec<u8>, SmallBucket>,
 }
 
-impl<'a> Copy<'a> {
+impl<'a> Replica<'a> {
     /// Reads the tree of the last transaction. Buckets that are lost there are read from the tree of the transaction before.
     pub(super) fn read(source: &'a FileSource, number: usize, found: &mut AllEntries) -> Self {
         let database = DamagedDatabase::of(source);
-        let mut copy = Self {
+        let mut replica = Self {
             visited: database.nothing_visited(),
             database,
             revisions: Vec::new(),
@@ -223,13 +223,13 @@ impl<'a> Copy<'a> {
             small: BTreeMap::new(),
         };
         let (mut has_keys, mut meta_age, mut keys_age) = (false, 0, 0);
-        for (age, tree) in copy.database.trees.iter().enumerate() {
-            let mut visited = copy.database.nothing_visited();
+        for (age, tree) in replica.database.trees.iter().enumerate() {
+            let mut visited = replica.database.nothing_visited();
             let (buckets, gaps) = tree.readable_buckets(&mut visited);
-            copy.damaged += if age == 0 { gaps.len() as u64 } else { 0 };
-            copy.listed |= gaps.is_empty();
+            replica.damaged += if age == 0 { gaps.len() as u64 } else { 0 };
+            replica.listed |= gaps.is_empty();
             for bucket in &buckets {
-                let is_known = copy.small.get(&bucket.name).is_some_and(|small| small.whole);
+                let is_known = replica.small.get(&bucket.name).is_some_and(|small| small.whole);
                 if bucket.name == KEYS || age > 0 && is_known {
                     continue;
                 }
@@ -238,11 +238,11 @@ impl<'a> Copy<'a> {
                     entries.insert(item.key.to_vec(), item.value.to_vec());
                     true
                 });
-                copy.damaged += if age == 0 { gaps.len() as u64 } else { 0 };
+                replica.damaged += if age == 0 { gaps.len() as u64 } else { 0 };
                 let whole = gaps.is_empty();
-                if whole || !copy.small.contains_key(&bucket.name) {
+                if whole || !replica.small.contains_key(&bucket.name) {
                     meta_age = if bucket.name == b"meta" { age } else { meta_age };
-                    copy.small.insert(bucket.name.clone(), SmallBucket { entries, whole });
+                    replica.small.insert(bucket.name.clone(), SmallBucket { entries, whole });
                 }
             }
             let Some(keys) = buckets.iter().find(|bucket| bucket.name == KEYS).filter(|_| !has_keys) else {
@@ -252,35 +252,35 @@ impl<'a> Copy<'a> {
             let mut last_leaf = None;
             let gaps = tree.readable_keys(keys, &mut visited, &mut |item| {
                 let Some(entry) = KeyEntry::read(&item) else { return false };
-                copy.leaves += u64::from(last_leaf.replace(item.page) != Some(item.page));
-                let place = EntryPosition { copy: number, page: item.page, number: item.number };
-                copy.revisions.push(entry.revision);
+                replica.leaves += u64::from(last_leaf.replace(item.page) != Some(item.page));
+                let place = EntryPosition { replica: number, page: item.page, number: item.number };
+                replica.revisions.push(entry.revision);
                 found.add(&entry, place);
                 true
             });
-            copy.damaged += gaps.len() as u64;
+            replica.damaged += gaps.len() as u64;
             // An overwritten key at the end of the tree may be any number, because no later key limits it.
-            let end = copy
+            let end = replica
                 .revisions
                 .last()
                 .map_or(RevisionRange::ALL.from, |last| Revision { sub: last.sub.saturating_add(1), ..*last });
             let spans = || gaps.iter().map(|gap| (gap.branch, RevisionRange::of(gap).open_from(end)));
             // The earlier tree lacks the entries of the last transaction.
             let added = (age > 0).then_some(RevisionRange::after(end));
-            copy.leaf_gaps = spans().filter(|(branch, _)| !*branch).map(|(_, span)| span).collect();
-            copy.gaps = merge(spans().map(|(_, span)| span).chain(added).collect());
-            copy.branches = merge(spans().filter(|(branch, _)| *branch).map(|(_, span)| span).collect());
-            copy.visited = visited;
+            replica.leaf_gaps = spans().filter(|(branch, _)| !*branch).map(|(_, span)| span).collect();
+            replica.gaps = merge(spans().map(|(_, span)| span).chain(added).collect());
+            replica.branches = merge(spans().filter(|(branch, _)| *branch).map(|(_, span)| span).collect());
+            replica.visited = visited;
         }
-        copy.damaged += u64::from(!has_keys);
-        copy.read_meta();
+        replica.damaged += u64::from(!has_keys);
+        replica.read_meta();
         if meta_age > keys_age {
             // The keys are newer than this index.
-            copy.applied = 0;
+            replica.applied = 0;
         }
-        let after_last = copy.revisions.last().map(|last| RevisionRange::after(*last));
-        copy.unknown = merge(copy.gaps.iter().copied().chain(after_last).collect());
-        copy
+        let after_last = replica.revisions.last().map(|last| RevisionRange::after(*last));
+        replica.unknown = merge(replica.gaps.iter().copied().chain(after_last).collect());
+        replica
     }
 
     fn read_meta(&mut self) {

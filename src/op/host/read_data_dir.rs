@@ -6,28 +6,28 @@ use crate::op::DataDirState;
 pub const FUNCTIONS: &str = include_str!("read_copy.sh");
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct ReadCopy;
+pub struct ReadDataDir;
 
-impl Op for ReadCopy {
+impl Op for ReadDataDir {
     fn what(&self) -> String {
         "read the data directory".to_owned()
     }
 }
 
-impl HostQuery for ReadCopy {
+impl HostQuery for ReadDataDir {
     type Answer = DataDirState;
 }
 
 /// Like [`ReadDataDir`], but verifies every page. If the reader cannot run on the host, the database is downloaded.
 #[derive(Clone, Debug, PartialEq)]
-pub struct ReadWholeCopy;
+pub struct VerifyDataDir;
 
-impl Op for ReadWholeCopy {
+impl Op for VerifyDataDir {
     fn what(&self) -> String {
         "verify the database".to_owned()
     }
 }
 
-impl HostQuery for ReadWholeCopy {
+impl HostQuery for VerifyDataDir {
     type Answer = DataDirState;
 }

@@ -1,23 +1,24 @@
 //! Deletes old data directories. Only paths that `ListOldDataDirs` reports can be deleted.
 
-use super::old_copies::{folders, on_copies};
+use super::old_data_dirs::{folders, old_data_script};
 use super::script::{Script, Values};
 use super::{Inspection, Op};
 use crate::cluster::host::Host;
 use crate::host::service::ServiceState;
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct RemoveCopies {
+pub struct RemoveOldDataDirs {
     pub paths: Vec<String>,
 }
 
-impl Op for RemoveCopies {
+impl Op for RemoveOldDataDirs {
     fn what(&self) -> String {
         "remove old data directories".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(on_copies(host, include_str!("remove_copies.sh"), "op_remove_copies").with("paths", self.paths.join("\n")))
+        Ok(old_data_script(host, include_str!("remove_copies.sh"), "op_remove_copies")
+            .with("paths", self.paths.join("\n")))
     }
 
     fn inspection(&self) -> Option<Inspection> {
