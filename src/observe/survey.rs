@@ -71,7 +71,7 @@ pub struct Survey<'a> {
     /// The query for v2 keys has not been sent yet, or has failed.
     asks_old_keys: bool,
     /// The IDs of the clusters whose leased keys have been queried.
-    leases_asked: BTreeSet<u64>,
+    lease_queried_clusters: BTreeSet<u64>,
     /// Failed endpoints that may have no member. Their hosts are inspected only if a member is unhealthy.
     strays: Vec<usize>,
     pending: Pending<'a>,
@@ -98,7 +98,7 @@ impl<'a> Survey<'a> {
             services_asked: BTreeSet::new(),
             logs_asked: BTreeSet::new(),
             asks_old_keys: true,
-            leases_asked: BTreeSet::new(),
+            lease_queried_clusters: BTreeSet::new(),
             strays: Vec::new(),
             pending: FuturesUnordered::new(),
             slowest: Duration::ZERO,
@@ -200,7 +200,8 @@ impl<'a> Survey<'a> {
         for (endpoint, question) in std::mem::take(&mut self.outstanding) {
             let place = &mut self.answers.endpoints[endpoint];
             if question == EndpointQuestion::Status && place.status.is_none() {
-                let text = format!("no answer within {}, although other members responded", in_seconds(shortest.max(enough)));
+                let text =
+                    format!("no answer within {}, although other members responded", in_seconds(shortest.max(enough)));
                 place.status = Some(Err(CallError::new(Fault::Timeout, "query the status", &place.url, text)));
             }
         }

@@ -4,7 +4,7 @@
 pub mod append_journal;
 pub mod append_wal;
 pub mod archive_data_dir;
-pub mod arm_lease;
+pub mod arm_revert_timer;
 pub mod carry;
 pub mod certificates;
 pub mod check_flags;
@@ -13,7 +13,7 @@ pub mod clock;
 pub mod command;
 pub mod delete_data;
 pub mod detached;
-pub mod disarm_lease;
+pub mod disarm_revert_timer;
 pub mod discard;
 pub mod disk;
 pub mod drop_override;
@@ -274,12 +274,12 @@ operations! {
     changes {
         append_journal::AppendJournal,
         append_wal::AppendWal,
-        arm_lease::ArmLease,
+        arm_revert_timer::ArmRevertTimer,
         carry::Carry,
         clear_marker::ClearMarker,
         archive_data_dir::ArchiveDataDir,
         delete_data::DeleteData,
-        disarm_lease::DisarmLease,
+        disarm_revert_timer::DisarmRevertTimer,
         discard::Discard,
         drop_override::DropOverride,
         fence::Fence,

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 
 use super::layout::host_dir;
 use super::lock::lock;
-use super::process::{RecordedProcess, holders, lease_processes, read_pid_file};
+use super::process::{RecordedProcess, holders, read_pid_file, revert_timer_processes};
 use super::state::PlaygroundState;
 use super::{PlaygroundError, failed};
 use crate::base::ownership::{self, Kind};
@@ -44,7 +44,7 @@ pub async fn down(root: &Path) -> Result<Option<Down>, PlaygroundError> {
     };
     let running = running(root, &state);
     for host in &state.hosts {
-        lease_processes(&host_dir(root, &host.name)).into_iter().for_each(RecordedProcess::end_group);
+        revert_timer_processes(&host_dir(root, &host.name)).into_iter().for_each(RecordedProcess::end_group);
     }
     let killed = stop_all(&running).await?;
     // Others may still have something of the playground open.

@@ -22,7 +22,7 @@ pub(super) fn read_pid_file(folder: &Path) -> Option<RecordedProcess> {
 }
 
 /// The processes of a host's revert timers, which wait to revert a change. Each is the leader of its own group.
-pub(super) fn lease_processes(folder: &Path) -> Vec<RecordedProcess> {
+pub(super) fn revert_timer_processes(folder: &Path) -> Vec<RecordedProcess> {
     let Ok(entries) = fs::read_dir(folder.join("state")) else {
         return Vec::new();
     };

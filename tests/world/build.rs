@@ -267,7 +267,7 @@ impl Builder {
             journals: BTreeMap::new(),
             summaries: BTreeMap::new(),
             jobs: Shared::default(),
-            leases: BTreeMap::new(),
+            revert_timers: BTreeMap::new(),
             start_again: None,
             old_list: None,
             overrides: BTreeMap::new(),

@@ -43,13 +43,13 @@ impl State {
             HostOp::DropOverride(op::DropOverride { name }) => {
                 self.drop_override(host, name);
             }
-            HostOp::ArmLease(op::ArmLease { name, after, turn, .. }) => {
+            HostOp::ArmRevertTimer(op::ArmRevertTimer { name, after, turn, .. }) => {
                 let length = super::milliseconds(after.0) + super::milliseconds(turn.0);
-                self.hosts[host].leases.insert(name.clone(), self.now + length);
-                self.later(length, Later::Lease(host, name.clone()));
+                self.hosts[host].revert_timers.insert(name.clone(), self.now + length);
+                self.later(length, Later::RevertTimer(host, name.clone()));
             }
-            HostOp::DisarmLease(op::DisarmLease { name }) => {
-                self.hosts[host].leases.remove(name);
+            HostOp::DisarmRevertTimer(op::DisarmRevertTimer { name }) => {
+                self.hosts[host].revert_timers.remove(name);
             }
             HostOp::Freeze(_) | HostOp::Thaw(_) => {
                 if !self.hosts[host].agent {

@@ -6,7 +6,7 @@ use super::state::{Later, State};
 pub(super) const AGENT_PERIOD: u64 = 30_000;
 
 /// The interval after which a failed revert timer is tried again.
-const LEASE_AGAIN: u64 = 10_000;
+const REVERT_RETRY_INTERVAL: u64 = 10_000;
 
 /// No sleep exceeds the requested time by more than this, or by more than an eighth of the time without events: waits have limits, which
 /// must be met.
@@ -79,7 +79,7 @@ impl State {
                 Later::HostReturns(host) => self.power_on(host),
                 Later::Heal(host) => self.heal(host),
                 Later::JobEnds(host, key) => self.end_job(host, &key),
-                Later::Lease(host, name) => self.fire_lease(host, &name),
+                Later::RevertTimer(host, name) => self.fire_revert_timer(host, &name),
                 Later::Agent(host) => self.agent_runs(host),
                 Later::SpaceReturns(host) => self.hosts[host].disk_free = self.hosts[host].disk_total / 2,
                 Later::StartAgain(host) => self.start_again(host),
@@ -126,8 +126,8 @@ impl State {
     }
 
     /// The host's timer: drops the override and restarts, only if every other voter is healthy and no run is active here.
-    fn fire_lease(&mut self, host: usize, name: &str) {
-        let Some(at) = self.hosts[host].leases.get(name).copied() else {
+    fn fire_revert_timer(&mut self, host: usize, name: &str) {
+        let Some(at) = self.hosts[host].revert_timers.get(name).copied() else {
             return;
         };
         if at > self.now || !self.hosts[host].up {
@@ -136,13 +136,13 @@ impl State {
         self.drop_override(host, name);
         let debugging = self.hosts[host].process.as_ref().is_some_and(|process| process.debug);
         if !debugging {
-            self.hosts[host].leases.remove(name);
+            self.hosts[host].revert_timers.remove(name);
             return;
         }
         if self.hosts[host].version.log_level_needs_restart() {
             let others_healthy = self.others_healthy(host);
             if self.hosts[host].marker.is_some() || !others_healthy {
-                self.later(LEASE_AGAIN, Later::Lease(host, name.to_owned()));
+                self.later(REVERT_RETRY_INTERVAL, Later::RevertTimer(host, name.to_owned()));
                 return;
             }
             self.transfer(host, None);
@@ -152,7 +152,7 @@ impl State {
             process.debug = false;
             self.say(host, "globalLogLevel set to \"INFO\"");
         }
-        self.hosts[host].leases.remove(name);
+        self.hosts[host].revert_timers.remove(name);
     }
 
     fn others_healthy(&self, host: usize) -> bool {

@@ -74,7 +74,7 @@ impl World {
         state.blocked.clear();
         state.failing_dials.clear();
         state.schedule.retain(|(_, what)| {
-            matches!(what, Later::JobEnds(..) | Later::Lease(..) | Later::Agent(_) | Later::StartAgain(_))
+            matches!(what, Later::JobEnds(..) | Later::RevertTimer(..) | Later::Agent(_) | Later::StartAgain(_))
         });
         for host in 0..state.hosts.len() {
             let target = &mut state.hosts[host];

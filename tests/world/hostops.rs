@@ -186,7 +186,7 @@ impl State {
             fenced: target.unit.fenced,
             departed: target.unit.fenced && !target.unit.enabled,
             frozen: target.agent.then_some(target.frozen),
-            leases: self.leases(host),
+            revert_timers: self.revert_timers(host),
             overrides: target.overrides.keys().cloned().collect(),
             marker: target.marker.clone(),
             runs: target.summaries.values().map(|summary| (**summary).clone()).collect(),

@@ -17,7 +17,7 @@ impl State {
         if target.files.keys().any(|path| path.starts_with("/run/")) {
             target.files.retain(|path, _| !path.starts_with("/run/"));
         }
-        target.leases.clear();
+        target.revert_timers.clear();
         if let Some(process) = process {
             self.data_dirs[process.data].ahead = true;
         }

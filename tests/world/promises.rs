@@ -127,7 +127,7 @@ impl World {
         }
         for host in state.hosts.iter().filter(|host| host.up) {
             for name in host.overrides.keys() {
-                let leased = host.leases.contains_key(name);
+                let leased = host.revert_timers.contains_key(name);
                 if kept.contains(&name.as_str()) && !leased {
                     broken.push(format!("override {name} on {} stands without a lease", host.name));
                 }

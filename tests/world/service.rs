@@ -253,7 +253,7 @@ impl State {
             installed: BTreeMap::from([("/usr/bin/etcd".to_owned(), PROGRAM_SIZE)]),
             fenced: target.unit.fenced,
             overrides: target.overrides.clone(),
-            leases: self.leases(host),
+            revert_timers: self.revert_timers(host),
             starts_again: target.start_again.is_some(),
             api_server_endpoints: self.api_server_endpoints(host),
             last_log: self.last_lines(host),
@@ -306,9 +306,9 @@ impl State {
         }
     }
 
-    pub(super) fn leases(&self, host: usize) -> BTreeMap<String, String> {
-        let leases = &self.hosts[host].leases;
-        leases.iter().map(|(name, at)| (name.clone(), rfc3339(time_at(*at, self.hosts[host].skew)))).collect()
+    pub(super) fn revert_timers(&self, host: usize) -> BTreeMap<String, String> {
+        let revert_timers = &self.hosts[host].revert_timers;
+        revert_timers.iter().map(|(name, at)| (name.clone(), rfc3339(time_at(*at, self.hosts[host].skew)))).collect()
     }
 
     fn last_lines(&self, host: usize) -> Vec<String> {

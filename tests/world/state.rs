@@ -126,7 +126,7 @@ pub(super) enum Later {
     Heal(usize),
     /// A detached change ends; host and key.
     JobEnds(usize, String),
-    Lease(usize, String),
+    RevertTimer(usize, String),
     Agent(usize),
     SpaceReturns(usize),
     SudoReturns(usize),
@@ -180,7 +180,7 @@ pub(super) struct SimHost {
     pub(super) summaries: BTreeMap<etcdops::base::id::RunId, Arc<etcdops::cluster::runs::summary::RunSummary>>,
     pub(super) jobs: Shared<BTreeMap<String, Job>>,
     /// Name → the time at which it ends.
-    pub(super) leases: BTreeMap<String, u64>,
+    pub(super) revert_timers: BTreeMap<String, u64>,
     pub(super) overrides: BTreeMap<String, BTreeMap<String, String>>,
     pub(super) log: Shared<Vec<(u64, String)>>,
     /// Messages that etcd logs several times a second.

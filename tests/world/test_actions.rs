@@ -107,8 +107,8 @@ impl World {
         self.touch(host, |state, place| {
             let after = super::milliseconds(length);
             let at = state.now + after;
-            state.hosts[place].leases.insert(name.clone(), at);
-            state.later(after, Later::Lease(place, name.clone()));
+            state.hosts[place].revert_timers.insert(name.clone(), at);
+            state.later(after, Later::RevertTimer(place, name.clone()));
             if state.hosts[place].version.log_level_needs_restart() {
                 let settings = [("log-level".to_owned(), "debug".to_owned())].into();
                 state.set_override(place, &name, &settings).expect("an override");

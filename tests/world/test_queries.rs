@@ -156,7 +156,7 @@ impl World {
                 host.unit.fenced,
                 host.frozen,
                 host.overrides,
-                host.leases.keys().collect::<Vec<_>>(),
+                host.revert_timers.keys().collect::<Vec<_>>(),
                 host.marker.iter().map(|marker| &marker.who).collect::<Vec<_>>(),
                 host.archives().count(),
             );

@@ -298,14 +298,14 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn leases(&self) -> Vec<String> {
+    fn describe_revert_timers(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for Host { name: host, .. } in &self.request.cluster.hosts {
             let Some(Ok(service)) = self.service(host) else {
                 continue;
             };
-            for (name, ends) in service.leases.iter().filter(|(name, _)| !self.removes_override(host, name)) {
-                notes.push(match service.leases_given_up.get(name) {
+            for (name, ends) in service.revert_timers.iter().filter(|(name, _)| !self.removes_override(host, name)) {
+                notes.push(match service.abandoned_revert_timers.get(name) {
                     Some(since) => format!("{host}: {}", gave_up(name, ends, since)),
                     None => {
                         format!("{host} reverts {name} automatically at {ends}, or later if a run is still using it.")
@@ -327,8 +327,8 @@ impl<'a> Builder<'a> {
 
     fn finish(mut self) -> Plan {
         let hosts = self.hosts();
-        let leases = self.leases();
-        self.notes.extend(leases);
+        let timer_notes = self.describe_revert_timers();
+        self.notes.extend(timer_notes);
         self.warn_about_api_servers();
         self.summary.phases = phases(self.markers, &self.steps);
         Plan {

@@ -13,9 +13,9 @@ pub struct LeftoversState {
     pub departed: bool,
     pub frozen: Option<bool>,
     /// Revert timer name → expiry, RFC 3339.
-    pub leases: BTreeMap<String, String>,
+    pub revert_timers: BTreeMap<String, String>,
     /// Revert timers that the host gave up: name → time, RFC 3339.
-    pub leases_given_up: BTreeMap<String, String>,
+    pub abandoned_revert_timers: BTreeMap<String, String>,
     pub overrides: Vec<String>,
     /// The drop-in is in place that lets systemd wait for etcd's start without limit.
     pub no_start_limit: bool,

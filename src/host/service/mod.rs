@@ -36,7 +36,7 @@ use crate::host::settings::ConfigState;
 use crate::host::settings::overriding::OverridePath;
 
 pub use directories::{Directories, DirectoryObstacle, NewDirectory};
-pub use facts::{leases, titled};
+pub use facts::{parse_revert_timers, titled};
 pub use files::Files;
 pub use leftovers::LeftoversState;
 pub use moved::AddressChange;

@@ -103,9 +103,9 @@ pub struct ServiceState {
     /// Active overrides of etcdops: name → settings.
     pub overrides: BTreeMap<String, BTreeMap<String, String>>,
     /// The expiry time (RFC 3339) of each revert timer, by name.
-    pub leases: BTreeMap<String, String>,
+    pub revert_timers: BTreeMap<String, String>,
     /// Timers whose revert kept failing, by name, with the time (RFC 3339) at which the host stopped retrying.
-    pub leases_given_up: BTreeMap<String, String>,
+    pub abandoned_revert_timers: BTreeMap<String, String>,
     /// The timer of a temporary stop will start etcd again.
     pub starts_again: bool,
     /// Recognized messages since the last start, and the tail of the log, newest last. Empty if the unit is running
@@ -233,8 +233,8 @@ impl ServiceState {
     }
 
     /// Whether the timer exists and the host has not abandoned it.
-    pub fn lease_is_armed(&self, name: &str) -> bool {
-        self.leases.contains_key(name) && !self.leases_given_up.contains_key(name)
+    pub fn is_revert_timer_armed(&self, name: &str) -> bool {
+        self.revert_timers.contains_key(name) && !self.abandoned_revert_timers.contains_key(name)
     }
 
     /// The WAL directory relative to the data directory, if it is a non-default subdirectory.

@@ -85,7 +85,7 @@ impl Survey<'_> {
         let is_small = status.db_size_in_use.unwrap_or(status.db_size) <= COUNTED_EVERYWHERE;
         let answering = places.iter().filter(|place| place.status_ok().is_some());
         let counts_keys = is_small || answering.count() == 1;
-        let counts_leases = has_leader && self.leases_asked.insert(status.cluster_id);
+        let counts_leases = has_leader && self.lease_queried_clusters.insert(status.cluster_id);
         if counts_keys || counts_leases {
             self.ask(endpoint, EndpointQuestion::Keys, self.short_timeout());
         }

@@ -6,7 +6,7 @@ use super::{ReadMarker, freeze_check, read_marker};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::runs::summary::RunSummary;
-use crate::host::service::{leases, manager};
+use crate::host::service::{manager, parse_revert_timers};
 
 /// The shell functions, apart from those of the host's service.
 const FUNCTIONS: [&str; 4] = [COMMAND, read_marker::FUNCTIONS, freeze_check::FUNCTIONS, include_str!("leftovers.sh")];
@@ -55,7 +55,7 @@ impl HostQuery for Leftovers {
     type Answer = LeftoversState;
 
     fn read(records: &Frame) -> Result<LeftoversState, String> {
-        let (leases, leases_given_up) = leases(records);
+        let (timers, abandoned_timers) = parse_revert_timers(records);
         let lines = records.text("summaries").unwrap_or_default();
         let summaries: Vec<_> = lines.lines().filter(|line| !line.is_empty()).map(RunSummary::parse).collect();
         Ok(LeftoversState {
@@ -63,8 +63,8 @@ impl HostQuery for Leftovers {
             departed: records.yes("departed"),
             no_start_limit: records.yes("no_start_limit"),
             frozen: records.text("frozen").map(|text| text == "yes"),
-            leases,
-            leases_given_up,
+            revert_timers: timers,
+            abandoned_revert_timers: abandoned_timers,
             overrides: records.all("override"),
             marker: ReadMarker::read(records)?,
             unreadable_runs: summaries.iter().filter(|summary| summary.is_none()).count(),

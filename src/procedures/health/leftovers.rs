@@ -131,9 +131,10 @@ fn on_host(left: &LeftoversState, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Left
         _ => run_hint_or(etcdops("runs list").into()),
     };
     // Up to etcd 3.4, debug logging has a timer but no override. Later versions keep the timer until the restart.
-    let is_unlisted = |name: &&String| !left.overrides.contains(name) && !left.leases_given_up.contains_key(*name);
-    for name in left.overrides.iter().chain(left.leases.keys().filter(is_unlisted)) {
-        let until = left.leases.get(name).filter(|_| !left.leases_given_up.contains_key(name));
+    let is_unlisted =
+        |name: &&String| !left.overrides.contains(name) && !left.abandoned_revert_timers.contains_key(*name);
+    for name in left.overrides.iter().chain(left.revert_timers.keys().filter(is_unlisted)) {
+        let until = left.revert_timers.get(name).filter(|_| !left.abandoned_revert_timers.contains_key(name));
         let text = match until {
             Some(until) => format!("The {name} override is active on {ALL} until {until}."),
             None => format!("The {name} override is active on {ALL} and does not expire."),
@@ -148,8 +149,8 @@ fn on_host(left: &LeftoversState, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Left
             Hint::when("To restore the timeout without a restart", etcdops("start").arg(ALL)),
         );
     }
-    for (name, since) in &left.leases_given_up {
-        let due = left.leases.get(name).map_or("", String::as_str);
+    for (name, since) in &left.abandoned_revert_timers {
+        let due = left.revert_timers.get(name).map_or("", String::as_str);
         let text =
             format!("The {name} override on {ALL} was not reverted at {due}. The host stopped retrying at {since}.");
         add(Code::OverrideRevertFailed, text, revert(name));
@@ -190,7 +191,7 @@ mod tests {
         let left = LeftoversState {
             fenced: true,
             frozen: Some(true),
-            leases: BTreeMap::from([("debug-log".to_owned(), "2026-11-20T13:30:00Z".to_owned())]),
+            revert_timers: BTreeMap::from([("debug-log".to_owned(), "2026-11-20T13:30:00Z".to_owned())]),
             overrides: vec!["debug-log".to_owned()],
             no_start_limit: true,
             ..LeftoversState::default()
@@ -208,10 +209,10 @@ mod tests {
 
     /// Since 3.5 the override is removed first: no other trace shows that the member still logs more.
     #[test]
-    fn a_lease_that_the_host_gave_up_is_reported_without_an_override_too() {
+    fn abandoned_revert_timer_is_reported_without_an_override() {
         let left = LeftoversState {
-            leases: BTreeMap::from([("debug-log".to_owned(), "2026-11-20T13:30:00Z".to_owned())]),
-            leases_given_up: BTreeMap::from([("debug-log".to_owned(), "2026-11-20T19:30:30Z".to_owned())]),
+            revert_timers: BTreeMap::from([("debug-log".to_owned(), "2026-11-20T13:30:00Z".to_owned())]),
+            abandoned_revert_timers: BTreeMap::from([("debug-log".to_owned(), "2026-11-20T19:30:30Z".to_owned())]),
             ..LeftoversState::default()
         };
         assert_eq!(

@@ -58,12 +58,12 @@ async fn on_host(host: &str, transport: &dyn Transport, bound: Span) -> Result<L
 }
 
 fn until(service: &ServiceState) -> Option<Until> {
-    if service.leases_given_up.contains_key(DEBUG_LOG) {
+    if service.abandoned_revert_timers.contains_key(DEBUG_LOG) {
         return Some(Until::RevertFailed);
     }
     if debug_until_restart(service) {
         return Some(Until::Restart);
     }
-    let timer = service.leases.get(DEBUG_LOG).and_then(|end| end.parse().ok()).map(Until::Time);
+    let timer = service.revert_timers.get(DEBUG_LOG).and_then(|end| end.parse().ok()).map(Until::Time);
     timer.or_else(|| service.overrides.contains_key(DEBUG_LOG).then_some(Until::TurnedOff))
 }

@@ -136,9 +136,9 @@ impl Action for ServiceInspect {
             "unit_file": service.unit_file,
             "fenced": service.fenced,
             "overrides": service.overrides.keys().collect::<Vec<_>>(),
-            "leases": service.leases.keys().collect::<Vec<_>>(),
-            "lease_ends": service.leases,
-            "leases_given_up": service.leases_given_up,
+            "leases": service.revert_timers.keys().collect::<Vec<_>>(),
+            "lease_ends": service.revert_timers,
+            "leases_given_up": service.abandoned_revert_timers,
             "max_learners": max_learners(service),
             "log_level": level,
             "debug_until_restart": debug_until_restart(service),
@@ -231,8 +231,8 @@ fn summary(service: &ServiceState, host: &str, level: &str) -> String {
     let version = service.version.map(|version| format!("etcd {version}, ")).unwrap_or_default();
     let until = if debug_until_restart(service) { " until etcd restarts: debug logging has ended" } else { "" };
     let mut text = format!("{version}{}, log level {level}{until}", service.active);
-    for (name, ends) in &service.leases {
-        text.push_str(&match service.leases_given_up.get(name) {
+    for (name, ends) in &service.revert_timers {
+        text.push_str(&match service.abandoned_revert_timers.get(name) {
             Some(since) => format!("; {} (etcdops debug-log off {})", gave_up(name, ends, since), quote(host)),
             None => format!("; the host reverts {name} at {ends}"),
         });

@@ -20,8 +20,8 @@ pub struct ServiceOverride {
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
     /// After this time, the host removes the override and restarts etcd once all voters are healthy.
-    #[serde(default)]
-    pub lease: Option<Span>,
+    #[serde(rename = "lease", default)]
+    pub revert_after: Option<Span>,
     /// Remove the override and its timer instead.
     #[serde(default)]
     pub off: bool,
@@ -35,10 +35,10 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceOverride>("service.ov
 const TURN: u64 = 15;
 
 /// Arms the host's timer that reverts `name`. Hosts take turns in the order of the inventory.
-pub(crate) fn arm_lease(context: &StepContext<'_>, name: &str, after: Span) -> HostOp {
+pub(crate) fn arm_revert_timer(context: &StepContext<'_>, name: &str, after: Span) -> HostOp {
     let hosts = &context.cluster.hosts;
     let place = hosts.iter().position(|host| host.name == context.host_name());
-    op::ArmLease {
+    op::ArmRevertTimer {
         name: name.to_owned(),
         after,
         turn: Span::seconds(place.unwrap_or(0) as u64 * TURN),
@@ -53,15 +53,15 @@ impl Action for ServiceOverride {
             return format!("remove the override {}", self.name);
         }
         let settings: Vec<String> = self.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let lease = self.lease.map(|span| format!(", which the host reverts after {span}"));
-        format!("override {} under /run{}", settings.join(" "), lease.unwrap_or_default())
+        let revert_timer = self.revert_after.map(|span| format!(", which the host reverts after {span}"));
+        format!("override {} under /run{}", settings.join(" "), revert_timer.unwrap_or_default())
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let service = observations.service(context.host_name())?;
-        let lease = service.leases.get(&self.name);
+        let revert_timer = service.revert_timers.get(&self.name);
         if self.off {
-            return match (service.overrides.contains_key(&self.name), lease) {
+            return match (service.overrides.contains_key(&self.name), revert_timer) {
                 (false, None) => Ok(json!({})),
                 (true, _) => not_yet("the override is in place"),
                 (false, Some(_)) => not_yet("the host's timer is armed"),
@@ -71,25 +71,25 @@ impl Action for ServiceOverride {
             return conflict(why);
         }
         // Replace the revert timer of an earlier run, which could fire too early.
-        let armed = service.lease_is_armed(&self.name);
-        if self.lease.is_some() && (!armed || context.attempts == 0) {
+        let armed = service.is_revert_timer_armed(&self.name);
+        if self.revert_after.is_some() && (!armed || context.attempts == 0) {
             return not_yet("the host's timer is not armed");
         }
         if service.overrides.get(&self.name) != Some(&self.settings) {
             return not_yet("the override is not in place");
         }
-        Ok(json!({ "lease_ends": lease }))
+        Ok(json!({ "lease_ends": revert_timer }))
     }
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
         let name = self.name.clone();
-        let armed = service.lease_is_armed(&self.name);
-        let op: HostOp = match (self.off, self.lease) {
-            (true, _) if service.leases.contains_key(&self.name) => op::DisarmLease { name }.into(),
+        let armed = service.is_revert_timer_armed(&self.name);
+        let op: HostOp = match (self.off, self.revert_after) {
+            (true, _) if service.revert_timers.contains_key(&self.name) => op::DisarmRevertTimer { name }.into(),
             (true, _) => op::DropOverride { name }.into(),
             // The timer is armed before the override, so that the host reverts it in any case.
-            (false, Some(after)) if !armed || context.attempts == 0 => arm_lease(context, &name, after),
+            (false, Some(after)) if !armed || context.attempts == 0 => arm_revert_timer(context, &name, after),
             (false, _) => op::SetOverride { name, settings: self.settings.clone() }.into(),
         };
         Some(observation::on_host(context, op))

@@ -7,7 +7,7 @@ use crate::op::EtcdAnswer;
 use crate::op::etcd::LeasedCount;
 
 /// Each lease costs a request to the leader. Of more leases than this, a sample is read.
-const MOST_LEASES: usize = 128;
+const MAX_LEASES: usize = 128;
 
 pub(super) async fn count(client: &Client) -> Result<EtcdAnswer, Error> {
     let listed = client.lease_client().leases().await?;
@@ -15,7 +15,7 @@ pub(super) async fn count(client: &Client) -> Result<EtcdAnswer, Error> {
     if leases.is_empty() {
         return Ok(EtcdAnswer::Leased(LeasedCount::default()));
     }
-    let sample = leases.iter().step_by(leases.len().div_ceil(MOST_LEASES)).map(async |lease| {
+    let sample = leases.iter().step_by(leases.len().div_ceil(MAX_LEASES)).map(async |lease| {
         let options = LeaseTimeToLiveOptions::new().with_keys();
         Ok::<_, Error>(client.lease_client().time_to_live(lease.id(), Some(options)).await?.keys().len())
     });

@@ -17,7 +17,7 @@ pub(super) use self::needs::new_flags;
 use super::frame::Frame;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::version::Version;
-use crate::host::service::{self, ServiceState, Traces, leases, titled};
+use crate::host::service::{self, ServiceState, Traces, parse_revert_timers, titled};
 use crate::host::settings::{self, ConfigState, Doubt};
 
 /// Reads the records of `inspect_service.sh`.
@@ -42,7 +42,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
         (name, settings.collect())
     });
     service.overrides = overrides.collect();
-    (service.leases, service.leases_given_up) = leases(frame);
+    (service.revert_timers, service.abandoned_revert_timers) = parse_revert_timers(frame);
     service.starts_again = frame.yes("starts_again");
     // k3s and rke2 start and stop their control plane themselves.
     if let Some(urls) = frame.filled("api_server_endpoints").filter(|_| service.kind != ServiceKind::K3s) {

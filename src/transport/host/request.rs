@@ -11,7 +11,7 @@ use super::frame::Frame;
 use super::inspection::{PARALLEL, RECENT};
 use super::shell::{Feed, Payload, Scripts};
 use super::wire::{Exchange, ExchangeError, Flow, Sudo};
-use super::{HostCall, Values, inspect, lease, local, ssh, sudo};
+use super::{HostCall, Values, inspect, local, revert_timer, ssh, sudo};
 use crate::base::clock;
 use crate::cluster::host::Become;
 use crate::cluster::observed::Symptom;
@@ -74,10 +74,15 @@ impl HostCall<'_> {
     /// Shell variables whose values depend on an inspection of the service.
     async fn values(&self, op: &HostOp) -> Result<Values, CallError> {
         let values = match (op, op.inspection()) {
-            (HostOp::ArmLease(lease), _) => {
+            (HostOp::ArmRevertTimer(revert_timer), _) => {
                 let service = self.inspected(RECENT).await?;
                 let sent = ("sent", clock::now().as_second().to_string());
-                let values = lease::values(self.scripts(), &service, &lease.name, (lease.turn, lease.round));
+                let values = revert_timer::values(
+                    self.scripts(),
+                    &service,
+                    &revert_timer.name,
+                    (revert_timer.turn, revert_timer.round),
+                );
                 values.map(|values| [values, vec![sent]].concat())
             }
             (_, Some(Inspection::Simultaneous)) => op.values(&self.state.host, &self.inspected(PARALLEL).await?),

@@ -4,4 +4,4 @@
 pub(super) const BOOTSTRAP: &str = include_str!("script/bootstrap.sh");
 /// The beginning of every script.
 pub(super) const COMMON: &str = include_str!("script/common.sh");
-pub(super) const LEASE: &str = include_str!("script/lease.sh");
+pub(super) const REVERT_TIMER: &str = include_str!("script/lease.sh");

@@ -33,11 +33,11 @@ fn an_override_counts_from_the_next_start_and_its_lease_takes_it_back() {
     on(&world, "etcd-2", op::SetOverride { name: name(), settings }.into()).unwrap();
     assert!(!world.debugging("etcd-2"));
     let lease =
-        op::ArmLease { name: name(), after: Span::seconds(60), turn: Span::seconds(0), round: Span::seconds(15) };
+        op::ArmRevertTimer { name: name(), after: Span::seconds(60), turn: Span::seconds(0), round: Span::seconds(15) };
     on(&world, "etcd-2", lease.into()).unwrap();
     on(&world, "etcd-2", op::Restart.into()).unwrap();
     pass(&world, 20);
-    assert!(world.debugging("etcd-2") && service(&world, "etcd-2").leases.contains_key("debug-log"));
+    assert!(world.debugging("etcd-2") && service(&world, "etcd-2").revert_timers.contains_key("debug-log"));
     pass(&world, 60);
     assert!(!world.debugging("etcd-2") && service(&world, "etcd-2").overrides.is_empty());
     assert_eq!(world.check_promises(), Vec::<String>::new());

@@ -12,12 +12,12 @@ use crate::host::service::log_level::{impossible, old_name, to_set};
 use crate::op::host::LogState;
 use crate::op::http::HttpRequest;
 use crate::op::{self, Call, Observations, To};
-use crate::step::actions::service_override::arm_lease;
+use crate::step::actions::service_override::arm_revert_timer;
 use crate::step::log_level::{Level, current, level_in, log};
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// The name of the host's timer, and of the override that newer versions need.
-const LEASE: &str = "debug-log";
+const REVERT_TIMER: &str = "debug-log";
 
 /// Sets the log level at runtime (etcd 3.4 and earlier) and verifies it in the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -45,10 +45,10 @@ impl EtcdLogLevel {
         old_name(&self.level)
     }
 
-    fn is_lease_right(&self, context: &StepContext<'_>, service: &ServiceState) -> bool {
+    fn has_expected_revert_timer(&self, context: &StepContext<'_>, service: &ServiceState) -> bool {
         match self.lasts {
-            Some(_) => service.lease_is_armed(LEASE) && context.attempts > 0,
-            None => !service.leases.contains_key(LEASE),
+            Some(_) => service.is_revert_timer_armed(REVERT_TIMER) && context.attempts > 0,
+            None => !service.revert_timers.contains_key(REVERT_TIMER),
         }
     }
 }
@@ -112,10 +112,10 @@ impl Action for EtcdLogLevel {
             }
             return not_yet(lack);
         };
-        if !self.is_lease_right(context, service) {
+        if !self.has_expected_revert_timer(context, service) {
             return not_yet("the level is set; the host's timer is not as it should be");
         }
-        Ok(json!({ "level": current, "lease_ends": service.leases.get(LEASE) }))
+        Ok(json!({ "level": current, "lease_ends": service.revert_timers.get(REVERT_TIMER) }))
     }
 
     fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
@@ -125,10 +125,10 @@ impl Action for EtcdLogLevel {
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
-        if !self.is_lease_right(context, service) {
+        if !self.has_expected_revert_timer(context, service) {
             let op = match self.lasts {
-                Some(after) => arm_lease(context, LEASE, after),
-                None => op::DisarmLease { name: LEASE.to_owned() }.into(),
+                Some(after) => arm_revert_timer(context, REVERT_TIMER, after),
+                None => op::DisarmRevertTimer { name: REVERT_TIMER.to_owned() }.into(),
             };
             return Some(observation::on_host(context, op));
         }

@@ -56,19 +56,19 @@ fn a_level_from_an_override_that_is_gone_lasts_until_the_restart() {
 }
 
 #[test]
-fn a_lease_that_the_host_gave_up_is_not_told_as_one_that_will_end() {
+fn failed_revert_is_not_reported_as_pending() {
     let mut service = ServiceState {
         exists: true,
         active: "active".to_owned(),
-        leases: [("debug-log".to_owned(), "2026-11-20T13:30:00Z".to_owned())].into(),
+        revert_timers: [("debug-log".to_owned(), "2026-11-20T13:30:00Z".to_owned())].into(),
         ..ServiceState::default()
     };
     let summary_of = |service: &ServiceState| summary(service, "etcd-1", "debug");
-    assert!(service.lease_is_armed("debug-log"));
+    assert!(service.is_revert_timer_armed("debug-log"));
     assert_eq!(summary_of(&service), "active, log level debug; the host reverts debug-log at 2026-11-20T13:30:00Z");
     let since = "2026-11-20T19:30:30Z".to_owned();
-    service.leases_given_up.insert("debug-log".to_owned(), since);
-    assert!(!service.lease_is_armed("debug-log"));
+    service.abandoned_revert_timers.insert("debug-log".to_owned(), since);
+    assert!(!service.is_revert_timer_armed("debug-log"));
     assert_eq!(
         summary_of(&service),
         "active, log level debug; the host should have reverted debug-log at 2026-11-20T13:30:00Z, but gave up at 2026-11-20T19:30:30Z: \

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_rustls::TlsAcceptor;
 
 use super::super::frame::decode_base64;
-use super::super::lease::values;
+use super::super::revert_timer::values;
 use super::super::shell::Scripts;
 use super::*;
 use crate::base::quote::quote;
@@ -29,14 +29,14 @@ fn programs(world: &World, all: &[(&str, &str)]) {
 }
 
 /// The revert timer script of one of two hosts. Its turn begins at this second of each half minute.
-fn lease(world: &World, version: Version, turn: u64) -> String {
+fn revert_script(world: &World, version: Version, turn: u64) -> String {
     let url = "http://127.0.0.1:1";
     let settings =
         [("advertise-client-urls", url), ("peer-cert-file", "/peer.crt"), ("peer-trusted-ca-file", "/ca.crt")];
-    lease_with(world, version, turn, &settings)
+    revert_script_with(world, version, turn, &settings)
 }
 
-fn lease_with(world: &World, version: Version, turn: u64, settings: &[(&str, &str)]) -> String {
+fn revert_script_with(world: &World, version: Version, turn: u64, settings: &[(&str, &str)]) -> String {
     let cluster = cluster(world.folder.path());
     let scripts = Scripts { host: &cluster.hosts[0], cluster: "c" };
     let own = |key: &str, value: &str| {
@@ -64,7 +64,7 @@ async fn time_is_up(world: &World, key: &str) {
 }
 
 #[tokio::test]
-async fn hosts_whose_leases_end_together_restart_their_members_one_after_another() {
+async fn simultaneous_revert_timers_restart_members_in_turn() {
     let world = World::new();
     let [clock, restarted] = ["clock", "restarted"].map(|name| world.path(name));
     let shown = format!("cat {}", quote(&clock));
@@ -84,7 +84,7 @@ printf 'etcd_server_proposals_%s_total 7\n' committed applied"#
     );
     programs(&world, &[("date", &shown), ("sleep", &passes), ("curl", &answers)]);
     for (began, turn, ahead) in [(700, 0, 0), (730, 15, 0), (711, 0, 15), (722, 15, 0)] {
-        let script = lease(&world, Version::new(3, 5, 30), turn);
+        let script = revert_script(&world, Version::new(3, 5, 30), turn);
         let note = format!("\n  date +%s >{}\n", quote(&restarted));
         assert!(script.contains("\n  op_restart\n"));
         write(
@@ -105,18 +105,18 @@ async fn the_level_is_reverted_with_the_peers_certificate_if_the_servers_is_refu
     let asks = format!("case \"$*\" in *PUT*) printf '%s\\n' \"$*\" >>{} ;; esac", quote(&set));
     let refuses = format!("{asks}\ncase \"$*\" in *'--cert /peer.crt'*) ;; *) exit 56 ;; esac");
     programs(&world, &[("sleep", "true"), ("curl", &refuses)]);
-    write(world.path("state/debug-log.lease.sh"), lease(&world, Version::new(3, 4, 23), 0));
+    write(world.path("state/debug-log.lease.sh"), revert_script(&world, Version::new(3, 4, 23), 0));
     time_is_up(&world, "time-is-up").await;
     let tries = std::fs::read_to_string(&set).unwrap();
     assert_eq!(tries.lines().count(), 2, "{tries}");
 }
 
 #[tokio::test]
-async fn a_host_records_that_it_gave_a_lease_up_after_six_hours() {
+async fn revert_is_abandoned_after_six_hours() {
     let world = World::new();
     // Time passes at once, and there are no responses.
     programs(&world, &[("sleep", "true"), ("curl", "false")]);
-    write(world.path("state/debug-log.lease.sh"), lease(&world, Version::new(3, 4, 23), 0));
+    write(world.path("state/debug-log.lease.sh"), revert_script(&world, Version::new(3, 4, 23), 0));
     write(world.path("state/debug-log.lease"), "2026-11-20T13:30:00Z\n");
 
     let left = async || match world.ask(op::Leftovers { any_freeze: true }.into()).await.unwrap() {
@@ -124,12 +124,12 @@ async fn a_host_records_that_it_gave_a_lease_up_after_six_hours() {
         other => panic!("{other:?}"),
     };
     let before = left().await;
-    assert_eq!(before.leases["debug-log"], "2026-11-20T13:30:00Z");
-    assert!(before.leases_given_up.is_empty());
+    assert_eq!(before.revert_timers["debug-log"], "2026-11-20T13:30:00Z");
+    assert!(before.abandoned_revert_timers.is_empty());
     time_is_up(&world, "time-is-up").await;
     let after = left().await;
-    assert_eq!(after.leases, before.leases);
-    let since: jiff::Timestamp = after.leases_given_up["debug-log"].parse().unwrap();
+    assert_eq!(after.revert_timers, before.revert_timers);
+    let since: jiff::Timestamp = after.abandoned_revert_timers["debug-log"].parse().unwrap();
     let ago = crate::base::clock::now().duration_since(since);
     assert!(ago.as_secs().abs() < 60, "{since}");
 }
@@ -182,7 +182,7 @@ async fn only_the_pinned_key_is_accepted_without_a_ca() {
     let (world, server) = (World::new(), Server::start().await);
     // A host that would have to try again ends instead.
     programs(&world, &[("sleep", "kill $PPID")]);
-    let script = lease_with(
+    let script = revert_script_with(
         &world,
         Version::new(3, 4, 23),
         0,
@@ -205,7 +205,7 @@ async fn only_the_pinned_key_is_accepted_without_a_ca() {
 
 /// `see_keys` passes the revert timer's script as one argument, for which Linux allows 128 KiB. A detected service has the longest script.
 #[test]
-fn the_longest_lease_script_fits_into_an_argument() {
+fn longest_revert_script_fits_in_an_argument() {
     let mut cluster = ClusterConfig::clone(&cluster(Path::new("/x")));
     cluster.hosts[0].service.assumed = true;
     let scripts = Scripts { host: &cluster.hosts[0], cluster: "c" };

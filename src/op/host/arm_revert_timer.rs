@@ -7,7 +7,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct ArmLease {
+pub struct ArmRevertTimer {
     pub name: String,
     pub after: Span,
     /// The start of this host's turn within each round. Hosts take turns by the clock, so that they never restart etcd together.
@@ -15,7 +15,7 @@ pub struct ArmLease {
     pub round: Span,
 }
 
-impl Op for ArmLease {
+impl Op for ArmRevertTimer {
     fn what(&self) -> String {
         format!("arm the timer for {}", self.name)
     }

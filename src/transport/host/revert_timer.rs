@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Values;
 use super::frame::encode_base64;
-use super::script::LEASE;
+use super::script::REVERT_TIMER;
 use super::shell::{Feed, Scripts};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
@@ -58,7 +58,7 @@ pub(super) fn values(
         (false, false) => "bash",
     };
     let tls = |of, flags| tls_flags(settings, of, flags);
-    let lease = Script::new(&[manager(host).script(), LEASE], "")
+    let revert_timer = Script::new(&[manager(host).script(), REVERT_TIMER], "")
         .with("way", way)
         .with("name", name)
         .with("turn", turn.0.as_secs())
@@ -73,7 +73,7 @@ pub(super) fn values(
         .with("openssl_peer_tls", tls("peer-", OPENSSL_FLAGS))
         // The configured level: the present level of a running member cannot be read.
         .with("level", to_set(service));
-    let script = scripts.step(&lease, Feed::Lifeline)?.text;
+    let script = scripts.step(&revert_timer, Feed::Lifeline)?.text;
     Ok(vec![
         ("way", way.to_owned()),
         ("instead", instead.to_owned()),
@@ -119,7 +119,7 @@ mod tests {
         }
     }
 
-    fn lease_values(service: &ServiceState) -> Result<Values, String> {
+    fn revert_timer_values(service: &ServiceState) -> Result<Values, String> {
         let host = Host::named("h");
         let scripts = Scripts { host: &host, cluster: "c" };
         values(scripts, service, "debug-log", ALONE)
@@ -128,10 +128,10 @@ mod tests {
     #[test]
     fn the_way_to_revert_depends_on_the_version() {
         for (version, way) in [(Version::new(3, 4, 23), "put"), (Version::new(3, 5, 0), "restart")] {
-            let values = lease_values(&service_state(version)).unwrap();
+            let values = revert_timer_values(&service_state(version)).unwrap();
             assert_eq!(values[0], ("way", way.to_owned()));
         }
-        assert!(lease_values(&ServiceState::default()).is_err());
+        assert!(revert_timer_values(&ServiceState::default()).is_err());
     }
 
     #[test]
@@ -141,7 +141,7 @@ mod tests {
             let setting =
                 Setting { value: value.to_owned(), from: SettingFrom::EnvFile("/etc/default/etcd".to_owned()) };
             service.settings.insert(key.to_owned(), setting);
-            let values = lease_values(&service).unwrap();
+            let values = revert_timer_values(&service).unwrap();
             let script = decode_base64(values[2].1.as_bytes()).unwrap();
             let script = String::from_utf8(script).unwrap();
             assert!(script.contains(&format!("level={level}\n")), "{script}");
@@ -156,9 +156,9 @@ mod tests {
         service.settings.insert("cert-file".to_owned(), ca.clone());
         let by_key = format!("--cert '/etc/etcd/ca file.pem' {BY_KEY}");
         assert_eq!(tls_flags(&service.settings, "", FLAGS), by_key);
-        assert!(lease_values(&service).is_err(), "only curl compares keys");
+        assert!(revert_timer_values(&service).is_err(), "only curl compares keys");
         service.programs = vec!["curl".to_owned()];
-        assert!(lease_values(&service).is_ok());
+        assert!(revert_timer_values(&service).is_ok());
         service.settings.insert("trusted-ca-file".to_owned(), ca);
         assert!(!tls_flags(&service.settings, "", FLAGS).contains("-k"));
     }

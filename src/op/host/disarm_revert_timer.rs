@@ -5,11 +5,11 @@ use super::script::Script;
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct DisarmLease {
+pub struct DisarmRevertTimer {
     pub name: String,
 }
 
-impl Op for DisarmLease {
+impl Op for DisarmRevertTimer {
     fn what(&self) -> String {
         format!("disarm the timer for {}", self.name)
     }
