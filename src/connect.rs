@@ -124,16 +124,16 @@ impl RealTransport {
     /// Only calls to etcd are part of this future. The others are boxed: many futures exist in parallel, and each is as large as its
     /// largest part.
     async fn carry_out(&self, call: &Call, watch: &dyn Watch) -> Result<Reply, CallError> {
-        let bound = call.timeout.0;
+        let timeout = call.timeout.0;
         match &call.to {
-            To::Etcd { endpoint, op } => self.etcd.perform(endpoint, op, bound, watch).await.map(Reply::Etcd),
-            To::Http(request) => Box::pin(self.http.perform(request, bound)).await.map(Reply::Http),
+            To::Etcd { endpoint, op } => self.etcd.perform(endpoint, op, timeout, watch).await.map(Reply::Etcd),
+            To::Http(request) => Box::pin(self.http.perform(request, timeout)).await.map(Reply::Http),
             To::BackupStore(op) => match &self.backup_store {
                 Some(backup_store) => {
                     let hosts = self.hosts.as_deref();
-                    let done = match Box::pin(KeyRestorer(backup_store).perform(op, &self.etcd, bound, watch)).await {
+                    let done = match Box::pin(KeyRestorer(backup_store).perform(op, &self.etcd, timeout, watch)).await {
                         Some(done) => done,
-                        None => Box::pin(backup_store.perform(op, &self.etcd, hosts, bound, watch)).await,
+                        None => Box::pin(backup_store.perform(op, &self.etcd, hosts, timeout, watch)).await,
                     };
                     done.map(Reply::BackupStore)
                 }
@@ -142,9 +142,9 @@ impl RealTransport {
                     Err(CallError::new(Fault::Missing, op.what(), THIS_MACHINE, why))
                 }
             },
-            To::Bastion { command, .. } => Box::pin(run_locally(command, bound)).await.map(Reply::Ran),
+            To::Bastion { command, .. } => Box::pin(run_locally(command, timeout)).await.map(Reply::Ran),
             To::Host { host, op, tag } => {
-                let mut answer = Box::pin(self.on_host(host, op, tag.as_ref(), bound, watch)).await;
+                let mut answer = Box::pin(self.on_host(host, op, tag.as_ref(), timeout, watch)).await;
                 if let (Ok(HostAnswer::Service(service)), Some(records)) = (&mut answer, &self.records) {
                     services::remember(records, &self.cluster, host, service);
                 }
@@ -158,7 +158,7 @@ impl RealTransport {
         host: &str,
         op: &HostOp,
         tag: Option<&Tag>,
-        bound: Duration,
+        timeout: Duration,
         watch: &dyn Watch,
     ) -> Result<HostAnswer, CallError> {
         let failed = |fault, why: &str| CallError::new(fault, "use the shell", host, why);
@@ -167,21 +167,21 @@ impl RealTransport {
         };
         let sendable = self.sendable(op)?;
         let op = sendable.as_ref().map_or(op, |(op, _)| op);
-        let access = HostAccess { hosts, dialer: &self.dialer, host, bound, watch };
+        let access = HostAccess { hosts, dialer: &self.dialer, host, timeout, watch };
         let call = Box::pin(async {
             match Box::pin(access.perform(op, tag)).await {
                 Some(ended) => ended,
-                None => hosts.perform(host, op, tag, bound, watch).await,
+                None => hosts.perform(host, op, tag, timeout, watch).await,
             }
         });
         // `Hosts` ends the call in time itself, and knows whether anything was sent.
-        let ended = tokio::time::timeout(bound + BACKSTOP, call).await;
+        let ended = tokio::time::timeout(timeout + BACKSTOP, call).await;
         ended.unwrap_or_else(|_| Err(failed(Fault::Timeout, "timed out")))
     }
 }
 
 /// Runs a command of the inventory on this machine.
-async fn run_locally(command: &str, bound: Duration) -> Result<RunOutput, CallError> {
+async fn run_locally(command: &str, timeout: Duration) -> Result<RunOutput, CallError> {
     let wrong = |error: std::io::Error| {
         let fault = match error.kind() {
             std::io::ErrorKind::TimedOut => Fault::Timeout,
@@ -191,7 +191,7 @@ async fn run_locally(command: &str, bound: Duration) -> Result<RunOutput, CallEr
     };
     let own = process::of_etcdctl();
     let own: Vec<(&str, &str)> = own.iter().map(|(name, value)| (*name, value.as_str())).collect();
-    let ended = process::run(&["sh", "-c", command], &own, bound).await.map_err(wrong)?;
+    let ended = process::run(&["sh", "-c", command], &own, timeout).await.map_err(wrong)?;
     Ok(RunOutput { code: ended.code.unwrap_or(-1), stdout: ended.stdout, stderr: ended.stderr })
 }
 
@@ -220,7 +220,7 @@ impl Transport for RealTransport {
         }
     }
 
-    fn await_login<'a>(&'a self, to: &To, bound: Duration) -> Option<FutureLogin<'a>> {
+    fn await_login<'a>(&'a self, to: &To, timeout: Duration) -> Option<FutureLogin<'a>> {
         let hosts = self.hosts.as_ref().filter(|_| self.simulation.is_none())?;
         let host = match to {
             To::Host { host, .. } => host,
@@ -229,7 +229,7 @@ impl Transport for RealTransport {
             To::BackupStore(_) | To::Bastion { .. } => return None,
         };
         let host = host.to_owned();
-        Some(Box::pin(async move { hosts.await_proxied_login(&host, bound).await }))
+        Some(Box::pin(async move { hosts.await_proxied_login(&host, timeout).await }))
     }
 
     fn reaches_hosts(&self) -> bool {

@@ -38,10 +38,10 @@ pub struct Discovered {
 pub async fn endpoints(
     discovery: &Discovery,
     resolver: Option<SocketAddr>,
-    bound: Duration,
+    timeout: Duration,
 ) -> Result<Discovered, String> {
     let [ssl, plain] = [true, false].map(|is_ssl| discovery.record_name("client", is_ssl));
-    let resolver = make_resolver(resolver, bound)?;
+    let resolver = make_resolver(resolver, timeout)?;
     let query = async {
         let secure = lookup(&resolver, &ssl, true).await?;
         if !secure.is_empty() {
@@ -61,8 +61,8 @@ pub async fn endpoints(
             note: Some(format!("{ssl} does not exist: the records of {plain} are used, without TLS")),
         })
     };
-    let in_time = tokio::time::timeout(bound, query).await;
-    in_time.unwrap_or_else(|_| Err(unanswered(&ssl, &format!("no response within {}", Span(bound)))))
+    let in_time = tokio::time::timeout(timeout, query).await;
+    in_time.unwrap_or_else(|_| Err(unanswered(&ssl, &format!("no response within {}", Span(timeout)))))
 }
 
 fn unanswered(records: &str, why: &str) -> String {
@@ -73,14 +73,14 @@ fn unanswered(records: &str, why: &str) -> String {
 pub async fn service_records(
     records: &str,
     resolver: Option<SocketAddr>,
-    bound: Duration,
+    timeout: Duration,
 ) -> Result<Vec<String>, String> {
-    let resolver = make_resolver(resolver, bound)?;
+    let resolver = make_resolver(resolver, timeout)?;
     let urls = lookup(&resolver, records, false).await?;
     Ok(urls.iter().map(|url| url.replacen("http://", "", 1)).collect())
 }
 
-fn make_resolver(address: Option<SocketAddr>, bound: Duration) -> Result<TokioResolver, String> {
+fn make_resolver(address: Option<SocketAddr>, timeout: Duration) -> Result<TokioResolver, String> {
     let failed = |error: NetError| format!("cannot set up the resolver: {error}");
     let mut builder = match address {
         None => TokioResolver::builder_tokio().map_err(failed)?,
@@ -98,7 +98,7 @@ fn make_resolver(address: Option<SocketAddr>, bound: Duration) -> Result<TokioRe
     };
     let options = builder.options_mut();
     options.attempts = 2;
-    options.timeout = (bound / 3).min(options.timeout);
+    options.timeout = (timeout / 3).min(options.timeout);
     builder.build().map_err(failed)
 }
 

@@ -50,9 +50,9 @@ pub async fn run(context: &Context, args: &AlarmsArgs) -> Result<Exit, Failure> 
 }
 
 async fn list(context: &Context) -> Result<Exit, Failure> {
-    let (settings, transport, bound) = context.load_and_connect_timed().await?;
+    let (settings, transport, timeout) = context.load_and_connect_timed().await?;
     let started = Instant::now();
-    let remaining = || Span(bound.0.saturating_sub(started.elapsed()));
+    let remaining = || Span(timeout.0.saturating_sub(started.elapsed()));
     let cluster = &settings.cluster;
     let mut evidence = observe_with_evidence(cluster, &transport, remaining(), Depth::Thorough).await;
     let answers = |state: &MemberState| state.standing == Standing::Healthy;

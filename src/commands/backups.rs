@@ -30,7 +30,7 @@ pub use get::GetArgs;
 pub(super) use off_site::TransferProgress;
 
 /// The time limit for operations on this machine.
-const BOUND: Span = Span::seconds(60);
+const TIMEOUT: Span = Span::seconds(60);
 /// The advice if a backup was not made.
 const NOTHING_ADDED: &str = "nothing was added. List existing backups: etcdops backups list";
 
@@ -254,11 +254,11 @@ impl<'a> BackupCommands<'a> {
     }
 
     async fn perform(&self, op: BackupStoreOp) -> Result<BackupStoreResponse, CallError> {
-        call_backup_store(&self.transport, op, BOUND).await
+        call_backup_store(&self.transport, op, TIMEOUT).await
     }
 
     async fn list_backups(&self) -> Result<BackupList, Failure> {
-        calls::fetch_backup_list(&self.transport, BOUND).await.map_err(|error| Failure::of(Exit::Refused, &error))
+        calls::fetch_backup_list(&self.transport, TIMEOUT).await.map_err(|error| Failure::of(Exit::Refused, &error))
     }
 
     /// The named backup; the newest if none is named.

@@ -71,7 +71,7 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
         return fleet::run(context, args).await;
     }
     let (settings, transport, left) = context.load_and_connect_timed().await?;
-    let bound = time_limit(context.ui.manner.format, settings.timeout, left);
+    let timeout = time_limit(context.ui.manner.format, settings.timeout, left);
     let mut rounds = Rounds::new(args);
     let Some(interval) = args.watch else {
         let mode = match (args.accept_state, args.deep) {
@@ -79,7 +79,7 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
             (_, true) => Mode::Deep,
             _ => Mode::Once,
         };
-        return Ok(once(context, &settings, &transport, bound, &mut rounds, mode).await);
+        return Ok(once(context, &settings, &transport, timeout, &mut rounds, mode).await);
     };
     Ok(watch::run(context, &settings, &transport, interval, rounds).await)
 }
@@ -107,9 +107,9 @@ enum Mode {
 /// The same as `health`, and the problems that it shows.
 pub(super) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec<Problem>), Failure> {
     let (settings, transport) = context.connected().await?;
-    let bound = settings.query_timeout();
+    let timeout = settings.query_timeout();
     let mut rounds = Rounds::default();
-    let (evidence, health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::Once).await;
+    let (evidence, health) = examine(context, &settings, &transport, timeout, &mut rounds, Mode::Once).await;
     show(context, &settings, &evidence, &health, &advice(context, &settings, &evidence, &health, &rounds), false);
     Ok((exit(context.ui.manner.format, &health), with_flags(&health, context.ui.cluster_flags()).problems()))
 }
@@ -118,11 +118,11 @@ async fn once(
     context: &Context,
     settings: &Settings,
     transport: &dyn Transport,
-    bound: Span,
+    timeout: Span,
     rounds: &mut Rounds,
     mode: Mode,
 ) -> Exit {
-    let (evidence, health) = examine(context, settings, transport, bound, rounds, mode).await;
+    let (evidence, health) = examine(context, settings, transport, timeout, rounds, mode).await;
     if mode == Mode::Deep
         && let Some(same) = evidence.compared.as_ref().and_then(same_data)
     {

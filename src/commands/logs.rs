@@ -60,15 +60,15 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;
-    let bound = settings.query_timeout();
+    let timeout = settings.query_timeout();
     let mut stream = LogStream::since(context.now(), args.since);
     let reads = async {
         let checked = misplaced::unknown_services(context, &settings, &transport, (&hosts, !args.hosts.is_empty()));
-        let first = async { tokio::join!(query(context, &transport, &hosts, args, bound, &stream), checked) };
+        let first = async { tokio::join!(query(context, &transport, &hosts, args, timeout, &stream), checked) };
         let (answers, unknown) = tokio::select! {
             found = first => found,
             // A silent host is given up sooner if its etcd does not respond either.
-            never = observe_endlessly(&settings.cluster, &transport, bound) => match never {},
+            never = observe_endlessly(&settings.cluster, &transport, timeout) => match never {},
         };
         // What another service has logged is not the member's log.
         let known = answers.into_iter().filter(|answer| unknown.iter().all(|one| one.host != answer.host.name));
@@ -76,7 +76,7 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
         misplaced::require_known("read the log", &unknown)?;
         while args.follow && !context.ui.data_closed() {
             tokio::time::sleep(INTERVAL).await;
-            let answers = query(context, &transport, &hosts, args, bound, &stream).await;
+            let answers = query(context, &transport, &hosts, args, timeout, &stream).await;
             show_answers(context, answers, &mut stream);
         }
         Ok::<(), Failure>(())
@@ -93,8 +93,8 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
 }
 
 /// Asks all members, and never returns.
-async fn observe_endlessly(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Infallible {
-    observe::observe(cluster, transport, bound, Depth::Brief).await;
+async fn observe_endlessly(cluster: &ClusterConfig, transport: &dyn Transport, timeout: Span) -> Infallible {
+    observe::observe(cluster, transport, timeout, Depth::Brief).await;
     std::future::pending().await
 }
 
@@ -111,12 +111,12 @@ async fn query<'h>(
     transport: &dyn Transport,
     hosts: &'h [Host],
     args: &LogsArgs,
-    bound: Span,
+    timeout: Span,
     stream: &LogStream,
 ) -> Vec<Answer<'h>> {
     let queries = hosts.iter().map(|host| {
-        let query = stream.next_query(&host.name, args.grep.as_deref(), context.now(), bound);
-        async move { Answer { host, log: ask_host(&host.name, query, transport, bound).await, now: context.now() } }
+        let query = stream.next_query(&host.name, args.grep.as_deref(), context.now(), timeout);
+        async move { Answer { host, log: ask_host(&host.name, query, transport, timeout).await, now: context.now() } }
     });
     join_all(queries).await
 }
@@ -190,12 +190,12 @@ impl LogStream {
     }
 
     /// The query for what a host has logged since the last one. Both queries may take the whole time limit.
-    fn next_query(&self, host: &str, contains: Option<&str>, now: Timestamp, bound: Span) -> op::Log {
+    fn next_query(&self, host: &str, contains: Option<&str>, now: Timestamp, timeout: Span) -> op::Log {
         let read = self.read.get(host);
         let since = now.duration_since(*read.unwrap_or(&self.oldest)).unsigned_abs();
         let most = if read.is_some() { MAX_NEW_LINES } else { MAX_LINES };
         op::Log {
-            since: Some(Span(since + OVERLAP + 2 * bound.0)),
+            since: Some(Span(since + OVERLAP + 2 * timeout.0)),
             lines: contains.map_or(most, |_| MAX_SEARCHED_LINES),
             contains: contains.map(ToOwned::to_owned),
         }

@@ -11,8 +11,8 @@ pub async fn run(context: &Context) -> Result<Exit, Failure> {
     if ui.manner.format == Format::Nagios {
         return Err(Failure::usage("`members` does not support -o nagios").hint("etcdops health -o nagios"));
     }
-    let (settings, transport, bound) = context.load_and_connect_timed().await?;
-    let observed = observe(&settings.cluster, &transport, bound, Depth::Thorough).await;
+    let (settings, transport, timeout) = context.load_and_connect_timed().await?;
+    let observed = observe(&settings.cluster, &transport, timeout, Depth::Thorough).await;
     if let Some(proxy) = observed.hidden_by_proxy() {
         return Err(Failure::new(Exit::Unknown, proxy).hint(USE_MEMBERS));
     }

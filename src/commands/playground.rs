@@ -15,7 +15,7 @@ use crate::ui::table::{Cell, Column, Table};
 use crate::ui::text::{count, wrap};
 
 /// The time that `up` waits for health without `--timeout`.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum PlaygroundCommand {
@@ -59,7 +59,7 @@ async fn up(context: &Context, args: &UpArgs, root: &Path) -> Result<Exit, Failu
         spare: args.spare,
         etcd: args.etcd.clone(),
         tls: false,
-        patience: context.global.timeout.map_or(PATIENCE, |timeout| timeout.0),
+        timeout: context.global.timeout.map_or(TIMEOUT, |timeout| timeout.0),
     };
     let tell = |text: &str| context.ui.say(text);
     let done = playground::up(root, &options, &tell).await.map_err(|error| failure(&error))?;

@@ -19,7 +19,7 @@ use crate::ui::text::{self, visible_bytes};
 
 const SCHEMA: &str = "etcdops/top/v1";
 /// The time limit of each response, not of the stream.
-const BOUND: Span = Span::seconds(30);
+const TIMEOUT: Span = Span::seconds(30);
 /// The file of the cluster's data.
 const FILE: &str = "snapshot.db";
 /// A key that uses this many bytes is listed even in the overview.
@@ -100,7 +100,7 @@ async fn snapshot(context: &Context, settings: &Settings) -> Result<FolderDraft,
         context.ui.status(Some(&format!("Downloading a snapshot from {endpoint}")));
         let call = Call {
             to: To::Etcd { endpoint: endpoint.clone(), op: EtcdOp::Snapshot { path: path.clone() } },
-            timeout: BOUND,
+            timeout: TIMEOUT,
         };
         let ended = transport.perform(&call, &Unwatched).await;
         context.ui.status(None);

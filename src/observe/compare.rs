@@ -32,7 +32,7 @@ pub async fn compare(
     record: &mut Option<LastKnown>,
     cluster: &ClusterConfig,
     transport: &dyn Transport,
-    (bound, hashing): (Span, Hashing),
+    (timeout, hashing): (Span, Hashing),
 ) {
     // In a split brain, the sides are already known to differ, and a majority vote is meaningless.
     if evidence.observed.is_forked() {
@@ -43,18 +43,18 @@ pub async fn compare(
     }
     let doubt = &evidence.observed.doubt;
     let is_wanted = hashing == Hashing::Always || doubt.loss.is_some() || doubt.open_difference().is_some();
-    evidence.compared = by_hash(evidence, cluster, transport, bound, is_wanted).await;
+    evidence.compared = by_hash(evidence, cluster, transport, timeout, is_wanted).await;
     if evidence.compared.is_none()
         && hashing == Hashing::Routine
-        && routine::suggests_difference(evidence, record.as_mut(), transport, (bound, LargeDatabase::AfterRestart))
+        && routine::suggests_difference(evidence, record.as_mut(), transport, (timeout, LargeDatabase::AfterRestart))
             .await
     {
-        evidence.compared = by_hash(evidence, cluster, transport, bound, true).await;
+        evidence.compared = by_hash(evidence, cluster, transport, timeout, true).await;
     }
     if let Some(found) = &evidence.compared {
         remember(found, evidence, record, cluster, transport);
         if let Some(record) = record {
-            if has_stored_hash(record, evidence, transport, bound).await {
+            if has_stored_hash(record, evidence, transport, timeout).await {
                 record.findings.retain(|finding| !finding.is_revision_drop());
             }
             evidence.apply_record(record, cluster, transport.now());
@@ -67,15 +67,15 @@ pub async fn finds_new_difference(
     evidence: &mut Evidence,
     cluster: &ClusterConfig,
     transport: &dyn Transport,
-    (bound, large): (Span, LargeDatabase),
+    (timeout, large): (Span, LargeDatabase),
 ) -> bool {
     let observed = &evidence.observed;
     // A plan compares the members by itself while their data is in doubt.
     let is_needless = observed.doubt.exists() || observed.is_forked();
-    if is_needless || !routine::suggests_difference(evidence, None, transport, (bound, large)).await {
+    if is_needless || !routine::suggests_difference(evidence, None, transport, (timeout, large)).await {
         return false;
     }
-    let found = Box::pin(compare_voters(cluster, transport, bound)).await;
+    let found = Box::pin(compare_voters(cluster, transport, timeout)).await;
     // A member that reports no hash the second time does not disprove the difference.
     if !found.differs() && (found.groups.is_empty() || !found.unknown.is_empty()) {
         evidence.routine = Some(Err(routine::INCOMPLETE));
@@ -110,7 +110,7 @@ fn remember(
 }
 
 /// Whether lost data is back: all voters agree, and have the hash that was stored for the last revision before the loss.
-async fn has_stored_hash(record: &LastKnown, evidence: &Evidence, transport: &dyn Transport, bound: Span) -> bool {
+async fn has_stored_hash(record: &LastKnown, evidence: &Evidence, transport: &dyn Transport, timeout: Span) -> bool {
     let observed = &evidence.observed;
     let Some(stored) = record.hashes.agreed.filter(|stored| Some(stored.revision) >= record.revision) else {
         return false;
@@ -122,7 +122,7 @@ async fn has_stored_hash(record: &LastKnown, evidence: &Evidence, transport: &dy
     if !may_be_back {
         return false;
     }
-    let then = Comparison::of(stored.revision, stores::all(observed, stored.revision, transport, bound).await);
+    let then = Comparison::of(stored.revision, stores::all(observed, stored.revision, transport, timeout).await);
     AgreedHash::of(&then, observed) == Some(stored)
 }
 
@@ -130,27 +130,28 @@ async fn by_hash(
     evidence: &Evidence,
     cluster: &ClusterConfig,
     transport: &dyn Transport,
-    bound: Span,
+    timeout: Span,
     is_wanted: bool,
 ) -> Option<Comparison> {
     let alarmed = evidence.alarms.iter().any(|alarm| alarm.kind == CORRUPT);
     let observed = &evidence.observed;
     // During a write, a member may report the new revision with the old index. Query again to rule that out.
-    let apart = revisions_differ(observed) && revisions_differ(&observe(cluster, transport, bound, Depth::Brief).await);
+    let apart =
+        revisions_differ(observed) && revisions_differ(&observe(cluster, transport, timeout, Depth::Brief).await);
     if !is_wanted && !alarmed && !apart && !counts_differ(evidence) {
         return None;
     }
     let revision = answering(observed).filter_map(|state| state.revision).min()?;
-    let found = Comparison::of(revision, stores::all(observed, revision, transport, bound).await);
+    let found = Comparison::of(revision, stores::all(observed, revision, transport, timeout).await);
     Some(if apart && !found.differs() { by_revision(found, evidence) } else { found })
 }
 
 /// Compares the voters, for a run that relies on the result. Learners report no hash.
-pub async fn compare_voters(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Comparison {
-    let mut evidence = observe_with_evidence(cluster, transport, bound, Depth::Brief).await;
+pub async fn compare_voters(cluster: &ClusterConfig, transport: &dyn Transport, timeout: Span) -> Comparison {
+    let mut evidence = observe_with_evidence(cluster, transport, timeout, Depth::Brief).await;
     evidence.observed.members.retain(votes);
-    let found = by_hash(&evidence, cluster, transport, bound, true).await.unwrap_or_default();
-    let found = up_to_latest(found, &evidence.observed, transport, bound).await;
+    let found = by_hash(&evidence, cluster, transport, timeout, true).await.unwrap_or_default();
+    let found = up_to_latest(found, &evidence.observed, transport, timeout).await;
     remember(&found, &evidence, &mut LastKnown::load(cluster, transport), cluster, transport);
     found
 }
@@ -160,18 +161,18 @@ pub async fn compare_healthy(
     evidence: &Evidence,
     cluster: &ClusterConfig,
     transport: &dyn Transport,
-    bound: Span,
+    timeout: Span,
 ) -> Option<Comparison> {
     let mut observed = evidence.observed.clone();
     observed.members.retain(|state| votes(state) && state.standing == Standing::Healthy);
     if observed.members.len() < 2 {
         return None;
     }
-    by_hash(&Evidence { observed, ..Evidence::default() }, cluster, transport, bound, true).await
+    by_hash(&Evidence { observed, ..Evidence::default() }, cluster, transport, timeout, true).await
 }
 
 /// Compares the majority again at its latest revision.
-async fn up_to_latest(found: Comparison, observed: &Observed, transport: &dyn Transport, bound: Span) -> Comparison {
+async fn up_to_latest(found: Comparison, observed: &Observed, transport: &dyn Transport, timeout: Span) -> Comparison {
     let Some((most, others)) = found.majority() else {
         return found;
     };
@@ -181,7 +182,7 @@ async fn up_to_latest(found: Comparison, observed: &Observed, transport: &dyn Tr
     let Some(latest) = agreeing.highest_revision().filter(|latest| *latest > found.revision) else {
         return found;
     };
-    let mut later = Comparison::of(latest, stores::all(&agreeing, latest, transport, bound).await);
+    let mut later = Comparison::of(latest, stores::all(&agreeing, latest, transport, timeout).await);
     later.groups.extend_from_slice(others);
     later.groups.sort_by_key(|group| std::cmp::Reverse(group.places.len()));
     later.unknown.extend_from_slice(&found.unknown);

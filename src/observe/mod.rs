@@ -61,7 +61,7 @@ pub enum Depth {
 }
 
 /// A member that takes longer than this counts as unresponsive.
-pub const FIRST_PATIENCE: Duration = Duration::from_secs(3);
+pub const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The observed state of a cluster, with the details needed to diagnose it.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -201,8 +201,8 @@ impl Evidence {
 }
 
 /// Queries all endpoints and members in parallel. Returns when all have responded or `timeout` expires.
-pub async fn observe(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span, depth: Depth) -> Observed {
-    observe_with_evidence(cluster, transport, bound, depth).await.observed
+pub async fn observe(cluster: &ClusterConfig, transport: &dyn Transport, timeout: Span, depth: Depth) -> Observed {
+    observe_with_evidence(cluster, transport, timeout, depth).await.observed
 }
 
 /// Like [`observe`], but also returns diagnostic details. The future is boxed so that it is not compiled again for each
@@ -210,27 +210,28 @@ pub async fn observe(cluster: &ClusterConfig, transport: &dyn Transport, bound: 
 pub fn observe_with_evidence<'a>(
     cluster: &'a ClusterConfig,
     transport: &'a dyn Transport,
-    bound: Span,
+    timeout: Span,
     depth: Depth,
 ) -> LocalBoxFuture<'a, Evidence> {
-    observe_with_metrics(cluster, transport, bound, depth, false)
+    observe_with_metrics(cluster, transport, timeout, depth, false)
 }
 
 /// Like [`observe_with_evidence`], but also fetches each member's metrics if `metrics` is set.
 pub fn observe_with_metrics<'a>(
     cluster: &'a ClusterConfig,
     transport: &'a dyn Transport,
-    bound: Span,
+    timeout: Span,
     depth: Depth,
     metrics: bool,
 ) -> LocalBoxFuture<'a, Evidence> {
     Box::pin(async move {
         let record = LastKnown::load(cluster, transport);
-        let mut survey = survey::Survey::new(cluster, transport, bound, depth).with_metrics(metrics);
+        let mut survey = survey::Survey::new(cluster, transport, timeout, depth).with_metrics(metrics);
         survey.run().await;
         let mut evidence = rows::evidence(cluster, survey.into_answers());
         if evidence.observed.is_forked() {
-            let mut again = survey::Survey::new(cluster, transport, bound.min(Span(FIRST_PATIENCE)), Depth::Brief);
+            let mut again =
+                survey::Survey::new(cluster, transport, timeout.min(Span(FIRST_ATTEMPT_TIMEOUT)), Depth::Brief);
             again.run().await;
             if rows::evidence(cluster, again.into_answers()).observed.is_forked() {
                 sides::mark_fork(&mut evidence);
@@ -261,10 +262,10 @@ pub(crate) async fn ask_hosts<Q: HostQuery + Clone>(
 
 /// The timeout for reading a data directory. Every database page is read, and 8 GiB take over two minutes on a slow
 /// disk.
-pub(crate) const READING_BOUND: Span = Span(Duration::from_mins(5));
+pub(crate) const READ_DATA_DIR_TIMEOUT: Span = Span(Duration::from_mins(5));
 
 /// The timeout for queries that hash a file, which may be a backup of many gigabytes.
-pub(crate) const HASHING_BOUND: Span = Span(Duration::from_mins(30));
+pub(crate) const HASH_FILE_TIMEOUT: Span = Span(Duration::from_mins(30));
 
 /// Executes one query. An error becomes `Observation::Failed`. The future is boxed so that it is not compiled again for
 /// each caller.
@@ -272,19 +273,21 @@ pub fn see<'a>(
     query: &'a Query,
     cluster: &'a ClusterConfig,
     transport: &'a dyn Transport,
-    bound: Span,
+    time_limit: Span,
 ) -> LocalBoxFuture<'a, Observation> {
     Box::pin(async move {
         let to = match query {
             Query::Cluster => {
-                return Observation::Cluster(Box::new(observe(cluster, transport, bound, Depth::Brief).await));
+                return Observation::Cluster(Box::new(observe(cluster, transport, time_limit, Depth::Brief).await));
             }
             Query::Hashes { revision } => {
-                let observed = observe(cluster, transport, bound, Depth::Brief).await;
-                return Observation::Hashes(stores::all(&observed, *revision, transport, bound).await);
+                let observed = observe(cluster, transport, time_limit, Depth::Brief).await;
+                return Observation::Hashes(stores::all(&observed, *revision, transport, time_limit).await);
             }
             Query::Comparison => {
-                return Observation::Comparison(Box::pin(compare::compare_voters(cluster, transport, bound)).await);
+                return Observation::Comparison(
+                    Box::pin(compare::compare_voters(cluster, transport, time_limit)).await,
+                );
             }
             Query::Health { .. } => {
                 let why = "only plans and runs can ask for the health checks";
@@ -302,12 +305,12 @@ pub fn see<'a>(
             Query::BackupStore(op) => To::BackupStore(op.clone()),
         };
         let timeout = match query {
-            Query::Host { op: HostOp::ReadDataDir(_), .. } => READING_BOUND,
-            Query::Bastion { patient: true, .. }
-            | Query::Host { op: HostOp::Stat(_) | HostOp::VerifyDataDir(_), .. } => HASHING_BOUND,
+            Query::Host { op: HostOp::ReadDataDir(_), .. } => READ_DATA_DIR_TIMEOUT,
+            Query::Bastion { long_running: true, .. }
+            | Query::Host { op: HostOp::Stat(_) | HostOp::VerifyDataDir(_), .. } => HASH_FILE_TIMEOUT,
             // The listener and the hosts that connect to it must run at the same time.
-            Query::Host { op: HostOp::PeerListen(_) | HostOp::PeerReach(_), .. } => bound.max(HOST_QUERY_TIMEOUT),
-            _ => bound,
+            Query::Host { op: HostOp::PeerListen(_) | HostOp::PeerReach(_), .. } => time_limit.max(HOST_QUERY_TIMEOUT),
+            _ => time_limit,
         };
         transport.perform(&Call { to, timeout }, &Unwatched).await.into()
     })

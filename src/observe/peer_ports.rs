@@ -125,7 +125,7 @@ fn listens_without_end(query: &Query) -> bool {
 fn connects_to(query: &Query, listener: &Query) -> bool {
     match (query, listener) {
         (Query::Host { op: HostOp::PeerReach(reach), .. }, Query::Host { op: HostOp::PeerListen(listen), .. }) => {
-            reach.patient && (&reach.address, reach.port) == (&listen.address, listen.port)
+            reach.retry_refused && (&reach.address, reach.port) == (&listen.address, listen.port)
         }
         _ => false,
     }
@@ -155,7 +155,7 @@ fn answer_of_listener(queries: &[&Query], observations: &[Observation]) -> Optio
     let mut proof = None;
     for (query, answer) in queries.iter().zip(observations) {
         let Query::Host { op, .. } = query else { continue };
-        if !matches!(op, HostOp::PeerReach(op::PeerReach { patient: true, .. })) {
+        if !matches!(op, HostOp::PeerReach(op::PeerReach { retry_refused: true, .. })) {
             continue;
         }
         let Observation::Host(HostAnswer::Peer(PeerState { proof: found, fault: None, trouble: None })) = answer else {
@@ -186,7 +186,7 @@ mod tests {
     }
 
     fn reach(host: &str) -> Query {
-        let op = op::PeerReach { address: "new".to_owned(), port: 2380, tls: true, patient: true };
+        let op = op::PeerReach { address: "new".to_owned(), port: 2380, tls: true, retry_refused: true };
         on(host, op.into())
     }
 

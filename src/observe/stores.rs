@@ -23,7 +23,7 @@ pub type Stores = Vec<(String, Result<StoreState, String>)>;
 
 /// Hashes all members at `revision`, where 0 means the highest observed one. A fixed revision keeps the hashes
 /// comparable while clients write.
-pub async fn all(observed: &Observed, revision: u64, transport: &dyn Transport, bound: Span) -> Stores {
+pub async fn all(observed: &Observed, revision: u64, transport: &dyn Transport, timeout: Span) -> Stores {
     let revision = match revision {
         0 => observed.highest_revision().unwrap_or(0),
         given => given,
@@ -31,14 +31,14 @@ pub async fn all(observed: &Observed, revision: u64, transport: &dyn Transport, 
     let members: Vec<&MemberState> = observed.members.iter().filter(|state| state.member.is_some()).collect();
     let mut stores = Stores::new();
     for attempt in 0..TRIES {
-        stores = join_all(members.iter().map(|state| of_member(state, revision, transport, bound))).await;
+        stores = join_all(members.iter().map(|state| of_member(state, revision, transport, timeout))).await;
         if attempt + 1 == TRIES || are_comparable(&stores) {
             break;
         }
         let read =
             members.iter().zip(&mut stores).filter_map(|(state, (_, store))| Some((state, store.as_mut().ok()?)));
         let idle = read.filter(|(_, store)| store.revision == revision);
-        join_all(idle.map(|(state, store)| StoreReader::new(state, transport, bound).rehash(store))).await;
+        join_all(idle.map(|(state, store)| StoreReader::new(state, transport, timeout).rehash(store))).await;
         if are_comparable(&stores) {
             break;
         }
@@ -59,13 +59,13 @@ async fn of_member(
     state: &MemberState,
     revision: u64,
     transport: &dyn Transport,
-    bound: Span,
+    timeout: Span,
 ) -> (String, Result<StoreState, String>) {
     let place = place_of(state);
     if let (Standing::Unreachable, Some(cause)) = (state.standing, &state.cause) {
         return (place, Err(cause.message.clone()));
     }
-    (place, StoreReader::new(state, transport, bound).read(revision).await.map_err(|error| error.to_string()))
+    (place, StoreReader::new(state, transport, timeout).read(revision).await.map_err(|error| error.to_string()))
 }
 
 /// The time limit of a query that may read the member's whole database.

@@ -18,7 +18,7 @@ use futures_util::stream::FuturesUnordered;
 use jiff::Timestamp;
 
 use super::answers::{Answers, Counted, EndpointAnswers, EndpointQuestion};
-use super::{Depth, FIRST_PATIENCE};
+use super::{Depth, FIRST_ATTEMPT_TIMEOUT};
 use crate::base::duration::{Span, in_seconds};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
@@ -57,7 +57,7 @@ pub struct Survey<'a> {
     started: Timestamp,
     /// When the current round of queries started. It is reset if all endpoints are retried.
     asked: Timestamp,
-    bound: Duration,
+    timeout: Duration,
     depth: Depth,
     /// Whether to fetch each endpoint's metrics along with its status.
     reads_metrics: bool,
@@ -81,14 +81,14 @@ pub struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    pub fn new(cluster: &'a ClusterConfig, transport: &'a dyn Transport, bound: Span, depth: Depth) -> Self {
+    pub fn new(cluster: &'a ClusterConfig, transport: &'a dyn Transport, timeout: Span, depth: Depth) -> Self {
         let started = transport.now();
         Self {
             cluster,
             transport,
             started,
             asked: started,
-            bound: bound.0,
+            timeout: timeout.0,
             depth,
             reads_metrics: false,
             answers: Answers::default(),
@@ -210,12 +210,12 @@ impl<'a> Survey<'a> {
 
     fn remaining(&self) -> Duration {
         let elapsed = self.transport.now().duration_since(self.started).unsigned_abs();
-        self.bound.saturating_sub(elapsed)
+        self.timeout.saturating_sub(elapsed)
     }
 
     /// The timeout for queries that are optional or will be retried.
     fn short_timeout(&self) -> Duration {
-        FIRST_PATIENCE.min(self.bound * 2 / 5)
+        FIRST_ATTEMPT_TIMEOUT.min(self.timeout * 2 / 5)
     }
 
     fn add_endpoint(&mut self, url: &str, configured: bool, expected: Option<Id>) {
@@ -240,7 +240,7 @@ impl<'a> Survey<'a> {
 
     /// Retries a query after a delay, unless most of the time is used up.
     fn ask_later(&mut self, endpoint: usize, question: EndpointQuestion) {
-        if self.remaining() >= self.bound * 2 / 5 {
+        if self.remaining() >= self.timeout * 2 / 5 {
             self.ask_after(PAUSE, endpoint, question, self.short_timeout());
         }
     }
@@ -333,7 +333,7 @@ impl<'a> Survey<'a> {
             EndpointQuestion::Version => place.version = Some(answer),
             EndpointQuestion::Live => {
                 if answer.is_ok_and(|answer| answer.status != 404) {
-                    self.ask(endpoint, EndpointQuestion::Ready, self.bound);
+                    self.ask(endpoint, EndpointQuestion::Ready, self.timeout);
                 }
             }
             EndpointQuestion::Ready => place.ready = Some(answer),

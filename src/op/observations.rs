@@ -77,8 +77,8 @@ impl Observations {
     }
 
     /// The output of a read-only command on this machine. Set `long_running` if it reads large files.
-    pub fn bastion(&self, command: String, patient: bool) -> Answered<'_, RunOutput> {
-        self.read(&Query::Bastion { command, patient })
+    pub fn bastion(&self, command: String, long_running: bool) -> Answered<'_, RunOutput> {
+        self.read(&Query::Bastion { command, long_running })
     }
 
     /// All backups in the store.

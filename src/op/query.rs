@@ -25,7 +25,7 @@ pub enum Query {
     Bastion {
         command: String,
         /// It reads large files, and may take longer.
-        patient: bool,
+        long_running: bool,
     },
     /// The summary of every member's store at one revision (0: the latest that one of them reports).
     Hashes {

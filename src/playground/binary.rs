@@ -15,12 +15,12 @@ use crate::transport::process;
 pub const OLDEST: Version = Version::new(3, 3, 0);
 
 /// The time limit of a binary that is asked for its version.
-const BOUND: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// An etcd to run, and its version: `given` (a file, or a directory that holds `etcd`), else the first `etcd` on `$PATH`.
 pub async fn find(given: Option<&Path>) -> Result<(PathBuf, Version), PlaygroundError> {
     let program = locate(given)?;
-    let printed = match process::run(&[&program.display().to_string(), "--version"], &[ALLOW_ARM64], BOUND).await {
+    let printed = match process::run(&[&program.display().to_string(), "--version"], &[ALLOW_ARM64], TIMEOUT).await {
         Ok(ended) => ended.stdout + &ended.stderr,
         Err(error) => error.to_string(),
     };

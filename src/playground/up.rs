@@ -35,7 +35,7 @@ pub struct Options {
     /// Accessible only with its own certificates.
     pub tls: bool,
     /// The time to wait for health.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) ->
     if !dead.is_empty() {
         start_all(root, &state, &dead, &transport, tell).await?;
     }
-    wait_until_healthy(root, &state, &transport, options.patience).await?;
+    wait_until_healthy(root, &state, &transport, options.timeout).await?;
     let kind = match (new, dead.is_empty()) {
         (true, _) => UpKind::New,
         (false, true) => UpKind::Already,
@@ -178,9 +178,9 @@ async fn wait_until_healthy(
     root: &Path,
     state: &PlaygroundState,
     transport: &dyn Transport,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(), PlaygroundError> {
-    let end = Instant::now() + patience;
+    let end = Instant::now() + timeout;
     loop {
         let observed = query_members(root, state, transport).await;
         let mut ill = Vec::new();
@@ -198,7 +198,7 @@ async fn wait_until_healthy(
             return Ok(());
         }
         if Instant::now() >= end {
-            return Err(PlaygroundError::NotHealthy { waited: patience, status: ill.join("; ") });
+            return Err(PlaygroundError::NotHealthy { waited: timeout, status: ill.join("; ") });
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -213,7 +213,7 @@ mod tests {
     fn an_existing_playground_must_match_the_request() {
         let created = "2026-11-20T13:00:00Z".parse().unwrap();
         let state = PlaygroundState::new("/x/etcd".into(), Version::new(3, 5, 0), created, &[1, 2, 3, 4], 1);
-        let mut options = Options { members: Some(1), spare: None, etcd: None, tls: false, patience: Duration::ZERO };
+        let mut options = Options { members: Some(1), spare: None, etcd: None, tls: false, timeout: Duration::ZERO };
         check_same(&state, &options).unwrap();
         options.members = Some(3);
         let error = check_same(&state, &options).unwrap_err().to_string();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::cluster::host::Host;
 use crate::cluster::url_policy::UrlPolicy;
-use crate::engine::plan::types::{CALL_BOUND, Plan, PlannedCall, PlannedStep};
+use crate::engine::plan::types::{CALL_TIMEOUT, Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::host::service::ServiceState;
 use crate::op::etcd::EtcdOp;
@@ -22,7 +22,7 @@ pub(super) async fn units(plan: &Plan, transport: &dyn Transport) -> Units {
     let calls = plan.steps.iter().flat_map(|step| &step.calls);
     let calls = calls.filter(|call| call.action.name == "service.override");
     let hosts: Vec<&Host> = calls.filter_map(|call| plan.cluster.host(call.host.as_deref()?)).collect();
-    ask_for_units(&hosts, transport, CALL_BOUND.0).await.into_iter().collect()
+    ask_for_units(&hosts, transport, CALL_TIMEOUT.0).await.into_iter().collect()
 }
 
 /// The commands to type for a call.
@@ -61,7 +61,7 @@ fn leader_move(plan: &Plan, call: &PlannedCall) -> Option<String> {
         endpoint: endpoint.or_else(|| UrlPolicy::of(&plan.cluster).pick(&leaving.client_urls).map(str::to_owned))?,
         op: EtcdOp::MoveLeader { to: heir.id? },
     };
-    let call = Call { to, timeout: CALL_BOUND };
+    let call = Call { to, timeout: CALL_TIMEOUT };
     let typed = crate::transport::host::manual(&call, &plan.cluster, None);
     Some(format!("{typed}  # only if {} leads", leaving.name))
 }

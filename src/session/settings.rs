@@ -257,8 +257,8 @@ async fn discover_endpoints(
         return Ok(());
     };
     let resolver = surroundings.resolver()?;
-    let bound = timeout.map_or(LONGEST_DISCOVERY, |span| span.0.min(LONGEST_DISCOVERY));
-    let found = discover::endpoints(&discovery, resolver, bound).await.map_err(|error| {
+    let dns_timeout = timeout.map_or(LONGEST_DISCOVERY, |span| span.0.min(LONGEST_DISCOVERY));
+    let found = discover::endpoints(&discovery, resolver, dns_timeout).await.map_err(|error| {
         let hint = "check /etc/resolv.conf, or use --endpoints https://HOST:2379";
         Failure::refused("failed to discover endpoints").cause(error).hint(hint)
     })?;

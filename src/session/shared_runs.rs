@@ -15,7 +15,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::cluster::runs::summary::RunSummary;
 use crate::connect::RealTransport;
-use crate::engine::plan::types::{CALL_BOUND, Plan};
+use crate::engine::plan::types::{CALL_TIMEOUT, Plan};
 use crate::engine::run::other::{OtherRun, RunProgress};
 use crate::findings::Gap;
 use crate::observe::known_runs::{KnownRun, KnownRuns, LeftOnHost};
@@ -136,7 +136,7 @@ pub(crate) fn to_take_over(run: &KnownRun) -> Result<(String, Option<String>), F
 pub(crate) async fn copy_to_hosts(plan: &Plan, op: op::AppendJournal, skipped: &[String], transport: &dyn Transport) {
     let hosts = plan.cluster.hosts.iter().filter(|host| !skipped.contains(&host.name));
     let copies =
-        hosts.map(async |host| transport.perform(&on_host(&host.name, op.clone(), CALL_BOUND), &Unwatched).await);
+        hosts.map(async |host| transport.perform(&on_host(&host.name, op.clone(), CALL_TIMEOUT), &Unwatched).await);
     let _best_effort = join_all(copies).await;
 }
 

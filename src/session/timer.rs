@@ -20,7 +20,7 @@ use crate::base::quote::quote;
 use units::Job;
 use work::{UnitFile, Work};
 
-const BOUND: Duration = Duration::from_secs(60);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// This directory exists only if the machine was booted with systemd.
 const BOOTED: &str = "/run/systemd/system";
 const FOLDER: &str = "/etc/systemd/system";
@@ -198,8 +198,8 @@ fn job(
     };
     let mut argv = vec![absolute(&program)?];
     argv.extend(flags.words().into_iter().flatten());
-    if let Some(bound) = global.timeout {
-        argv.extend(["--timeout".to_owned(), bound.to_string()]);
+    if let Some(timeout) = global.timeout {
+        argv.extend(["--timeout".to_owned(), timeout.to_string()]);
     }
     argv.extend(words);
     let surroundings = context.surroundings().environment;

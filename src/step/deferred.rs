@@ -187,11 +187,12 @@ mod tests {
     #[test]
     fn a_single_slot_keeps_its_type_and_text_around_slots_is_kept() {
         let slot = Slot { step: "a/add".to_owned(), host: Some("h1".to_owned()), field: "id".to_owned() };
-        let bound = json!({ "id": { "$late": slot.text() }, "path": { "$late": format!("/x/{}.db", slot.text()) } });
+        let parameters =
+            json!({ "id": { "$late": slot.text() }, "path": { "$late": format!("/x/{}.db", slot.text()) } });
         let output = |wanted: &Slot| (wanted == &slot).then(|| json!("8e9e05c52164694d"));
-        let filled = fill(&bound, &output).unwrap();
+        let filled = fill(&parameters, &output).unwrap();
         assert_eq!(filled, json!({ "id": "8e9e05c52164694d", "path": "/x/8e9e05c52164694d.db" }));
-        assert!(fill(&bound, &|_| None).unwrap_err().contains("a/add"));
+        assert!(fill(&parameters, &|_| None).unwrap_err().contains("a/add"));
     }
 
     #[test]

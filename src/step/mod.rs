@@ -284,7 +284,7 @@ pub trait Action: Send + Sync {
         None
     }
     /// The default time to wait after the call until the probe reports success.
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(60)
     }
 }

@@ -32,11 +32,11 @@ use crate::cluster::observed::Symptom;
 use crate::op::Fault;
 
 /// A connection attempt ends after this time, whatever the call's limit is: TCP has then sent four packets.
-const ATTEMPT_BOUND: Duration = Duration::from_secs(8);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
 /// With `Route::Auto`: the time limit of the direct connection before ssh is tried.
-const DIRECT_BOUND: Duration = Duration::from_secs(2);
+const DIRECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time that a port has to explain why it closed a connection.
-const LISTEN_BOUND: Duration = Duration::from_secs(1);
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Head start of an address before the next one is tried in parallel.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
@@ -77,8 +77,8 @@ impl Dialer {
     /// Connects, with TLS if the URL requires it.
     pub async fn dial(&self, target: &Address, protocol: Protocol, notes: &SharedNotes) -> Result<Stream, DialError> {
         with_notes(notes, Notes::reconnect);
-        let attempt = tokio::time::timeout(ATTEMPT_BOUND, self.attempt(target, protocol, notes));
-        let ended = attempt.await.unwrap_or_else(|_| Err(timeout_error(notes, ATTEMPT_BOUND)));
+        let attempt = tokio::time::timeout(ATTEMPT_TIMEOUT, self.attempt(target, protocol, notes));
+        let ended = attempt.await.unwrap_or_else(|_| Err(timeout_error(notes, ATTEMPT_TIMEOUT)));
         if let Err(error) = &ended {
             with_notes(notes, |notes| notes.broke = Some(error.clone()));
         }
@@ -96,7 +96,7 @@ impl Dialer {
         let secure = Address { is_https: true, ..target.clone() };
         let notes = SharedNotes::default();
         // The response is in the notes; it does not matter here whether the certificate is trusted.
-        let _ = tokio::time::timeout(LISTEN_BOUND, async {
+        let _ = tokio::time::timeout(LISTEN_TIMEOUT, async {
             let mut stream = self.dial(&secure, Protocol::Grpc, &notes).await?;
             let _ = stream.read(&mut [0]).await;
             Ok::<(), DialError>(())
@@ -142,10 +142,12 @@ impl Dialer {
     async fn socket(&self, target: &Address, notes: &SharedNotes) -> Result<Connected, DialError> {
         match (self.route_to(target), &self.hosts) {
             (Route::Ssh, Some(hosts)) => connect_through_ssh(hosts, target, notes).await,
-            (Route::Auto, Some(hosts)) => match tokio::time::timeout(DIRECT_BOUND, self.direct(target, notes)).await {
-                Ok(Ok(socket)) => Ok((socket, None)),
-                _ => connect_through_ssh(hosts, target, notes).await,
-            },
+            (Route::Auto, Some(hosts)) => {
+                match tokio::time::timeout(DIRECT_TIMEOUT, self.direct(target, notes)).await {
+                    Ok(Ok(socket)) => Ok((socket, None)),
+                    _ => connect_through_ssh(hosts, target, notes).await,
+                }
+            }
             _ => Ok((self.direct(target, notes).await?, None)),
         }
     }
@@ -153,9 +155,9 @@ impl Dialer {
     async fn direct(&self, target: &Address, notes: &SharedNotes) -> Result<Box<dyn Socket>, DialError> {
         let addresses = resolve(target, notes).await?;
         let authority = target.host_and_port();
-        let bound = self.silent.patience(&authority, ATTEMPT_BOUND);
-        let attempt = tokio::time::timeout(bound, connect(&addresses)).await;
-        let ended = attempt.unwrap_or_else(|_| Err(timeout_error(notes, bound)));
+        let timeout = self.silent.timeout(&authority, ATTEMPT_TIMEOUT);
+        let attempt = tokio::time::timeout(timeout, connect(&addresses)).await;
+        let ended = attempt.unwrap_or_else(|_| Err(timeout_error(notes, timeout)));
         match &ended {
             Err(error) if error.symptom != Some(Symptom::ConnectionRefused) => self.silent.attempt_failed(&authority),
             _ => self.silent.answered(&authority),

@@ -45,7 +45,7 @@ impl Etcd {
         &self,
         endpoint: &str,
         op: &EtcdOp,
-        bound: Duration,
+        timeout: Duration,
         watch: &dyn Watch,
     ) -> Result<EtcdAnswer, CallError> {
         let what = op.what();
@@ -70,8 +70,8 @@ impl Etcd {
             let ended = detector.run_until_stalled(self.stall, call).await;
             ended.ok_or_else(|| detector.stall_error(&link.notes, self.stall))
         } else {
-            let ended = tokio::time::timeout(bound, call).await;
-            ended.map_err(|_| timeout_error(&link.notes, bound))
+            let ended = tokio::time::timeout(timeout, call).await;
+            ended.map_err(|_| timeout_error(&link.notes, timeout))
         };
         let ended = in_time.map_err(|late| late.in_call(what, endpoint))?;
         unanswered.armed = false;

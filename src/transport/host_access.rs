@@ -11,6 +11,6 @@ pub(crate) struct HostAccess<'a> {
     pub(crate) hosts: &'a Hosts,
     pub(crate) dialer: &'a Dialer,
     pub(crate) host: &'a str,
-    pub(crate) bound: Duration,
+    pub(crate) timeout: Duration,
     pub(crate) watch: &'a dyn Watch,
 }

@@ -22,7 +22,7 @@ const LONGEST_BODY: usize = 64 * 1024;
 /// The same for `/metrics`, which has about 200 kB and ends with the figures of the process.
 const LONGEST_METRICS: usize = 4 << 20;
 /// The time that a server has to explain why it closed a connection.
-const LISTEN_BOUND: Duration = Duration::from_secs(1);
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// HTTP for one cluster: with its certificates, or with the machine's CAs only.
 pub struct Http {
@@ -46,7 +46,7 @@ impl Http {
     }
 
     /// Sends the request. A response with any status is a success.
-    pub async fn perform(&self, request: &HttpRequest, bound: Duration) -> Result<HttpAnswer, CallError> {
+    pub async fn perform(&self, request: &HttpRequest, timeout: Duration) -> Result<HttpAnswer, CallError> {
         let what = format!("{} request", request.method);
         let error = |found: DialError| found.in_call(&what, &request.url);
         let sent = SentRequest {
@@ -57,7 +57,7 @@ impl Http {
         };
         let ended = tokio::select! {
             ended = sent.answer() => ended,
-            late = sent.too_late(bound) => Err(late),
+            late = sent.too_late(timeout) => Err(late),
         };
         ended.map_err(error)
     }
@@ -110,7 +110,7 @@ impl SentRequest<'_> {
             let mut stream = self.dialer.dial(&self.target, Protocol::Http1, &self.notes).await?;
             if self.target.is_https {
                 // With TLS 1.3 a server refuses a client certificate only after the handshake.
-                let _ = timeout(LISTEN_BOUND, stream.read(&mut [0])).await;
+                let _ = timeout(LISTEN_TIMEOUT, stream.read(&mut [0])).await;
             }
             Ok(())
         };
@@ -128,14 +128,14 @@ impl SentRequest<'_> {
     }
 
     /// The error when the time is up. From half of the time on, the dialer looks for the cause.
-    async fn too_late(&self, bound: Duration) -> DialError {
+    async fn too_late(&self, time_limit: Duration) -> DialError {
         let query = async {
-            sleep(bound / 2).await;
+            sleep(time_limit / 2).await;
             let _open = self.dialer.dial(&self.target, Protocol::Http1, &self.notes).await;
             pending::<()>().await;
         };
-        let _ = timeout(bound, query).await;
-        timeout_error(&self.notes, bound)
+        let _ = timeout(time_limit, query).await;
+        timeout_error(&self.notes, time_limit)
     }
 }
 
@@ -186,8 +186,8 @@ mod tests {
         let dialer = Arc::new(Dialer::new(Tls::load(&TlsFiles::default()).unwrap(), Route::Direct, None));
         let http = Http::new(dialer.clone(), dialer);
         // A response may take long on a busy machine.
-        let bound = Duration::from_secs(if says.is_some() { 30 } else { 2 });
-        let ended = http.perform(&request, bound).await;
+        let timeout = Duration::from_secs(if says.is_some() { 30 } else { 2 });
+        let ended = http.perform(&request, timeout).await;
         server.abort();
         ended
     }

@@ -42,7 +42,7 @@ pub trait Transport: Send + Sync {
 
     /// Waits for the login that a call to `to` needs if ssh connects through a proxy, so that the login does not use up the time limit of
     /// the call. `None`: the call does not use ssh.
-    fn await_login<'a>(&'a self, _to: &To, _bound: Duration) -> Option<FutureLogin<'a>> {
+    fn await_login<'a>(&'a self, _to: &To, _timeout: Duration) -> Option<FutureLogin<'a>> {
         None
     }
 

@@ -22,7 +22,7 @@ pub struct Finished {
 }
 
 /// Runs a program to its end, without input. At the time limit it is killed, and the error is `TimedOut`.
-pub async fn run(argv: &[&str], env: &[(&str, &str)], bound: Duration) -> io::Result<Finished> {
+pub async fn run(argv: &[&str], env: &[(&str, &str)], timeout: Duration) -> io::Result<Finished> {
     let mut command = command(argv)?;
     command.envs(env.iter().copied()).stdin(Stdio::null());
     let mut child = command.spawn()?;
@@ -32,7 +32,7 @@ pub async fn run(argv: &[&str], env: &[(&str, &str)], bound: Duration) -> io::Re
         let (stdout, stderr, status) = tokio::join!(read_all(stdout), read_all(stderr), child.wait());
         Ok(Finished { code: status?.code(), stdout: stdout?, stderr: stderr? })
     };
-    tokio::time::timeout(bound, work)
+    tokio::time::timeout(timeout, work)
         .await
         .unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "it did not end in time")))
 }

@@ -13,18 +13,18 @@ use crate::op::{CallError, Fault};
 const SETTINGS: &str = "/etc/resolv.conf";
 const PORT: u16 = 53;
 /// The time limit of one name server; then the next one is asked.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 impl HostAccess<'_> {
     pub(crate) async fn service_records(&self, records: &str) -> Result<Vec<String>, CallError> {
         let what = format!("ask DNS for {records}");
         let failed = |fault, why: String| CallError::new(fault, what.clone(), self.host, why);
-        let settings = self.hosts.read_part(self.host, (SETTINGS, 0, 65536), self.bound, self.watch);
+        let settings = self.hosts.read_part(self.host, (SETTINGS, 0, 65536), self.timeout, self.watch);
         let (bytes, _) = settings.await?;
         let sent = question(records).map_err(|why| failed(Fault::Refused, why))?;
         let mut why = format!("{SETTINGS} names no name server");
         for server in name_servers(&String::from_utf8_lossy(&bytes)) {
-            let asked = tokio::time::timeout(PATIENCE, self.ask_server(&server, &sent)).await;
+            let asked = tokio::time::timeout(TIMEOUT, self.ask_server(&server, &sent)).await;
             match asked.unwrap_or_else(|_| Err("timed out".to_owned())) {
                 Ok(found) => return Ok(found),
                 Err(error) => why = format!("its name server {server}, over TCP: {error}"),
@@ -47,7 +47,7 @@ impl HostAccess<'_> {
     }
 
     async fn socket_to(&self, server: &str) -> Result<Box<dyn Socket>, String> {
-        match self.hosts.forward(self.host, server, PORT, PATIENCE).await {
+        match self.hosts.forward(self.host, server, PORT, TIMEOUT).await {
             Ok(way) => {
                 let socket = UnixStream::connect(&way.socket).await.map_err(|error| error.to_string())?;
                 Ok(Box::new(socket))

@@ -22,11 +22,11 @@ pub(super) struct Silence(Option<(Instant, Instant)>);
 
 impl Silence {
     /// The time limit of an attempt, `full` at most.
-    pub(super) fn patience(&self, full: Duration, patience: SilenceLimits, now: Instant) -> Duration {
+    pub(super) fn timeout(&self, full: Duration, limits: SilenceLimits, now: Instant) -> Duration {
         match self.0 {
-            Some((_, last)) if self.silent_for(now) >= patience.short => {
+            Some((_, last)) if self.silent_for(now) >= limits.short => {
                 let lately = now.saturating_duration_since(last) < JUST_NOW;
-                full.min(if lately { patience.shortest } else { patience.short })
+                full.min(if lately { limits.shortest } else { limits.short })
             }
             _ => full,
         }
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     const FULL: Duration = Duration::from_secs(8);
-    const PATIENCE: SilenceLimits =
+    const LIMITS: SilenceLimits =
         SilenceLimits { short: Duration::from_millis(1500), shortest: Duration::from_millis(300) };
 
     #[test]
@@ -66,21 +66,21 @@ mod tests {
         let begin = Instant::now();
         let at = |seconds| begin + Duration::from_secs(seconds);
         let mut silence = Silence::default();
-        assert_eq!(silence.patience(FULL, PATIENCE, at(9)), FULL, "nothing was tried");
+        assert_eq!(silence.timeout(FULL, LIMITS, at(9)), FULL, "nothing was tried");
         let mut tried = |seconds, came_to_nothing| {
-            let patience = silence.patience(FULL, PATIENCE, at(seconds));
+            let limits = silence.timeout(FULL, LIMITS, at(seconds));
             silence.attempt_started(at(seconds));
             if came_to_nothing {
                 silence.attempt_failed(at(seconds));
             }
-            patience
+            limits
         };
         assert_eq!(tried(0, false), FULL);
         assert_eq!(tried(1, false), FULL, "the first attempt may still be running");
-        assert_eq!(tried(3, false), PATIENCE.shortest);
-        assert_eq!(tried(20, true), PATIENCE.short);
-        assert_eq!(tried(30, false), PATIENCE.shortest, "it was silent again");
+        assert_eq!(tried(3, false), LIMITS.shortest);
+        assert_eq!(tried(20, true), LIMITS.short);
+        assert_eq!(tried(30, false), LIMITS.shortest, "it was silent again");
         assert_eq!(tried(61, false), FULL, "after a minute it is tried as at first");
-        assert_eq!(tried(64, false), PATIENCE.shortest);
+        assert_eq!(tried(64, false), LIMITS.shortest);
     }
 }

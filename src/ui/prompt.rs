@@ -22,7 +22,7 @@ use crate::base::secret::Secret;
 use crate::engine::run::consent::{Ask, OperatorAnswer, Question, QuestionKind};
 
 /// The time limit for the answer to a question.
-pub const PATIENCE: Duration = Duration::from_secs(600);
+pub const TIMEOUT: Duration = Duration::from_secs(600);
 /// Wrong answers before a question counts as declined.
 const TRIES: usize = 3;
 
@@ -35,7 +35,7 @@ pub struct NoTerminal;
 pub struct Prompt {
     ui: Arc<Ui>,
     /// The time limit of each question.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// The whole plan, shown if the operator asks for it.
     plan: Option<String>,
 }
@@ -67,7 +67,7 @@ impl<T> Typed<T> {
 
 impl Prompt {
     pub fn new(ui: &Arc<Ui>) -> Self {
-        Self { ui: Arc::clone(ui), patience: PATIENCE, plan: None }
+        Self { ui: Arc::clone(ui), timeout: TIMEOUT, plan: None }
     }
 
     /// The question about the plan offers this text.
@@ -111,7 +111,7 @@ impl Prompt {
             self.ui.talk(above);
         }
         let prompt = printable(prompt).into_owned();
-        let typed = terminal.ask(self.patience, move |term| {
+        let typed = terminal.ask(self.timeout, move |term| {
             let input = Input::with_theme(&AsWritten).with_prompt(prompt).allow_empty(true);
             input.interact_text_on(term)
         });
@@ -123,7 +123,7 @@ impl Prompt {
         let terminal = self.terminal()?;
         let columns = self.ui.screen.talk_width();
         let menu = Menu::new(question, options, columns);
-        let chosen = terminal.ask(self.patience, move |term| Ok(menu.interact(term)?));
+        let chosen = terminal.ask(self.timeout, move |term| Ok(menu.interact(term)?));
         let Some(chosen) = self.closed(chosen.await).answer().flatten() else {
             return Ok(None);
         };
@@ -141,7 +141,7 @@ impl Prompt {
     pub async fn password(&self, question: &str) -> Result<Option<Secret<String>>, NoTerminal> {
         let terminal = self.terminal()?;
         let prompt = printable(&format!("{question}: ")).into_owned();
-        let typed = terminal.ask(self.patience, move |term| {
+        let typed = terminal.ask(self.timeout, move |term| {
             let password = Password::with_theme(&AsWritten).with_prompt(prompt).with_mask('*');
             password.allow_empty_password(true).interact_on(term).map(Secret::new)
         });
@@ -163,7 +163,7 @@ impl Prompt {
     }
 
     fn unanswered(&self) -> OperatorAnswer {
-        let minutes = self.patience.as_secs().div_ceil(60);
+        let minutes = self.timeout.as_secs().div_ceil(60);
         self.ui.talk(&format!("No answer within {}.", text::count(usize::try_from(minutes).unwrap_or(0), "minute")));
         OperatorAnswer::Unanswered
     }
@@ -343,7 +343,7 @@ mod tests {
         let (_asked, answered) = tokio::sync::oneshot::channel::<dialoguer::Result<String>>();
         assert_eq!(within(Duration::from_millis(10), answered).await, Typed::Late);
         let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(80));
-        assert_eq!(PATIENCE, Duration::from_mins(10));
+        assert_eq!(TIMEOUT, Duration::from_mins(10));
         assert_eq!(Prompt::new(&ui).unanswered(), OperatorAnswer::Unanswered);
         assert!(captured.talk().contains("No answer within 10 minutes."));
     }

@@ -51,8 +51,8 @@ pub fn transport(cluster: &ClusterConfig, credentials: Option<Credentials>) -> R
 }
 
 /// Looks once, with a fresh transport.
-pub async fn query(cluster: &ClusterConfig, bound: Span) -> Evidence {
-    observe_with_evidence(cluster, &transport(cluster, None), bound, Depth::Thorough).await
+pub async fn query(cluster: &ClusterConfig, timeout: Span) -> Evidence {
+    observe_with_evidence(cluster, &transport(cluster, None), timeout, Depth::Thorough).await
 }
 
 /// Looks until what is seen is as wanted.

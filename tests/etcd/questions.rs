@@ -296,7 +296,7 @@ fn what_is_under_way_has_its_line_and_leaves_only_what_was_done() {
 fn ask_for_one_second() {
     let (ui, _) = Ui::captured(OutputOptions::default(), Screen::detect(ColorWhen::Auto));
     let mut prompt = Prompt::new(&ui);
-    prompt.patience = Duration::from_secs(1);
+    prompt.timeout = Duration::from_secs(1);
     let question = Question { text: "Delete it?".to_owned(), kind: QuestionKind::YesNo, detail: Vec::new() };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     println!("{:?}", runtime.block_on(prompt.ask(&question)));

@@ -132,7 +132,7 @@ fn its_cluster_answers_only_with_its_own_certificate() {
     // Its lock tells other rehearsals, of tests beside this one, that the cluster is in use.
     let place = FolderDraft::begin(parent.path(), "rehearsal").unwrap();
     let root = place.folder().join("cluster");
-    let options = Options { members: Some(1), spare: None, etcd: Some(programs(USUAL)), tls: true, patience: SOON };
+    let options = Options { members: Some(1), spare: None, etcd: Some(programs(USUAL)), tls: true, timeout: SOON };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let made = runtime.block_on(playground::up(&root, &options, &|_: &str| ())).unwrap();
     let url = made.state.hosts[0].client_url();

@@ -43,8 +43,8 @@ fn hosts_of(cluster: &Etcds) -> Hosts {
 }
 
 async fn read(hosts: &Hosts, name: &str) -> DataDirState {
-    let bound = Duration::from_secs(60);
-    match hosts.perform(name, &op::ReadDataDir.into(), None, bound, &Unwatched).await.unwrap() {
+    let timeout = Duration::from_secs(60);
+    match hosts.perform(name, &op::ReadDataDir.into(), None, timeout, &Unwatched).await.unwrap() {
         HostAnswer::DataDir(data_dir) => *data_dir,
         other => panic!("{other:?}"),
     }

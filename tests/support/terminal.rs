@@ -7,7 +7,7 @@ use expectrl::session::OsSession;
 use expectrl::{Captures, Expect, Needle, Session};
 
 /// The machine may be busy with the hosts of other tests.
-const PATIENCE: Duration = Duration::from_mins(3);
+const TIMEOUT: Duration = Duration::from_mins(3);
 /// Looking for text without a pause would keep one core busy.
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -78,7 +78,7 @@ impl Terminal {
             if !found.is_empty() {
                 return Ok(found);
             }
-            if begun.elapsed() > PATIENCE {
+            if begun.elapsed() > TIMEOUT {
                 return Err(expectrl::Error::ExpectTimeout);
             }
             std::thread::sleep(PAUSE);

@@ -155,8 +155,8 @@ impl State {
             HostOp::Sample(_) => HostSample { seconds: 1.0, lists_connections: true, ..HostSample::default() }.into(),
             HostOp::Detached(op::Detached { tag }) => HostAnswer::Detached(self.detached(host, tag)),
             HostOp::PeerListen(_) => HostAnswer::Peer(PeerState { proof: PeerProof::Tcp, ..PeerState::default() }),
-            HostOp::PeerReach(op::PeerReach { address, port, patient, .. }) => {
-                HostAnswer::Peer(self.reach_peer(host, address, *port, *patient))
+            HostOp::PeerReach(op::PeerReach { address, port, retry_refused, .. }) => {
+                HostAnswer::Peer(self.reach_peer(host, address, *port, *retry_refused))
             }
             HostOp::FreezeCheck(_) if !target.agent => return Err(no_freeze()),
             HostOp::FreezeCheck(_) => HostAnswer::Frozen(target.frozen),

@@ -169,7 +169,7 @@ struct Pause<'a> {
 }
 
 /// A pause that was set aside and is polled no more must not stop the clock for ever.
-const PATIENCE: u32 = 200;
+const MAX_POLLS: u32 = 200;
 
 impl Future for Pause<'_> {
     type Output = ();
@@ -187,7 +187,7 @@ impl Future for Pause<'_> {
             return Poll::Pending;
         };
         self.polls += 1;
-        if ticket.0 <= now || self.polls > PATIENCE {
+        if ticket.0 <= now || self.polls > MAX_POLLS {
             self.world.state().pass(ticket.0.saturating_sub(now));
             return Poll::Ready(());
         }

@@ -14,7 +14,7 @@ use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::{Transport, ask_host};
 
-const BOUND: Span = Span::seconds(60);
+const TIMEOUT: Span = Span::seconds(60);
 
 pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
@@ -65,7 +65,7 @@ async fn issue(
             old: old.to_owned(),
             valid_for: args.valid_for,
         };
-        match ask_host(&host.name, issue, transport, BOUND).await {
+        match ask_host(&host.name, issue, transport, TIMEOUT).await {
             Ok(issued) => return Ok(issued),
             Err(error) => {
                 failure =

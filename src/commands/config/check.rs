@@ -112,15 +112,15 @@ fn ssh_config(host: &Host) -> Option<&Path> {
 }
 
 /// Checks all hosts in parallel, and every endpoint.
-async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Vec<Finding> {
+async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout: Span) -> Vec<Finding> {
     let hosts = join_all(cluster.hosts.iter().map(async |host| {
         if !transport.reaches_hosts() {
             return Err(finding(&host.name, "shell", CheckVerdict::Warning, "not checked because of --no-ssh"));
         }
-        let observation = observe::see(&Query::service(&host.name), cluster, transport, bound).await;
+        let observation = observe::see(&Query::service(&host.name), cluster, transport, timeout).await;
         observation.read::<ServiceState>().cloned().map(Box::new).map_err(|error| no_shell(host, error))
     }));
-    let (hosts, examined) = tokio::join!(hosts, examine(cluster, transport, Request::new(bound, Depth::Brief)));
+    let (hosts, examined) = tokio::join!(hosts, examine(cluster, transport, Request::new(timeout, Depth::Brief)));
     let observed = examined.evidence.observed.clone();
     let (mut found, mut services) = (Vec::new(), Vec::new());
     for (host, service_state) in cluster.hosts.iter().zip(hosts) {

@@ -53,8 +53,8 @@ impl BackupStoreReading {
             self.found = Some(BackupList::default());
             return Vec::new();
         };
-        let patience = if self.late { Duration::ZERO } else { remaining };
-        let answer = tokio::time::timeout(patience, reading).await;
+        let timeout = if self.late { Duration::ZERO } else { remaining };
+        let answer = tokio::time::timeout(timeout, reading).await;
         self.late = answer.is_err();
 
         let Ok(answer) = answer else {

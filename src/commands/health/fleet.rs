@@ -25,7 +25,7 @@ use crate::ui::fleet_view::{self, ClusterRow};
 /// The number of clusters that are asked in parallel: connections take memory.
 const AT_ONCE: usize = 24;
 /// A cluster that takes longer than this lets the next one begin.
-const PATIENCE: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> {
     let global = &context.global;
@@ -48,7 +48,7 @@ pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Fa
     let asked = names.iter().map(async |name| {
         let turn = turns.acquire().await;
         let mut query = pin!(one(context, &surroundings, &loaded, name, rounds()));
-        if let Ok(row) = tokio::time::timeout(PATIENCE, &mut query).await {
+        if let Ok(row) = tokio::time::timeout(TIMEOUT, &mut query).await {
             return row;
         }
         drop(turn);
@@ -110,8 +110,8 @@ async fn check_cluster(
 ) -> Result<(Observed, Health), Failure> {
     let settings = resolve_in(global, surroundings, loaded).await?;
     let transport = context.connect_unasked(&settings).await?;
-    let bound = time_limit(context.ui.manner.format, settings.timeout, settings.query_timeout());
-    let (evidence, health) = examine(context, &settings, &transport, bound, &mut rounds, Mode::InFleet).await;
+    let timeout = time_limit(context.ui.manner.format, settings.timeout, settings.query_timeout());
+    let (evidence, health) = examine(context, &settings, &transport, timeout, &mut rounds, Mode::InFleet).await;
     let health = super::with_flags(&health, &context.ui.cluster_flags().of_cluster(&settings.cluster.name));
     Ok((evidence.named(&settings.cluster), health))
 }

@@ -65,7 +65,7 @@ pub(super) async fn examine(
     context: &Context,
     settings: &Settings,
     transport: &dyn Transport,
-    bound: Span,
+    timeout: Span,
     rounds: &mut Rounds,
     mode: Mode,
 ) -> (Evidence, Health) {
@@ -89,15 +89,15 @@ pub(super) async fn examine(
         runs: Some(&own_runs),
         is_explained: &|current, before, lost| intended.covers(current, before, lost),
         progress: Some(&|evidence, health, awaited| preview.show(evidence, health, awaited)),
-        ..Request::new(bound, Depth::Thorough)
+        ..Request::new(timeout, Depth::Thorough)
     };
     // With `-v`, further queries look for old data and for freezes by other tools.
     let is_searched = context.ui.manner.verbose > 0 && mode != Mode::InFleet && settings.knows_hosts;
     let searched: Vec<&Host> = cluster.hosts.iter().filter(|_| is_searched && transport.reaches_hosts()).collect();
     let (Examined { mut evidence, mut health, mut hosts, record, runs }, left, old_data_dirs) = tokio::join!(
         preview.during(examine::examine(cluster, transport, request), transport),
-        leftovers::ask(&searched, transport, bound),
-        old_data_dirs::ask(&searched, transport, bound, false)
+        leftovers::ask(&searched, transport, timeout),
+        old_data_dirs::ask(&searched, transport, timeout, false)
     );
     let left = if left.is_empty() { leftovers::of_answers(&hosts) } else { left };
     if let Some(record) = &record
@@ -122,7 +122,7 @@ pub(super) async fn examine(
     if rounds.is_first_check {
         health.report.add([CheckResult::of_cluster(Check::DataLoss, Outcome::NotChecked(no_record))]);
     }
-    let remaining = Span(bound.0.saturating_sub(started.elapsed()));
+    let remaining = Span(timeout.0.saturating_sub(started.elapsed()));
     add_backups(context, settings, &evidence, &mut health, &mut rounds.backup_store, remaining).await;
     add_runs(context, settings, transport, (&evidence, &mut health), left, &runs).await;
     let errors = old_data_dirs.iter().filter_map(|(host, found)| Some((host, found.as_ref().err()?)));

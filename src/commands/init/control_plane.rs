@@ -14,7 +14,7 @@ use crate::session::settings::{GlobalOptions, Loaded, control_plane, resolve_in}
 use crate::session::{Context, Failure};
 
 /// The time limit for the members to present their certificates.
-const BOUND: Span = Span::seconds(3);
+const TIMEOUT: Span = Span::seconds(3);
 
 /// The draft, the secrets and the members. `None`: this is not a control-plane node, or another cluster is meant.
 pub(super) async fn begin(
@@ -39,7 +39,7 @@ pub(super) async fn begin(
     let cluster = settings.cluster;
     let draft = ClusterDraft { name, endpoints, local, ..start::draft_of(cluster.clone(), args) };
     context.ui.status(Some("Listing members"));
-    let live = observe(&cluster, &*secrets.connect(&cluster)?, BOUND, Depth::Brief).await;
+    let live = observe(&cluster, &*secrets.connect(&cluster)?, TIMEOUT, Depth::Brief).await;
     let is_current = |host: &&Host| host.client_url.as_ref().is_some_and(|url| draft.endpoints.contains(url));
     let members = hosts.iter().filter(is_current).map(|host| row(host, &live)).collect();
     Ok(Some((draft, secrets, Observed { members, ..Observed::default() })))

@@ -20,7 +20,7 @@ use crate::session::confirm::confirm_yes_no;
 use crate::session::{Context, Exit, Failure};
 
 /// The time limit for the members to respond.
-const BOUND: Span = Span::seconds(10);
+const TIMEOUT: Span = Span::seconds(10);
 
 /// The attempts to get the member list.
 pub(super) struct Reach<'a> {
@@ -312,7 +312,7 @@ async fn query_cluster(context: &Context, draft: &ClusterDraft, secrets: &Secret
     let cluster = draft.cluster().map_err(refused)?;
     let transport = secrets.connect(&cluster)?;
     context.ui.status(Some("Listing members"));
-    Ok(observe(&cluster, &*transport, BOUND, Depth::Brief).await)
+    Ok(observe(&cluster, &*transport, TIMEOUT, Depth::Brief).await)
 }
 
 fn causes(observed: &Observed) -> impl Iterator<Item = &Cause> {

@@ -61,13 +61,13 @@ impl Survey {
 
     pub(super) async fn take_quietly(restorer: &Restorer<'_>, dead: &[String]) -> Result<Self, Failure> {
         let Restorer { context, settings, transport, .. } = *restorer;
-        let (ui, cluster, bound) = (&context.ui, &settings.cluster, settings.query_timeout());
+        let (ui, cluster, timeout) = (&context.ui, &settings.cluster, settings.query_timeout());
         if ui.screen.live {
             ui.status(Some(&recover_view::checking(&cluster.name)));
         }
         let hosts: Vec<&Host> = cluster.hosts.iter().filter(|host| !dead.contains(&host.name)).collect();
         let (mut found, left) =
-            join(planner::find_without(cluster, dead, transport, bound), leftovers::ask(&hosts, transport, bound))
+            join(planner::find_without(cluster, dead, transport, timeout), leftovers::ask(&hosts, transport, timeout))
                 .await;
         if let Some(proxy) = found.evidence.observed.hidden_by_proxy() {
             return Err(Failure::refused(format!("cannot recover {}: {proxy}", cluster.name)).hint(USE_MEMBERS));

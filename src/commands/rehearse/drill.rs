@@ -16,7 +16,7 @@ use crate::session::settings::{Environment, Settings};
 use crate::transport::process;
 
 /// Empty members are healthy in a second or two.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Prefixes of variables that select a cluster: the recovery must find only the temporary one.
 const OF_CLUSTERS: [&str; 3] = ["ETCDOPS_", "ETCDCTL_", "ETCD_"];
@@ -62,7 +62,7 @@ async fn lost_cluster(context: &Context, chosen: &Rehearsed, root: &Path) -> Res
         spare: None,
         etcd: Some(chosen.programs.etcd.clone()),
         tls: true,
-        patience: PATIENCE,
+        timeout: TIMEOUT,
     };
     context.ui.status(Some("Creating a temporary cluster"));
     let made = playground::up(root, &options, &|_: &str| ()).await;

@@ -13,7 +13,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::commands::clean;
 use crate::connect::RealTransport;
-use crate::engine::plan::types::CALL_BOUND;
+use crate::engine::plan::types::CALL_TIMEOUT;
 use crate::engine::run::consent::{Question, QuestionKind};
 use crate::engine::run::journal::FileJournal;
 use crate::engine::run::store::Stored;
@@ -160,7 +160,7 @@ async fn give_up(
     cluster.hosts.retain(|host| !stored.plan.dead.contains(&host.name));
     let all: Vec<&Host> = cluster.hosts.iter().collect();
     let (cleared, left) =
-        tokio::join!(clear_markers(cluster, &stored.id, transport, ""), leftovers::ask(&all, transport, CALL_BOUND));
+        tokio::join!(clear_markers(cluster, &stored.id, transport, ""), leftovers::ask(&all, transport, CALL_TIMEOUT));
     ui.say(&format!("Abandoned run {}.", stored.id));
     control_plane::start(context, stored, transport).await;
     report_manual_steps(context, stored);

@@ -2,7 +2,7 @@
 
 use crate::base::diff;
 use crate::base::quote::{join, quote};
-use crate::engine::plan::types::CALL_BOUND;
+use crate::engine::plan::types::CALL_TIMEOUT;
 use crate::engine::run::left;
 use crate::engine::run::store::Stored;
 use crate::host::settings::ConfigState;
@@ -23,7 +23,7 @@ pub(super) async fn report(context: &Context, stored: &Stored, transport: &dyn T
         let (now, before, unit) = tokio::join!(
             file(name, path, transport),
             file(name, &kept, transport),
-            next_start::ask(&hosts, transport, CALL_BOUND.0)
+            next_start::ask(&hosts, transport, CALL_TIMEOUT.0)
         );
         if before.as_ref().is_some_and(|before| before.kind.is_none()) {
             ui.warn(&format!("{name}: the run changed {path}. No previous version was saved."));
@@ -67,7 +67,7 @@ fn put_back(kept: &str, path: &str) -> String {
 
 /// `None`: the host does not respond.
 async fn file(host: &str, path: &str, transport: &dyn Transport) -> Option<PathState> {
-    ask_host(host, op::Stat { path: path.to_owned() }, transport, CALL_BOUND).await.ok()
+    ask_host(host, op::Stat { path: path.to_owned() }, transport, CALL_TIMEOUT).await.ok()
 }
 
 #[cfg(test)]

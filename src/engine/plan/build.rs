@@ -40,7 +40,7 @@ use crate::step::{Named, Risk, StepContext};
 
 use super::bind::{Roots, Scope};
 use super::scope::{ExpressionCache, NO_BACKUPS, ValueSources};
-use super::types::{CALL_BOUND, Checked, Plan, PlannedStep, SCHEMA};
+use super::types::{CALL_TIMEOUT, Checked, Plan, PlannedStep, SCHEMA};
 use super::{drift, hosts, parameters};
 use crate::engine::runbook::scope::plain;
 use crate::host::service::ServiceState;
@@ -271,7 +271,7 @@ impl<'a> Builder<'a> {
             run: self.request.run,
             step,
             dead: self.request.dead,
-            timeout: CALL_BOUND,
+            timeout: CALL_TIMEOUT,
             attempts: 0,
             last_attempt: 0,
         }

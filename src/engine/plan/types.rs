@@ -207,7 +207,7 @@ impl Plan {
             run: &self.run,
             step: &step.path,
             dead: &self.dead,
-            timeout: step.timeout.unwrap_or(CALL_BOUND),
+            timeout: step.timeout.unwrap_or(CALL_TIMEOUT),
             attempts: 0,
             last_attempt: 0,
         }
@@ -257,4 +257,4 @@ impl PlannedCall {
 }
 
 /// The time limit of a call if its step has none.
-pub const CALL_BOUND: Span = Span(std::time::Duration::from_secs(30));
+pub const CALL_TIMEOUT: Span = Span(std::time::Duration::from_secs(30));

@@ -7,10 +7,10 @@ mod doubt;
 mod findings;
 mod guards;
 mod holding;
-mod patience;
 mod release;
 mod reply;
 mod revert;
+mod wait;
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -26,10 +26,10 @@ use crate::step::{Action, Named, Probe, StepContext, Undone, deferred};
 
 use self::doubt::is_change_on_host;
 use self::guards::{EarlyGuards, not_begun};
-use self::patience::SILENCE;
 pub(super) use self::release::{give_back, hold_lost, probe};
 use self::reply::check_exit_status;
 pub(super) use self::revert::{ELECTION, why_not_start};
+use self::wait::SILENCE;
 use super::driver::{Driver, Halt};
 use super::state::CallState;
 use super::watchdog::{DeadEnd, Needs, Watchdog};
@@ -76,7 +76,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
     ) -> Result<Self, String> {
         let with = driver.recorder.with_state(|state| deferred::fill(&call.action.with, &|slot| state.output(slot)))?;
         let action = registry::action(&Named { name: call.action.name.clone(), with })?;
-        let deadline = driver.deadline(step.within.unwrap_or_else(|| action.patience()));
+        let deadline = driver.deadline(step.within.unwrap_or_else(|| action.default_timeout()));
         let unanswered = driver.recorder.with_state(|state| {
             let so_far = state.call(&step.path, call.host.as_deref());
             so_far.is_some_and(CallState::in_doubt)
@@ -337,7 +337,7 @@ impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
     }
 
     fn new_deadline(&self) -> jiff::Timestamp {
-        self.driver.deadline(self.step.within.unwrap_or_else(|| self.action.patience()))
+        self.driver.deadline(self.step.within.unwrap_or_else(|| self.action.default_timeout()))
     }
 
     fn has_time(&self) -> bool {

@@ -25,9 +25,9 @@ pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrup
             let so_far = state.call(&step.path, Some(host)).filter(|call| call.in_doubt());
             so_far.and_then(|call| call.started_at)
         });
-        let patience = step.within.unwrap_or_else(|| HostReboot { starts_etcd: true }.patience());
-        let patience = SignedDuration::try_from(patience.0).unwrap_or_default();
-        let Some(until) = begun.and_then(|begun| begun.checked_add(patience).ok()) else {
+        let timeout = step.within.unwrap_or_else(|| HostReboot { starts_etcd: true }.default_timeout());
+        let timeout = SignedDuration::try_from(timeout.0).unwrap_or_default();
+        let Some(until) = begun.and_then(|begun| begun.checked_add(timeout).ok()) else {
             continue;
         };
         while transport.now() < until && !interrupt.stop_after_this() {

@@ -34,17 +34,17 @@ impl Survey<'_> {
         match error.fault {
             Fault::Silent | Fault::Timeout => {
                 if self.asked_twice.insert((endpoint, EndpointQuestion::Status)) {
-                    self.ask(endpoint, EndpointQuestion::Status, self.bound);
+                    self.ask(endpoint, EndpointQuestion::Status, self.timeout);
                 }
-                self.ask(endpoint, EndpointQuestion::PeerVersion, self.bound);
-                self.ask(endpoint, EndpointQuestion::PeerMembers, self.bound);
+                self.ask(endpoint, EndpointQuestion::PeerVersion, self.timeout);
+                self.ask(endpoint, EndpointQuestion::PeerMembers, self.timeout);
                 // Authenticated requests may hang without quorum, but this one does not.
                 self.ask(endpoint, EndpointQuestion::Live, self.short_timeout());
             }
             Fault::Auth => {
-                self.ask(endpoint, EndpointQuestion::Version, self.bound);
-                self.ask(endpoint, EndpointQuestion::Live, self.bound);
-                self.ask(endpoint, EndpointQuestion::PeerMembers, self.bound);
+                self.ask(endpoint, EndpointQuestion::Version, self.timeout);
+                self.ask(endpoint, EndpointQuestion::Live, self.timeout);
+                self.ask(endpoint, EndpointQuestion::PeerMembers, self.timeout);
                 return;
             }
             _ => {}
@@ -150,7 +150,7 @@ impl Survey<'_> {
         let late = late.map(|(question, error)| error.is_some_and(is_timeout).then_some(question));
         for question in late.into_iter().flatten() {
             if self.asked_twice.insert((endpoint, question)) {
-                self.ask(endpoint, question, self.bound);
+                self.ask(endpoint, question, self.timeout);
             }
         }
     }
@@ -169,7 +169,7 @@ impl Survey<'_> {
                     let place = &mut self.answers.endpoints[endpoint];
                     (place.status, place.members, place.read) = (None, None, None);
                     for question in [EndpointQuestion::Status, EndpointQuestion::Members, EndpointQuestion::Read] {
-                        self.ask(endpoint, question, self.bound);
+                        self.ask(endpoint, question, self.timeout);
                     }
                 }
             }
@@ -225,7 +225,7 @@ impl Survey<'_> {
     fn ask_service_now(&mut self, endpoint: usize) {
         let Some(host) = self.host(endpoint) else { return };
         if self.transport.reaches_hosts() && self.services_asked.insert(host.name.clone()) {
-            self.ask(endpoint, EndpointQuestion::Service, self.bound);
+            self.ask(endpoint, EndpointQuestion::Service, self.timeout);
         }
     }
 
@@ -270,7 +270,7 @@ impl Survey<'_> {
             && error.is_some_and(|error| error.fault == Fault::Auth)
             && !self.quorum_proved()
         {
-            self.ask(endpoint, EndpointQuestion::Live, self.bound);
+            self.ask(endpoint, EndpointQuestion::Live, self.timeout);
             return;
         }
         let timed_out = error.is_some_and(is_timeout);
@@ -279,7 +279,7 @@ impl Survey<'_> {
             return;
         }
         if self.asked_twice.insert((endpoint, EndpointQuestion::Read)) {
-            self.ask(endpoint, EndpointQuestion::Read, self.bound);
+            self.ask(endpoint, EndpointQuestion::Read, self.timeout);
             self.ask(endpoint, EndpointQuestion::Status, self.short_timeout());
         }
     }

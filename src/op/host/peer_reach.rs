@@ -20,7 +20,7 @@ pub struct PeerReach {
     pub port: u16,
     pub tls: bool,
     /// The other host may not listen yet: retry for a while after a refusal.
-    pub patient: bool,
+    pub retry_refused: bool,
 }
 
 impl Op for PeerReach {
@@ -32,7 +32,7 @@ impl Op for PeerReach {
         Ok(Script::new(&[PEER, PEER_PROBE, include_str!("peer_reach.sh")], "op_peer_reach")
             .with("address", &self.address)
             .with("port", self.port)
-            .flag("patient", self.patient))
+            .flag("patient", self.retry_refused))
     }
 
     fn inspection(&self) -> Option<Inspection> {
@@ -57,7 +57,7 @@ impl HostQuery for PeerReach {
 /// The addresses on which this host's etcd listens on the tested port. A new peer URL that resolves to one of them
 /// would not reach the other member.
 fn own_addresses(op: &PeerReach, service: &ServiceState) -> String {
-    let PeerReach { port, patient: true, .. } = op else { return String::new() };
+    let PeerReach { port, retry_refused: true, .. } = op else { return String::new() };
     let listeners = service.setting(FOR_PEERS).unwrap_or_default().split(',').filter_map(|url| parse_url(url.trim()));
     let mut own = Vec::new();
     for listener in listeners.filter(|listener| listener.port == *port) {
@@ -78,13 +78,13 @@ mod tests {
 
     #[test]
     fn a_host_knows_where_its_own_etcd_answers() {
-        let own = |listens: &str, patient: bool| {
+        let own = |listens: &str, retry_refused: bool| {
             let setting = Setting { value: listens.to_owned(), from: SettingFrom::Flag };
             let mut service =
                 ServiceState { settings: [(FOR_PEERS.to_owned(), setting)].into(), ..ServiceState::default() };
             service.ground.addresses = Some(vec!["127.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()]);
             let address = "10.0.0.2".to_owned();
-            own_addresses(&PeerReach { address, port: 2380, tls: true, patient }, &service)
+            own_addresses(&PeerReach { address, port: 2380, tls: true, retry_refused }, &service)
         };
         assert_eq!(own("https://0.0.0.0:2380", true), "127.0.1.1 127.0.0.1 10.0.0.2");
         assert_eq!(own("https://10.0.0.2:2380,https://127.0.0.1:2390", true), "10.0.0.2");

@@ -43,11 +43,11 @@ impl HostAccess<'_> {
     }
 
     async fn ask<Q: HostQuery>(&self, query: Q) -> Result<Q::Answer, CallError> {
-        self.hosts.ask(self.host, query, self.bound, self.watch).await
+        self.hosts.ask(self.host, query, self.timeout, self.watch).await
     }
 
     async fn change(&self, op: &HostOp, tag: Option<&Tag>) -> Result<HostAnswer, CallError> {
-        self.hosts.perform(self.host, op, tag, self.bound, self.watch).await
+        self.hosts.perform(self.host, op, tag, self.timeout, self.watch).await
     }
 
     fn refused(&self, what: &str, why: impl Into<String>) -> CallError {
@@ -123,7 +123,7 @@ impl HostAccess<'_> {
             return read
                 .map_err(|error| CallError::new(Fault::Missing, what, THIS_MACHINE, format!("{place}: {error}")));
         };
-        let part = self.hosts.read_part(host, (path, 0, LONGEST_KEY), self.bound, self.watch);
+        let part = self.hosts.read_part(host, (path, 0, LONGEST_KEY), self.timeout, self.watch);
         part.await.map(|(bytes, _)| bytes)
     }
 

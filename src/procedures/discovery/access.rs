@@ -11,9 +11,9 @@ use crate::cluster::observed::Symptom;
 use crate::host::service::ServiceState;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Reply, To, Unwatched};
 
-const DIRECT_BOUND: Span = Span::seconds(4);
+const DIRECT_TIMEOUT: Span = Span::seconds(4);
 /// It includes the SSH login.
-const TUNNEL_BOUND: Span = Span::seconds(20);
+const TUNNEL_TIMEOUT: Span = Span::seconds(20);
 
 /// How etcdops reaches the client port of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,7 +116,7 @@ impl Prober<'_> {
         let transport = self
             .connector
             .connect(&with_only(self.draft, self.ssh, access).cluster().map_err(DiscoveryError::Draft)?)?;
-        let timeout = if access.through_ssh { TUNNEL_BOUND } else { DIRECT_BOUND };
+        let timeout = if access.through_ssh { TUNNEL_TIMEOUT } else { DIRECT_TIMEOUT };
         let call = Call { to: To::Etcd { endpoint: access.url.clone(), op: EtcdOp::Status }, timeout };
         let reply = transport.perform(&call, &Unwatched).await;
         Ok(match reply {

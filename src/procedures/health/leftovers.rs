@@ -18,9 +18,9 @@ use crate::transport::Transport;
 pub use crate::observe::known_runs::LeftOnHost;
 
 /// Asks these hosts in parallel, each within `timeout`. Asks none if the transport does not reach hosts.
-pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span) -> Vec<LeftOnHost> {
+pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Span) -> Vec<LeftOnHost> {
     let hosts = if transport.reaches_hosts() { hosts } else { &[] };
-    ask_hosts(hosts, op::Leftovers { any_freeze: true }, transport, bound).await
+    ask_hosts(hosts, op::Leftovers { any_freeze: true }, transport, timeout).await
 }
 
 /// The leftovers that an examination has read. A host that was not asked is left out.

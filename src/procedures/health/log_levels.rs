@@ -39,19 +39,19 @@ pub enum Until {
 pub type LoggingOnHost = (String, Result<Logging, CallError>);
 
 /// Queries the hosts in parallel. The result is sorted by host.
-pub async fn ask(hosts: &[&str], transport: &dyn Transport, bound: Span) -> Vec<LoggingOnHost> {
-    let asked = hosts.iter().map(async |host| ((*host).to_owned(), on_host(host, transport, bound).await));
+pub async fn ask(hosts: &[&str], transport: &dyn Transport, timeout: Span) -> Vec<LoggingOnHost> {
+    let asked = hosts.iter().map(async |host| ((*host).to_owned(), on_host(host, transport, timeout).await));
     let mut found = join_all(asked).await;
     found.sort_by(|one, other| one.0.cmp(&other.0));
     found
 }
 
-async fn on_host(host: &str, transport: &dyn Transport, bound: Span) -> Result<Logging, CallError> {
-    let service = ask_host(host, op::InspectService, transport, bound).await?;
+async fn on_host(host: &str, transport: &dyn Transport, timeout: Span) -> Result<Logging, CallError> {
+    let service = ask_host(host, op::InspectService, transport, timeout).await?;
     let log = if service.version.is_none_or(Version::log_level_needs_restart) {
         None
     } else {
-        Some(ask_host(host, log_level::query(), transport, bound).await)
+        Some(ask_host(host, log_level::query(), transport, timeout).await)
     };
     let level = service.is_active().then(|| level(&service, log.as_ref().map(Result::as_ref)));
     Ok(Logging { level, until: until(&service) })

@@ -25,8 +25,8 @@ use crate::transport::Transport;
 pub type UnitOnHost = (String, ServiceState);
 
 /// Inspects the etcd units on these hosts, skipping hosts that fail or time out.
-pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Duration) -> Vec<UnitOnHost> {
-    answered(ask_hosts(hosts, op::InspectService, transport, Span(bound)).await)
+pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Duration) -> Vec<UnitOnHost> {
+    answered(ask_hosts(hosts, op::InspectService, transport, Span(timeout)).await)
 }
 
 fn answered(answers: Vec<(String, Result<ServiceState, CallError>)>) -> Vec<UnitOnHost> {

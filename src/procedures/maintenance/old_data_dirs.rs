@@ -27,8 +27,8 @@ use crate::transport::{Transport, ask_host};
 pub type OldDataOnHost = (String, Result<OldDataDirList, CallError>);
 
 /// Queries the hosts in parallel. `with_last_entry` also reads the last entry of each data directory, which is slower.
-pub async fn ask(hosts: &[&Host], transport: &dyn Transport, bound: Span, whole: bool) -> Vec<OldDataOnHost> {
-    ask_hosts(hosts, op::ListOldDataDirs { whole }, transport, bound).await
+pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Span, whole: bool) -> Vec<OldDataOnHost> {
+    ask_hosts(hosts, op::ListOldDataDirs { whole }, transport, timeout).await
 }
 
 /// Reports old data directories and their size. Hosts that do not respond are reported elsewhere.
@@ -141,13 +141,18 @@ pub async fn mark_other_histories(
 
 /// Marks data directories with which etcd could start again, on hosts without a healthy member. Those on hosts that do
 /// not respond are not marked.
-pub async fn find_put_back(fates: &mut [CleanupDecision], observed: &Observed, transport: &dyn Transport, bound: Span) {
+pub async fn find_put_back(
+    fates: &mut [CleanupDecision],
+    observed: &Observed,
+    transport: &dyn Transport,
+    timeout: Span,
+) {
     let hosts: BTreeSet<String> = fates
         .iter()
         .filter(|fate| fate.goes && fate.data_dir.holds.is_some() && !healthy_on(observed, &fate.host))
         .map(|fate| fate.host.clone())
         .collect();
-    let queries = hosts.iter().map(async |host| (host, ask_host(host, op::ReadDataDir, transport, bound).await));
+    let queries = hosts.iter().map(async |host| (host, ask_host(host, op::ReadDataDir, transport, timeout).await));
     let read: BTreeMap<&String, Result<DataDirState, CallError>> = join_all(queries).await.into_iter().collect();
     for fate in fates.iter_mut().filter(|fate| fate.goes) {
         let startable = read.get(&fate.host).into_iter().flatten().flat_map(|data_dir| &data_dir.beside);

@@ -1,6 +1,6 @@
 //! Checks that a timer's command can run without prompts and without this shell's environment.
 
-use super::BOUND;
+use super::COMMAND_TIMEOUT;
 use crate::base::files;
 use crate::cluster::host::Route;
 use crate::session::settings::{PasswordSource, Settings};
@@ -72,7 +72,7 @@ pub(super) async fn check_without_agent(
     words.extend(backup[..flags].iter().map(String::as_str));
     words.push("members");
     ui.status(Some("Checking the members without this shell's ssh agent"));
-    let ended = process::run(&words, &[], BOUND).await;
+    let ended = process::run(&words, &[], COMMAND_TIMEOUT).await;
     ui.status(None);
     if ended.is_ok_and(|ended| ended.code == Some(0)) {
         return Ok(());

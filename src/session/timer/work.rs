@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use super::{BOUND, TimerTask};
+use super::{COMMAND_TIMEOUT, TimerTask};
 use crate::base::duration::Span;
 use crate::base::files;
 use crate::base::ownership::{self, Kind};
@@ -101,15 +101,13 @@ impl Work {
         for (nth, command) in self.commands.iter().enumerate() {
             let argv: Vec<&str> = command.iter().map(String::as_str).collect();
             let failed = |why: String| {
-                Failure::new(Exit::Failed, format!("`{}` failed", join(command))).cause(why).hint(
-                    if self.of_user {
-                        "if you have no systemd user session, run: loginctl enable-linger"
-                    } else {
-                        "run the same command again to continue"
-                    },
-                )
+                Failure::new(Exit::Failed, format!("`{}` failed", join(command))).cause(why).hint(if self.of_user {
+                    "if you have no systemd user session, run: loginctl enable-linger"
+                } else {
+                    "run the same command again to continue"
+                })
             };
-            let ended = process::run(&argv, &[], BOUND).await.map_err(|error| failed(error.to_string()))?;
+            let ended = process::run(&argv, &[], COMMAND_TIMEOUT).await.map_err(|error| failed(error.to_string()))?;
             if ended.code != Some(0) {
                 return Err(failed(ended.stderr.trim().to_owned()));
             }
@@ -141,7 +139,7 @@ impl Work {
         let uid = rustix::process::geteuid().as_raw().to_string();
         let asked = [&asked[..], &[uid.as_str()]].concat();
         let lingers = async {
-            let said = process::run(&asked, &[], BOUND).await.ok()?;
+            let said = process::run(&asked, &[], COMMAND_TIMEOUT).await.ok()?;
             Some(said.stdout.trim() == "yes")
         };
         if self.of_user && lingers.await != Some(true) {

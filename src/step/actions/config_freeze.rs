@@ -137,7 +137,7 @@ impl Action for ConfigFreeze {
         true
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(AGENT_RUN)
     }
 }

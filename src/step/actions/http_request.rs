@@ -99,7 +99,7 @@ impl Action for HttpRequestAction {
         true
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(10)
     }
 }

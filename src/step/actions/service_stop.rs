@@ -170,7 +170,7 @@ impl Action for ServiceStop {
         true
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         // A leader may wait for a transfer of leadership to members that are stopping as well.
         Span::seconds(90)
     }

@@ -66,8 +66,8 @@ pub fn with_notes<T>(notes: &SharedNotes, change: impl FnOnce(&mut Notes) -> T) 
 }
 
 /// The error of a call that got no response within `timeout`, depending on how far the connection came.
-pub fn timeout_error(notes: &SharedNotes, bound: Duration) -> DialError {
-    let length = in_seconds(bound);
+pub fn timeout_error(notes: &SharedNotes, timeout: Duration) -> DialError {
+    let length = in_seconds(timeout);
     with_notes(notes, |notes| match notes.stage {
         Stage::Nothing | Stage::Resolving => {
             DialError::new(Fault::Name, format!("DNS lookup timed out after {length}"))

@@ -20,14 +20,14 @@ use crate::transport::target::{DialError, target_of};
 use crate::transport::tls::explain;
 
 /// The time limit of such a connection.
-const BOUND: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Dialer {
     /// The certificate at this URL. `host`: the host with the port, whose ssh is used if there is no other way.
     pub async fn server_certificate(&self, url: &str, host: &str) -> Result<CertificateDer<'static>, DialError> {
         let target = target_of(url)?;
         let late = || DialError::new(Fault::Timeout, "TLS handshake timed out");
-        let attempt = tokio::time::timeout(BOUND, self.handshake(&target, host));
+        let attempt = tokio::time::timeout(TIMEOUT, self.handshake(&target, host));
         attempt.await.unwrap_or_else(|_| Err(late()))
     }
 
@@ -46,7 +46,7 @@ impl Dialer {
             (!matches!(error.symptom, Some(Symptom::ClientCertificateExpired | Symptom::CaExpired)))
                 .then_some(error.message)
         };
-        tokio::time::timeout(BOUND, attempt).await.ok()?
+        tokio::time::timeout(TIMEOUT, attempt).await.ok()?
     }
 
     async fn open_socket(&self, target: &Address, host: &str) -> Result<Box<dyn Socket>, DialError> {
@@ -54,7 +54,7 @@ impl Dialer {
         let (Err(_), Some(hosts)) = (&direct, &self.hosts) else {
             return direct.map(|(socket, _)| socket);
         };
-        let way = hosts.forward(host, &target.host, target.port, BOUND).await;
+        let way = hosts.forward(host, &target.host, target.port, TIMEOUT).await;
         let way = way.map_err(|error| DialError::new(error.fault, error.message))?;
         let socket = UnixStream::connect(way.socket).await;
         let socket = socket.map_err(|error| DialError::new(Fault::Connect, error.to_string()))?;

@@ -8,7 +8,7 @@ use crate::transport::lock;
 use crate::transport::silence::{Silence, SilenceLimits};
 
 /// TCP sends two packets within `short`. `shortest` covers a round trip to anywhere.
-const PATIENCE: SilenceLimits =
+const SILENCE_LIMITS: SilenceLimits =
     SilenceLimits { short: Duration::from_millis(1500), shortest: Duration::from_millis(300) };
 
 /// By `name:port`.
@@ -17,12 +17,12 @@ pub struct Silent(Mutex<HashMap<String, Silence>>);
 
 impl Silent {
     /// The time limit for connecting to a port, `full` at most. From now on a response is expected from it.
-    pub(super) fn patience(&self, authority: &str, full: Duration) -> Duration {
+    pub(super) fn timeout(&self, authority: &str, full: Duration) -> Duration {
         let mut all = lock(&self.0);
         let (silence, now) = (all.entry(authority.to_owned()).or_default(), Instant::now());
-        let patience = silence.patience(full, PATIENCE, now);
+        let timeout = silence.timeout(full, SILENCE_LIMITS, now);
         silence.attempt_started(now);
-        patience
+        timeout
     }
 
     pub(super) fn answered(&self, authority: &str) {

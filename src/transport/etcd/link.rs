@@ -27,7 +27,7 @@ use crate::transport::tls::Protocol;
 
 /// etcd disconnects clients that ping more often than every 5 s.
 const PING_EVERY: Duration = Duration::from_secs(10);
-const PING_PATIENCE: Duration = Duration::from_secs(5);
+const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Shorter writes are combined into one packet, in bytes.
 const GATHERED: usize = 2048;
 
@@ -66,7 +66,7 @@ impl Link {
             .map_err(|error| wrong(&error))?
             .origin(origin)
             .http2_keep_alive_interval(PING_EVERY)
-            .keep_alive_timeout(PING_PATIENCE)
+            .keep_alive_timeout(PING_TIMEOUT)
             .connect_with_connector_lazy(GrpcConnector {
                 dialer,
                 target: target.clone(),

@@ -119,7 +119,7 @@ impl Hosts {
         host: &str,
         op: &HostOp,
         tag: Option<&Tag>,
-        bound: Duration,
+        timeout: Duration,
         watch: &dyn Watch,
     ) -> Result<HostAnswer, CallError> {
         let what = op.what();
@@ -131,7 +131,7 @@ impl Hosts {
             sudo_password: self.sudo_password.as_ref(),
             what,
             change: op.is_change(),
-            deadline: Instant::now() + bound,
+            deadline: Instant::now() + timeout,
             queued: &queued,
             watch,
         };
@@ -150,7 +150,7 @@ impl Hosts {
             HostOp::ReadDataDir(_) | HostOp::VerifyDataDir(_) => {
                 // An unreachable host must not delay the others for the full read timeout.
                 let first = HostCall {
-                    deadline: Instant::now() + bound.min(FIRST_CONTACT),
+                    deadline: Instant::now() + timeout.min(FIRST_CONTACT),
                     what: request.what.clone(),
                     ..request
                 };
@@ -195,10 +195,10 @@ impl Hosts {
         &self,
         host: &str,
         query: Q,
-        bound: Duration,
+        timeout: Duration,
         watch: &dyn Watch,
     ) -> Result<Q::Answer, CallError> {
-        answer_in(Box::pin(self.perform(host, &query.into(), None, bound, watch)).await.map(Reply::Host))
+        answer_in(Box::pin(self.perform(host, &query.into(), None, timeout, watch)).await.map(Reply::Host))
     }
 
     /// Reads up to `length` bytes at `offset`. Also returns the size of the file.
@@ -206,23 +206,23 @@ impl Hosts {
         &self,
         host: &str,
         (path, offset, length): (&str, u64, u64),
-        bound: Duration,
+        timeout: Duration,
         watch: &dyn Watch,
     ) -> Result<(Vec<u8>, u64), CallError> {
-        let part = self.ask(host, op::ReadPart { path: path.to_owned(), offset, length }, bound, watch).await?;
+        let part = self.ask(host, op::ReadPart { path: path.to_owned(), offset, length }, timeout, watch).await?;
         Ok((part.bytes, part.size))
     }
 
     /// Forwards a local Unix socket through ssh to `target`, as resolved by the host. The socket is reused while the
     /// connection lasts.
-    pub async fn forward(&self, host: &str, target: &str, port: u16, bound: Duration) -> Result<Forward, CallError> {
+    pub async fn forward(&self, host: &str, target: &str, port: u16, timeout: Duration) -> Result<Forward, CallError> {
         let what = format!("reach {target}:{port} through ssh");
         let state = self.state_of(host, &what)?;
         let Some(connection) = &state.ssh else {
             let why = "this host is reached without ssh";
             return Err(ssh::not_sent_error(Fault::Unsupported, &what, host, why));
         };
-        tokio::time::timeout(bound, connection.forward(target, port, bound))
+        tokio::time::timeout(timeout, connection.forward(target, port, timeout))
             .await
             .unwrap_or_else(|_| Err(ssh::not_sent_error(Fault::Timeout, &what, host, "timed out")))
     }
@@ -248,10 +248,10 @@ impl Hosts {
     }
 
     /// Waits for the login to a host behind a proxy. Returns whether the host is behind one.
-    pub async fn await_proxied_login(&self, host: &str, bound: Duration) -> bool {
+    pub async fn await_proxied_login(&self, host: &str, timeout: Duration) -> bool {
         let Ok(state) = self.state_of(host, "reach it") else { return false };
         let Some(connection) = &state.ssh else { return false };
-        connection.await_proxied_login(bound).await
+        connection.await_proxied_login(timeout).await
     }
 
     /// The host's etcd client port, if the route is direct. With other routes, an unresponsive port may only be

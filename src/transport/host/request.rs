@@ -216,11 +216,11 @@ impl HostCall<'_> {
     /// Waits for a free slot of the host. Earlier calls free theirs within their own time limits, so this keeps waiting as long as the host
     /// answers them: a host under load takes long for many queries.
     async fn slot(&self) -> Result<SemaphorePermit<'_>, CallError> {
-        let (begun, bound) = (Instant::now(), self.left());
+        let (begun, timeout) = (Instant::now(), self.left());
         let mut next = pin!(self.state.slots.acquire());
         let slot = loop {
             let before = self.state.answered.load(Ordering::Relaxed);
-            let slot = tokio::time::timeout(bound, next.as_mut()).await;
+            let slot = tokio::time::timeout(timeout, next.as_mut()).await;
             if slot.is_ok() || self.state.answered.load(Ordering::Relaxed) == before {
                 break slot;
             }

@@ -154,25 +154,25 @@ impl Connection {
     }
 
     /// Waits for a login through a proxy. Returns whether the host is behind one.
-    pub(super) async fn await_proxied_login(&self, bound: Duration) -> bool {
+    pub(super) async fn await_proxied_login(&self, timeout: Duration) -> bool {
         if !self.is_proxied().await {
             return false;
         }
-        let _reported_by_the_call = self.proxied_session("reach it", bound).await;
+        let _reported_by_the_call = self.proxied_session("reach it", timeout).await;
         true
     }
 
     /// Nothing tells a slow proxy from a dead host behind it, so the login gets its whole time limit and continues if the caller gives up.
-    async fn proxied_session(&self, what: &str, bound: Duration) -> Result<Arc<Session>, CallError> {
+    async fn proxied_session(&self, what: &str, timeout: Duration) -> Result<Arc<Session>, CallError> {
         let settings = self.settings().await;
         let login = {
             let mut last = lock(&self.proxied_login);
-            let limit = bound.clamp(PROXIED_CONTACT, PROXIED_CONTACT * 3);
+            let limit = timeout.clamp(PROXIED_CONTACT, PROXIED_CONTACT * 3);
             let login = Login::current(last.take(), || self.log_in(settings, limit));
             last.insert(login).clone()
         };
         // This error is more helpful than the caller's own timeout, so it comes a moment earlier.
-        let outcome = login.wait(bound.saturating_sub(GLANCE)).await;
+        let outcome = login.wait(timeout.saturating_sub(GLANCE)).await;
         let late = "Connection timed out during the login. If the jump host is slow, raise --timeout";
         outcome.unwrap_or_else(|| Err(late.to_owned())).map_err(|said| self.failed(what, &said))
     }
@@ -232,16 +232,16 @@ impl Connection {
     }
 
     /// The connection. The time limit for making it depends on how the host responded before.
-    async fn session(&self, what: &str, bound: Duration) -> Result<Arc<Session>, CallError> {
+    async fn session(&self, what: &str, time_limit: Duration) -> Result<Arc<Session>, CallError> {
         self.target.checked().map_err(|why| not_sent_error(Fault::Unsupported, what, &self.place, why))?;
         if self.is_proxied().await {
-            return self.proxied_session(what, bound).await;
+            return self.proxied_session(what, time_limit).await;
         }
         let going_on = self.cached.try_lock().is_err();
-        let patience = self.availability().patience(bound.min(CONTACT), going_on);
+        let timeout = self.availability().timeout(time_limit.min(CONTACT), going_on);
         let ended = tokio::select! {
             biased;
-            ended = tokio::time::timeout(patience, self.connected(what, patience)) => ended.ok(),
+            ended = tokio::time::timeout(timeout, self.connected(what, timeout)) => ended.ok(),
             () = self.found_unreachable() => None,
         };
         if let Some(ended) = ended {
@@ -269,7 +269,7 @@ impl Connection {
         }
     }
 
-    async fn connected(&self, what: &str, patience: Duration) -> Result<Arc<Session>, CallError> {
+    async fn connected(&self, what: &str, timeout: Duration) -> Result<Arc<Session>, CallError> {
         let asked = Instant::now();
         let mut cached = self.cached.lock().await;
         if let Some(session) = &cached.session {
@@ -281,7 +281,7 @@ impl Connection {
         let settings = self.settings().await;
         let begun = Instant::now();
         self.availability().attempt_started();
-        match self.log_in(settings, patience).await {
+        match self.log_in(settings, timeout).await {
             Ok(session) => {
                 self.availability().answered();
                 let session = Arc::new(session);

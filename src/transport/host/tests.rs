@@ -34,7 +34,7 @@ use crate::op::host::{
 use crate::op::{self, CallError, Fault, Unwatched};
 
 /// Longer than any of this takes on a busy machine.
-const BOUND: Duration = Duration::from_mins(2);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 fn write(path: impl AsRef<Path>, content: impl AsRef<[u8]>) {
     std::fs::File::create(path).and_then(|mut file| std::io::Write::write_all(&mut file, content.as_ref())).unwrap();
@@ -85,11 +85,11 @@ impl World {
     }
 
     async fn ask(&self, op: HostOp) -> Result<HostAnswer, CallError> {
-        self.hosts.perform("h", &op, None, BOUND, &Unwatched).await
+        self.hosts.perform("h", &op, None, TIMEOUT, &Unwatched).await
     }
 
     async fn change(&self, op: HostOp, key: &str) -> Result<HostAnswer, CallError> {
-        self.hosts.perform("h", &op, Some(&tag(key)), BOUND, &Unwatched).await
+        self.hosts.perform("h", &op, Some(&tag(key)), TIMEOUT, &Unwatched).await
     }
 
     async fn stat(&self, path: &str) -> PathState {
@@ -252,8 +252,8 @@ async fn a_change_continues_after_a_timeout_and_is_never_started_twice() {
     assert!(matches!(observed, HostAnswer::Detached(DetachedState::Running { .. })), "{observed:?}");
     std::fs::File::create(world.path("go")).unwrap();
     let (first, second) = tokio::join!(
-        world.hosts.perform("h", &op, Some(&tag), BOUND, &Unwatched),
-        world.hosts.perform("h", &op, Some(&tag), BOUND, &Unwatched),
+        world.hosts.perform("h", &op, Some(&tag), TIMEOUT, &Unwatched),
+        world.hosts.perform("h", &op, Some(&tag), TIMEOUT, &Unwatched),
     );
     let ran = HostAnswer::Ran(RunOutput { code: 0, stdout: "out\n".to_owned(), stderr: String::new() });
     assert_eq!((first.unwrap(), second.unwrap()), (ran.clone(), ran));
@@ -271,7 +271,7 @@ async fn a_killed_change_has_vanished() {
     let world = World::new();
     let tag = tag("dies");
     let op = run("kill -KILL $(cut -d' ' -f4 /proc/$PPID/stat); sleep 0.2");
-    let error = world.hosts.perform("h", &op, Some(&tag), BOUND, &Unwatched).await.unwrap_err();
+    let error = world.hosts.perform("h", &op, Some(&tag), TIMEOUT, &Unwatched).await.unwrap_err();
     assert!(error.fault == Fault::Lost && error.maybe_done, "{error:?}");
     let observed = world.ask(op::Detached { tag }.into()).await.unwrap();
     assert_eq!(observed, HostAnswer::Detached(DetachedState::Vanished));

@@ -34,7 +34,7 @@ impl Terminal {
     /// Asks with dialoguer. Ctrl-C ends the question, not the program.
     pub(super) async fn ask<T: Send + 'static>(
         &self,
-        patience: Duration,
+        timeout: Duration,
         question: impl FnOnce(&Term) -> dialoguer::Result<T> + Send + 'static,
     ) -> Typed<T> {
         // The handler is installed before the question is shown: Ctrl-C may come at any time after that.
@@ -54,14 +54,14 @@ impl Terminal {
             }
         });
         tokio::select! {
-            ended = within(patience, answered) => ended,
+            ended = within(timeout, answered) => ended,
             _ = interrupts.recv() => Typed::End,
         }
     }
 }
 
-pub(super) async fn within<T>(patience: Duration, answered: oneshot::Receiver<dialoguer::Result<T>>) -> Typed<T> {
-    match tokio::time::timeout(patience, answered).await {
+pub(super) async fn within<T>(timeout: Duration, answered: oneshot::Receiver<dialoguer::Result<T>>) -> Typed<T> {
+    match tokio::time::timeout(timeout, answered).await {
         Ok(Ok(Ok(answer))) => Typed::Answer(answer),
         Ok(_) => Typed::End,
         Err(_) => Typed::Late,

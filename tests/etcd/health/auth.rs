@@ -99,14 +99,14 @@ async fn auth_without_credentials_still_proves_quorum_and_only_then() {
 
         etcds.freeze(1);
         etcds.freeze(2);
-        let bound = Span::seconds(4);
+        let timeout = Span::seconds(4);
         // The first look may still catch the old leader's last moments.
         until(&cluster, "the quorum is gone", |observed| !observed.quorum_proved).await;
-        let evidence = query(&cluster, bound).await;
+        let evidence = query(&cluster, timeout).await;
         assert!(!evidence.observed.quorum_proved, "{version}: a denied read proved a quorum that is not there");
         // Logins fail now: calls without credentials still show it.
         let known =
-            observe_with_evidence(&cluster, &transport(&cluster, Some(user("secret"))), bound, Depth::Thorough).await;
+            observe_with_evidence(&cluster, &transport(&cluster, Some(user("secret"))), timeout, Depth::Thorough).await;
         for (whose, evidence) in [("nobody", &evidence), ("root", &known)] {
             let health = judged(evidence, &cluster);
             assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "{version}, seen by {whose}: {evidence:#?}");

@@ -12,10 +12,10 @@ use super::{all_healthy, cluster_of, transport, until};
 use crate::support::cli::Cli;
 use crate::support::etcd::Etcds;
 
-const BOUND: Span = Span(Duration::from_secs(5));
+const TIMEOUT: Span = Span(Duration::from_secs(5));
 
 async fn ask(transport: &dyn Transport, to: To) -> Reply {
-    let call = Call { to, timeout: BOUND };
+    let call = Call { to, timeout: TIMEOUT };
     transport.perform(&call, &Unwatched).await.unwrap()
 }
 
@@ -58,12 +58,12 @@ async fn query_everywhere(cluster: &ClusterConfig) {
     let transport = transport(cluster, None);
     for depth in [Depth::Brief, Depth::Thorough] {
         for _ in 0..5 {
-            let evidence = observe_with_evidence(cluster, &transport, BOUND, depth).await;
+            let evidence = observe_with_evidence(cluster, &transport, TIMEOUT, depth).await;
             assert!(evidence.observed.quorum_proved);
         }
     }
     for _ in 0..3 {
-        let hashes = see(&Query::Hashes { revision: 0 }, cluster, &transport, BOUND).await;
+        let hashes = see(&Query::Hashes { revision: 0 }, cluster, &transport, TIMEOUT).await;
         assert!(
             matches!(&hashes, Observation::Hashes(all) if all.iter().all(|(_, store)| store.is_ok())),
             "{hashes:?}"

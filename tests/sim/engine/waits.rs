@@ -74,8 +74,8 @@ fn a_member_that_stands_still_is_not_waited_for_until_the_bound() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
     let hosts = BTreeMap::from([("hosts".to_owned(), json!("etcd-3"))]);
     let plan = planned(&world, &cluster, "restart", &hosts).unwrap_or_else(|why| panic!("{why:#?}"));
-    let bound = plan.steps.iter().find(|step| step.path.ends_with("/back")).unwrap().within;
-    assert!(bound.unwrap().0 >= Duration::from_secs(600));
+    let timeout = plan.steps.iter().find(|step| step.path.ends_with("/back")).unwrap().within;
+    assert!(timeout.unwrap().0 >= Duration::from_secs(600));
     let told = told(&world, &plan, At::Begins("/back"), |world| world.isolate_from_peers("etcd-3"));
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     assert!((300..360).contains(&told.seconds), "waited {} s", told.seconds);
@@ -89,10 +89,10 @@ fn a_joiner_that_gets_on_slowly_is_waited_for_beyond_the_bound() {
     let takes = Duration::from_secs(1200);
     let (world, plan) = joining("3.5.35", takes);
     let step = plan.steps.iter().find(|step| step.path == "new/join/joined/start");
-    let bound = step.unwrap().within.unwrap().0;
+    let timeout = step.unwrap().within.unwrap().0;
     let told = told(&world, &plan, RECEIVES, |_| {});
     is_done(&told);
-    assert!(bound * 5 < takes && told.seconds >= 1200, "{} s", told.seconds);
+    assert!(timeout * 5 < takes && told.seconds >= 1200, "{} s", told.seconds);
     assert_eq!(world.check_promises(), Vec::<String>::new());
 }
 
@@ -226,7 +226,7 @@ impl Transport for PeerPorts<'_> {
             To::Host { op: HostOp::PeerListen(listen), .. } => {
                 self.listened.lock().unwrap().push((listen.address.clone(), self.now()));
             }
-            To::Host { op: HostOp::PeerReach(reach), .. } if reach.patient => {
+            To::Host { op: HostOp::PeerReach(reach), .. } if reach.retry_refused => {
                 self.connected.lock().unwrap().push((reach.address.clone(), self.now()));
             }
             _ => {}

@@ -26,7 +26,7 @@ use crate::step::explain::missing_data_dir;
 use crate::step::{Named, Probe, ReleaseWhen, Risk};
 
 /// The time limit for a guard to become true, for example after a leader change or the start of a member.
-const PATIENCE: Span = Span::seconds(15);
+const GUARD_TIMEOUT: Span = Span::seconds(15);
 
 /// The condition that keeps etcd from starting without data. `--accept` uses the same name.
 const BOOTSTRAP: &str = "bootstrap";
@@ -83,7 +83,7 @@ impl<'d> Attempt<'d, '_, '_> {
 
     /// Returns the guard that still fails after [`GUARD_TIMEOUT`], if any.
     pub(super) async fn guards(&mut self, mut early: Option<EarlyGuards<'d>>) -> Result<Option<Objection>, Halt> {
-        let until = self.driver.deadline(PATIENCE);
+        let until = self.driver.deadline(GUARD_TIMEOUT);
         loop {
             let ((refusal, _), lost) = if let Some(EarlyGuards { guards, observations, lost }) = early.take() {
                 tokio::join!(
@@ -155,7 +155,7 @@ impl<'d> Attempt<'d, '_, '_> {
         let Some(model) = expected.filter(|model| is_comparable && !model.members.is_empty()) else {
             return Ok(end);
         };
-        let until = self.driver.deadline(PATIENCE);
+        let until = self.driver.deadline(GUARD_TIMEOUT);
         loop {
             let observations = self.driver.see_or_recall(&[Query::Cluster]).await;
             let Some(Observation::Cluster(observed)) = observations.first() else {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::Attempt;
-use super::patience::Patience;
+use super::wait::WaitTracker;
 use crate::base::duration::Span;
 use crate::engine::event::CallEnd;
 use crate::engine::registry;
@@ -53,7 +53,7 @@ impl Attempt<'_, '_, '_> {
     /// Polls the `expect` conditions until they have held often enough in a row, or the [`WaitTracker`] ends the wait.
     pub(super) async fn expectations(&mut self, output: Value, already: bool) -> Result<CallEnd, Halt> {
         let within = self.step.within.unwrap_or(EXPECTED_WITHIN);
-        let mut patience = Patience::new(within, self.driver.transport.now());
+        let mut tracker = WaitTracker::new(within, self.driver.transport.now());
         self.output = output;
         self.pause = BETWEEN_POLLS;
         let context = self.context();
@@ -81,7 +81,7 @@ impl Attempt<'_, '_, '_> {
             match verdict {
                 Err(Objection { saw: why, .. }) => {
                     in_a_row = 0;
-                    match self.check_progress(&mut patience, &conditions, &observations, earlier.as_ref(), &why).await {
+                    match self.check_progress(&mut tracker, &conditions, &observations, earlier.as_ref(), &why).await {
                         Ok(progress) => self.waiting(&progress),
                         Err(Objection { saw, hint }) => return Ok(CallEnd::Failed { why: saw, hint }),
                     }

@@ -101,7 +101,7 @@ impl Attempt<'_, '_, '_> {
         let was_enabled = self.so_far().before.is_some_and(|before| before["enabled"] == true);
         let start = ServiceStart { unfence: false, enable: was_enabled };
         let lost = format!("The cluster lost quorum when {} stopped, and etcd did not start again", self.place());
-        let until = self.driver.deadline(start.patience());
+        let until = self.driver.deadline(start.default_timeout());
         let mut before = None;
         loop {
             let context = self.context();

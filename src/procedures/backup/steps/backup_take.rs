@@ -176,7 +176,7 @@ impl Action for BackupTake {
     }
 
     /// The time for retries after one attempt with each member: long enough for an election, but too short for many more attempts.
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(10)
     }
 }

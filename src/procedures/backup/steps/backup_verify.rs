@@ -74,7 +74,7 @@ impl Action for BackupVerify {
         named.call(context, &Observations::default()).into_iter().collect()
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(30)
     }
 }

@@ -11,7 +11,7 @@ use crate::cluster::url_policy::UrlPolicy;
 use crate::transport::process;
 
 /// The longest time that a `credential_process` may take.
-const BOUND: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The advice if credentials are missing.
 const WAYS: &str =
@@ -181,7 +181,7 @@ fn registered(key: Key) -> Key {
 /// The key that the program prints as `{"Version": 1, "AccessKeyId": …}`.
 async fn of_process(command: &str, from: &str) -> Result<Key, String> {
     let failed = |why: &str| format!("the `credential_process` of {from} gave no credentials: {why}");
-    let ended = process::run(&["sh", "-c", command], &[], BOUND).await;
+    let ended = process::run(&["sh", "-c", command], &[], TIMEOUT).await;
     let ended = ended.map_err(|error| failed(&error.to_string()))?;
     if ended.code != Some(0) {
         return Err(failed(ended.stderr.trim()));

@@ -36,7 +36,7 @@ const PART: usize = 8 << 20;
 /// The number of parts that are sent in parallel.
 const AT_ONCE: usize = 2;
 /// No retry starts after this time.
-const RETRY_BOUND: Duration = Duration::from_secs(20);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRIES: usize = 3;
 
 /// The copies of one cluster in one bucket.
@@ -64,7 +64,7 @@ impl ObjectBucket {
             // Objects are deleted one by one anyway, and some servers do not implement DeleteObjects.
             .with_disable_bulk_delete(true)
             .with_virtual_hosted_style_request(access.virtual_hosted)
-            .with_retry(RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_BOUND, ..RetryConfig::default() });
+            .with_retry(RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() });
         // A bucket with an Object Lock retention period rejects uploads without a checksum.
         if access.checksums {
             builder = builder.with_checksum_algorithm(Checksum::SHA256);

@@ -17,7 +17,7 @@ use crate::transport::host::Hosts;
 
 /// The number of bytes that are requested from a host at a time, and the time limit for them.
 pub(super) const PART: u64 = 16 << 20;
-pub(super) const PART_BOUND: Duration = Duration::from_secs(120);
+pub(super) const PART_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl BackupStore {
     pub(super) async fn fetch(&self, fetch: &Fetch, hosts: &Hosts, watch: &dyn Watch) -> Result<(), CallError> {
@@ -75,7 +75,7 @@ async fn download(fetch: &Fetch, to: &Path, hosts: &Hosts, watch: &dyn Watch) ->
     let mut goal = Sha256Writer::new(Blake3Writer::new(file));
     let mut done = 0;
     loop {
-        let part = hosts.read_part(&fetch.host, (&fetch.path, done, PART), PART_BOUND, watch);
+        let part = hosts.read_part(&fetch.host, (&fetch.path, done, PART), PART_TIMEOUT, watch);
         let (bytes, size) = Box::pin(part).await?;
         if bytes.is_empty() {
             break;

@@ -111,10 +111,10 @@ impl BackupStore {
         op: &BackupStoreOp,
         etcd: &Etcd,
         hosts: Option<&Hosts>,
-        bound: Duration,
+        timeout: Duration,
         watch: &dyn Watch,
     ) -> Result<BackupStoreResponse, CallError> {
-        let answer = self.carry_out(op, etcd, hosts, bound, watch).await;
+        let answer = self.carry_out(op, etcd, hosts, timeout, watch).await;
         if op.is_change() {
             self.share_own_entries();
         }
@@ -129,7 +129,7 @@ impl BackupStore {
         op: &BackupStoreOp,
         etcd: &Etcd,
         hosts: Option<&Hosts>,
-        bound: Duration,
+        timeout: Duration,
         watch: &dyn Watch,
     ) -> Result<BackupStoreResponse, CallError> {
         let found = |kept| BackupStoreResponse::Found(Some(Box::new(kept)));
@@ -166,11 +166,11 @@ impl BackupStore {
                 tool::find(name, self.tools.as_deref()).await.map(BackupStoreResponse::Tool)
             }
             BackupStoreOp::Sent => Ok(BackupStoreResponse::Sent(sent(&self.folder))),
-            BackupStoreOp::OffSiteCopies => Ok(BackupStoreResponse::OffSiteCopies(self.copies(bound).await)),
+            BackupStoreOp::OffSiteCopies => Ok(BackupStoreResponse::OffSiteCopies(self.copies(timeout).await)),
             BackupStoreOp::Send { only } => self.send(only.as_ref(), watch).await.map(done),
             BackupStoreOp::Bring { name } => self.bring(name, watch).await.map(found),
-            BackupStoreOp::Take(take) => self.take((take, How::Live), etcd, bound, watch).await.map(done),
-            BackupStoreOp::SaveHistory(take) => self.take((take, How::History), etcd, bound, watch).await.map(done),
+            BackupStoreOp::Take(take) => self.take((take, How::Live), etcd, timeout, watch).await.map(done),
+            BackupStoreOp::SaveHistory(take) => self.take((take, How::History), etcd, timeout, watch).await.map(done),
             BackupStoreOp::Rewind { from, revision, name } => {
                 self.rewind((from, *revision), name, watch).await.map(found)
             }

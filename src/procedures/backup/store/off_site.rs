@@ -27,12 +27,12 @@ pub(super) const LOCK: &str = ".copies.lock";
 
 impl BackupStore {
     /// The copies at each place. All places are asked in parallel.
-    pub(crate) async fn copies(&self, bound: Duration) -> Vec<OffSiteCopies> {
+    pub(crate) async fn copies(&self, timeout: Duration) -> Vec<OffSiteCopies> {
         let asked = self.off_site.iter().map(|place| async move {
             let answer = async { self.list_bucket(&self.bucket(place).await?).await };
-            let listing = match tokio::time::timeout(bound, answer).await {
+            let listing = match tokio::time::timeout(timeout, answer).await {
                 Ok(answer) => answer.map_err(|error| error.message),
-                Err(_) => Err(format!("no response within {} s", bound.as_secs())),
+                Err(_) => Err(format!("no response within {} s", timeout.as_secs())),
             };
             let abandoned = listing.as_ref().map(|listing| listing.abandoned(clock::now())).unwrap_or_default();
             OffSiteCopies { to: place.to.clone(), found: listing.map(|listing| listing.backup_list), abandoned }

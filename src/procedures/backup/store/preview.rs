@@ -69,8 +69,8 @@ impl Transport for PreviewTransport<'_> {
         self.world.expect(hosts);
     }
 
-    fn await_login<'a>(&'a self, to: &To, bound: Duration) -> Option<FutureLogin<'a>> {
-        self.world.await_login(to, bound)
+    fn await_login<'a>(&'a self, to: &To, timeout: Duration) -> Option<FutureLogin<'a>> {
+        self.world.await_login(to, timeout)
     }
 
     fn reaches_hosts(&self) -> bool {

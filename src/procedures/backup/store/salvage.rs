@@ -3,7 +3,7 @@
 use std::io::{self, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use super::fetch::{PART, PART_BOUND};
+use super::fetch::{PART, PART_TIMEOUT};
 use super::{
     BackupStore, SNAPSHOT, backup_list, disk_error, hosts_missing, publish, refused, unnamed_file, unreadable,
 };
@@ -162,7 +162,7 @@ impl HostCopier<'_> {
     async fn names(&self, folder: &str) -> Result<Vec<String>, CallError> {
         let words = ["ls", "-1", "--", folder].map(str::to_owned);
         let op = op::RunQuery { command: Command::Argv(words.to_vec()), become_root: true };
-        let output = self.hosts.ask(self.host, op, PART_BOUND, self.watch).await?;
+        let output = self.hosts.ask(self.host, op, PART_TIMEOUT, self.watch).await?;
         Ok(segments(output.stdout.lines().map(str::to_owned)))
     }
 
@@ -201,7 +201,7 @@ impl HostCopier<'_> {
     }
 
     async fn part(&self, path: &str, offset: u64, length: u64) -> Result<(Vec<u8>, u64), CallError> {
-        let part = self.hosts.read_part(self.host, (path, offset, length), PART_BOUND, self.watch);
+        let part = self.hosts.read_part(self.host, (path, offset, length), PART_TIMEOUT, self.watch);
         Box::pin(part).await
     }
 }

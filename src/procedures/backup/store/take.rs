@@ -24,14 +24,14 @@ impl BackupStore {
         &self,
         (take, how): (&TakeSnapshot, How),
         etcd: &Etcd,
-        bound: Duration,
+        timeout: Duration,
         watch: &dyn Watch,
     ) -> Result<(), CallError> {
-        let (status, at_least) = current(take, how, etcd, bound, watch).await?;
+        let (status, at_least) = current(take, how, etcd, timeout, watch).await?;
         let draft = self.draft(&take.name, WHAT)?;
         let (path, hidden) = self.new_file(draft.folder(), SNAPSHOT, WHAT)?;
         let op = EtcdOp::Snapshot { path: path.display().to_string() };
-        let (sha256, blake3) = match etcd.perform(&take.endpoint, &op, bound, watch).await? {
+        let (sha256, blake3) = match etcd.perform(&take.endpoint, &op, timeout, watch).await? {
             EtcdAnswer::Snapshot { sha256, blake3, .. } => (sha256, blake3),
             other => return Err(unexpected_answer(take, &other)),
         };
@@ -77,14 +77,14 @@ async fn current(
     take: &TakeSnapshot,
     how: How,
     etcd: &Etcd,
-    bound: Duration,
+    timeout: Duration,
     watch: &dyn Watch,
 ) -> Result<(StatusAnswer, u64), CallError> {
     let read = match how {
         How::History => None,
-        _ => Some(etcd.perform(&take.endpoint, &EtcdOp::LinearizableRead, bound, watch).await?),
+        _ => Some(etcd.perform(&take.endpoint, &EtcdOp::LinearizableRead, timeout, watch).await?),
     };
-    let status = match etcd.perform(&take.endpoint, &EtcdOp::Status, bound, watch).await? {
+    let status = match etcd.perform(&take.endpoint, &EtcdOp::Status, timeout, watch).await? {
         EtcdAnswer::Status(status) => status,
         other => return Err(unexpected_answer(take, &other)),
     };

@@ -50,8 +50,8 @@ impl Transport for MemberListTap<'_> {
         self.transport.expect(hosts);
     }
 
-    fn await_login<'a>(&'a self, to: &To, bound: Duration) -> Option<FutureLogin<'a>> {
-        self.transport.await_login(to, bound)
+    fn await_login<'a>(&'a self, to: &To, timeout: Duration) -> Option<FutureLogin<'a>> {
+        self.transport.await_login(to, timeout)
     }
 
     fn reaches_hosts(&self) -> bool {

@@ -47,10 +47,10 @@ impl KeyRestorer<'_> {
         self,
         op: &BackupStoreOp,
         etcd: &Etcd,
-        bound: Duration,
+        timeout: Duration,
         watch: &dyn Watch,
     ) -> Option<Result<BackupStoreResponse, CallError>> {
-        let member = |endpoint| AskedMember { etcd, endpoint, bound, watch };
+        let member = |endpoint| AskedMember { etcd, endpoint, timeout, watch };
         let answer = match op {
             BackupStoreOp::CompareKeys(compare) => self.compare(compare, member(&compare.endpoint)).await,
             BackupStoreOp::RestoreKeys(restore) => self.write(restore, member(&restore.endpoint)).await,
@@ -103,13 +103,13 @@ impl KeyRestorer<'_> {
 struct AskedMember<'a> {
     etcd: &'a Etcd,
     endpoint: &'a str,
-    bound: Duration,
+    timeout: Duration,
     watch: &'a dyn Watch,
 }
 
 impl AskedMember<'_> {
     async fn ask(self, op: &EtcdOp) -> Result<EtcdAnswer, CallError> {
-        self.etcd.perform(self.endpoint, op, self.bound, self.watch).await
+        self.etcd.perform(self.endpoint, op, self.timeout, self.watch).await
     }
 
     /// Reads keys with their content at a revision (0: the latest), and calls `each` for every key that exists.

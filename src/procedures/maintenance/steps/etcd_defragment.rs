@@ -104,7 +104,7 @@ impl Action for EtcdDefragment {
         ))
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(120)
     }
 }

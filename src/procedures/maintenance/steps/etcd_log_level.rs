@@ -152,7 +152,7 @@ impl Action for EtcdLogLevel {
         true
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(15)
     }
 }

@@ -24,7 +24,7 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<HostReboot>("host.reboot")
     .gives(&[Output::text("boot", "The kernel's new boot ID.")]);
 
 /// Servers with much memory and many disks take minutes before the kernel even starts.
-const PATIENCE: Span = Span::seconds(900);
+const TIMEOUT: Span = Span::seconds(900);
 
 /// The ID of the present boot.
 fn boot<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Result<&'s str, String> {
@@ -114,8 +114,8 @@ impl Action for HostReboot {
         error.is_connection_fault() || error.message.contains("is destructive")
     }
 
-    fn patience(&self) -> Span {
-        PATIENCE
+    fn default_timeout(&self) -> Span {
+        TIMEOUT
     }
 }
 

@@ -98,7 +98,7 @@ impl Action for LeaderMove {
         Some(context.call(To::Etcd { endpoint: leader.endpoint.clone(), op: EtcdOp::MoveLeader { to } }))
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(15)
     }
 }

@@ -280,8 +280,8 @@ impl Condition for Peers {
 impl PeerPath<'_> {
     /// `loops`: etcd on the new host is in a restart loop.
     fn attempt(&self, loops: bool) -> op::PeerReach {
-        let (tls, patient) = if self.to_new && loops { (false, false) } else { (self.tls, self.to_new) };
-        op::PeerReach { address: self.address.clone(), port: self.port, tls, patient }
+        let (tls, retry_refused) = if self.to_new && loops { (false, false) } else { (self.tls, self.to_new) };
+        op::PeerReach { address: self.address.clone(), port: self.port, tls, retry_refused }
     }
 
     fn trouble(&self, state: &PeerState, listening: &PeerState, silent: bool) -> Option<String> {

@@ -111,7 +111,7 @@ impl Action for MemberPromote {
             || error.message.contains("can only promote a learner member")
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(120)
     }
 }

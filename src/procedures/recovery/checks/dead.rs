@@ -15,7 +15,7 @@ use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
 /// Seconds that one attempt from another host may take.
-const PATIENCE: &str = "4";
+const TIMEOUT: &str = "4";
 
 /// The hosts declared dead respond neither to this machine nor to other hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -128,7 +128,7 @@ fn is_remote(address: &str) -> bool {
 
 /// Tries to connect from a host.
 fn connect(address: &str, port: u16) -> op::RunQuery {
-    let words = ["timeout", PATIENCE, "bash", "-c", "exec 3<>\"/dev/tcp/$0/$1\"", address, &port.to_string()];
+    let words = ["timeout", TIMEOUT, "bash", "-c", "exec 3<>\"/dev/tcp/$0/$1\"", address, &port.to_string()];
     let command = Command::Argv(words.map(str::to_owned).to_vec());
     op::RunQuery { command, become_root: false }
 }

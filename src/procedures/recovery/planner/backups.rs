@@ -10,7 +10,7 @@ use crate::cluster::member::Member;
 use crate::cluster::member_lookup::restored_hosts;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::BackupList;
-use crate::observe::READING_BOUND;
+use crate::observe::READ_DATA_DIR_TIMEOUT;
 use crate::observe::record::LastKnown;
 use crate::op::{BackupStoreOp, BackupStoreResponse, Call, DataDirState, Fault, Reply, To, Unwatched};
 use crate::procedures::recovery::assess::text::{dead_flags, list};
@@ -154,7 +154,7 @@ impl Findings {
             let Some(kept) = store.find(&backup.name) else { continue };
             let call = Call {
                 to: To::BackupStore(BackupStoreOp::RecentWrites(Box::new(kept.clone()))),
-                timeout: READING_BOUND,
+                timeout: READ_DATA_DIR_TIMEOUT,
             };
             if let Ok(Reply::BackupStore(BackupStoreResponse::RecentWrites(writes))) =
                 transport.perform(&call, &Unwatched).await

@@ -13,7 +13,7 @@ use crate::cluster::runs::placement::Placement;
 use crate::host::misplaced::{Homes, Misplaced, Wrong};
 use crate::host::service::ServiceState;
 use crate::observe::record::LastKnown;
-use crate::observe::{Depth, Evidence, HASHING_BOUND, READING_BOUND, observe_with_evidence};
+use crate::observe::{Depth, Evidence, HASH_FILE_TIMEOUT, READ_DATA_DIR_TIMEOUT, observe_with_evidence};
 use crate::op::data_dir::DataDirState;
 use crate::op::{self, CallError};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History, LossLimit, UpTo};
@@ -55,8 +55,8 @@ pub struct Findings {
 }
 
 /// Queries all data directories and members in parallel.
-pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, bound: Span) -> Findings {
-    find_without(cluster, &[], transport, bound).await
+pub async fn find(cluster: &ClusterConfig, transport: &dyn Transport, timeout: Span) -> Findings {
+    find_without(cluster, &[], transport, timeout).await
 }
 
 /// The same without the hosts that are declared dead, which would only delay the result.
@@ -64,31 +64,31 @@ pub async fn find_without(
     cluster: &ClusterConfig,
     dead: &[String],
     transport: &dyn Transport,
-    bound: Span,
+    timeout: Span,
 ) -> Findings {
-    let found = survey(cluster, dead, transport, bound).await;
+    let found = survey(cluster, dead, transport, timeout).await;
     let Evidence { observed, read_denied, login_failure, .. } = &found.evidence;
     if observed.leader.is_none() || observed.quorum_proved || *read_denied || login_failure.is_some() {
         return found;
     }
     // A leader was lost or elected a moment ago.
     transport.pause(ELECTION).await;
-    Box::pin(survey(cluster, dead, transport, bound)).await
+    Box::pin(survey(cluster, dead, transport, timeout)).await
 }
 
-async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transport, bound: Span) -> Findings {
+async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transport, timeout: Span) -> Findings {
     let read = cluster.hosts.iter().filter(|host| !dead.contains(&host.name)).map(async |host| {
-        let copy = ask_host(&host.name, op::ReadDataDir, transport, READING_BOUND);
+        let copy = ask_host(&host.name, op::ReadDataDir, transport, READ_DATA_DIR_TIMEOUT);
         // Both queries share one inspection of the host.
-        let inspect = |bound| ask_host(&host.name, op::InspectService, transport, bound);
-        let (data_dir, mut service) = join(copy, inspect(bound)).await;
+        let inspect = |timeout| ask_host(&host.name, op::InspectService, transport, timeout);
+        let (data_dir, mut service) = join(copy, inspect(timeout)).await;
         // Data of a slow host must not be judged without its service.
         if data_dir.is_ok() && service.is_err() {
-            service = inspect(READING_BOUND).await;
+            service = inspect(READ_DATA_DIR_TIMEOUT).await;
         }
         ((host.name.clone(), data_dir), service.ok().map(|service| (host.name.clone(), service)))
     });
-    let members = observe_with_evidence(cluster, transport, bound, Depth::Thorough);
+    let members = observe_with_evidence(cluster, transport, timeout, Depth::Thorough);
     let (evidence, read) = join(members, join_all(read)).await;
     let (data_dirs, services): (Vec<_>, Vec<_>) = read.into_iter().unzip();
     let services = || services.iter().flatten();
@@ -101,7 +101,7 @@ async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transp
     let mut found = Findings {
         wrong_services,
         services: services().cloned().collect(),
-        cuts: links::cuts(cluster, &evidence.observed, transport, bound).await,
+        cuts: links::cuts(cluster, &evidence.observed, transport, timeout).await,
         evidence,
         data_dirs,
         pod_hosts: pods.map(|(host, _)| host.clone()).collect(),
@@ -121,7 +121,7 @@ impl Findings {
         while let Some(host) =
             self.assess(cluster, History::default()).unverified_source().filter(|host| !tried.contains(host))
         {
-            let whole = ask_host(&host, op::VerifyDataDir, transport, HASHING_BOUND).await;
+            let whole = ask_host(&host, op::VerifyDataDir, transport, HASH_FILE_TIMEOUT).await;
             if let Some((_, Ok(data_dir))) = self.data_dirs.iter_mut().find(|(name, _)| *name == host) {
                 match whole {
                     Ok(whole) => *data_dir = whole,

@@ -9,7 +9,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::lineage::Whose as _;
 use crate::etcd_files::{BackupList, Lineage};
-use crate::observe::READING_BOUND;
+use crate::observe::READ_DATA_DIR_TIMEOUT;
 use crate::op;
 use crate::op::host::upgrade_backups::UpgradeBackup;
 use crate::procedures::recovery::assess::{BackupRevision, BackupStanding, History};
@@ -21,7 +21,7 @@ impl Findings {
     /// The newest usable backup of kubeadm with its host. Hosts that fail to respond are in the menu's table already.
     pub async fn upgrade_backup(&self, transport: &dyn Transport) -> Option<(String, UpgradeBackup)> {
         let asked = self.pod_hosts.iter().map(async |host| {
-            let found = ask_host(host, op::UpgradeBackups::all(), transport, READING_BOUND).await.ok()?;
+            let found = ask_host(host, op::UpgradeBackups::all(), transport, READ_DATA_DIR_TIMEOUT).await.ok()?;
             Some((host.clone(), found.into_iter().find(UpgradeBackup::is_usable)?))
         });
         join_all(asked).await.into_iter().flatten().max_by_key(|(_, backup)| backup.taken)

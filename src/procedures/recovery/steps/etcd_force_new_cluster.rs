@@ -178,7 +178,7 @@ impl Action for EtcdForce {
         membership::is_temporary(error)
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(300)
     }
 }

@@ -275,7 +275,7 @@ impl Action for EtcdRestore {
         true
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(3600)
     }
 }

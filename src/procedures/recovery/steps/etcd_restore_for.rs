@@ -116,7 +116,7 @@ impl Action for EtcdRestoreFor {
         true
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(3600)
     }
 }

@@ -109,8 +109,8 @@ impl Action for SideFence {
         true
     }
 
-    fn patience(&self) -> Span {
-        stop().patience()
+    fn default_timeout(&self) -> Span {
+        stop().default_timeout()
     }
 }
 

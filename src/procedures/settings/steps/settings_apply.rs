@@ -180,7 +180,7 @@ impl Action for SettingsApply {
         (error.fault == Fault::Refused).then(|| "to find the cause: etcdops logs --since 15m".to_owned())
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span(self.start_timeout.0.saturating_add(RESTORE_MARGIN.0))
     }
 }

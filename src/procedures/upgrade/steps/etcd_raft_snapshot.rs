@@ -78,7 +78,7 @@ impl Action for RaftSnapshot {
         true
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(300)
     }
 }

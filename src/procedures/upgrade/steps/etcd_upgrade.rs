@@ -140,7 +140,7 @@ impl Action for EtcdUpgrade {
         true
     }
 
-    fn patience(&self) -> Span {
+    fn default_timeout(&self) -> Span {
         Span::seconds(300)
     }
 }

@@ -66,14 +66,14 @@ impl Connection {
         &self,
         host: &str,
         port: u16,
-        bound: Duration,
+        timeout: Duration,
     ) -> Result<Forward, CallError> {
         let what = format!("reach {host}:{port} through ssh");
         let mut forwards = self.forwards.lock().await;
-        let mut session = self.session(&what, bound).await?;
+        let mut session = self.session(&what, timeout).await?;
         if session.check().await.is_err() {
             self.forget(&session).await;
-            session = self.session(&what, bound).await?;
+            session = self.session(&what, timeout).await?;
         }
         let open = forwards.through(&session);
         let place = (host.to_owned(), port);

@@ -56,9 +56,9 @@ impl<S: Send + Sync + 'static> Login<S> {
 
     /// Waits for the outcome. `None`: the login is still running. A dead host delays its callers only once: during later logins they get
     /// the earlier error.
-    pub(super) async fn wait(self, bound: Duration) -> Option<Outcome<S>> {
-        let bound = if self.earlier_failure.is_some() { bound.min(WAIT_AFTER_FAILURE) } else { bound };
-        match tokio::time::timeout(bound, self.ended).await {
+    pub(super) async fn wait(self, timeout: Duration) -> Option<Outcome<S>> {
+        let timeout = if self.earlier_failure.is_some() { timeout.min(WAIT_AFTER_FAILURE) } else { timeout };
+        match tokio::time::timeout(timeout, self.ended).await {
             Ok((outcome, _)) => Some(outcome),
             Err(_) => self.earlier_failure.map(Err),
         }

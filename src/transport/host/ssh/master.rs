@@ -29,17 +29,15 @@ pub(super) async fn start(
     target: &SshTarget,
     settings: Option<&SshSettings>,
     control: &Path,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Session, String> {
     let (ciphers, started) = (super::cipher::preferred(settings).await, Instant::now());
     loop {
-        match attempt(target, ciphers.as_deref(), control, patience).await {
-            Err(said)
-                if is_dropped_before_login(&said) && started.elapsed() + RETRY_AFTER < FRESH.min(patience / 2) =>
-            {
+        match attempt(target, ciphers.as_deref(), control, timeout).await {
+            Err(said) if is_dropped_before_login(&said) && started.elapsed() + RETRY_AFTER < FRESH.min(timeout / 2) => {
                 tokio::time::sleep(RETRY_AFTER).await;
             }
-            Err(said) if is_unrecognized(&said) && accepts_connection(&ssh_port(settings), patience / 2).await => {
+            Err(said) if is_unrecognized(&said) && accepts_connection(&ssh_port(settings), timeout / 2).await => {
                 return Err(format!("{said}; {PORT_IS_OPEN}"));
             }
             ended => return ended,
@@ -51,7 +49,7 @@ async fn attempt(
     target: &SshTarget,
     ciphers: Option<&str>,
     control: &Path,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Session, String> {
     let failed = |error: io::Error| format!("failed to start ssh: {error}");
     // The `openssh` crate expects the socket `master` in this directory, and removes the directory when the session ends.
@@ -66,7 +64,7 @@ async fn attempt(
         "ClearAllForwardings=yes".to_owned(),
         // Its messages distinguish a host that refuses a login from a dead one. `LogLevel QUIET` would hide them.
         "LogLevel=INFO".to_owned(),
-        format!("ConnectTimeout={}", patience.as_secs().max(1)),
+        format!("ConnectTimeout={}", timeout.as_secs().max(1)),
         format!("ServerAliveInterval={}", ALIVE.as_secs()),
     ];
     for option in options.into_iter().chain(ciphers.map(|list| format!("Ciphers={list}"))) {

@@ -9,7 +9,8 @@ use crate::transport::SUSPICIOUS;
 use crate::transport::silence::{Silence, SilenceLimits};
 
 /// ssh makes a connection in much less than a second, a busy host in a few.
-const PATIENCE: SilenceLimits = SilenceLimits { short: Duration::from_secs(3), shortest: Duration::from_millis(500) };
+const SILENCE_LIMITS: SilenceLimits =
+    SilenceLimits { short: Duration::from_secs(3), shortest: Duration::from_millis(500) };
 /// When etcd's port on the host has not responded for this long, the ssh port is probed.
 const PROBE_AFTER: Duration = Duration::from_millis(300);
 /// How long the ssh port is probed, and how long if it has just ignored other probes.
@@ -52,11 +53,11 @@ enum PortState {
 
 impl Availability {
     /// The time limit of an attempt. `going_on`: another attempt is still running, and may be about to succeed.
-    pub(super) fn patience(&self, bound: Duration, going_on: bool) -> Duration {
+    pub(super) fn timeout(&self, timeout: Duration, going_on: bool) -> Duration {
         if going_on {
-            return bound;
+            return timeout;
         }
-        self.silence.patience(bound, PATIENCE, Instant::now())
+        self.silence.timeout(timeout, SILENCE_LIMITS, Instant::now())
     }
 
     /// Neither etcd's port nor, a moment ago, the ssh port has responded: callers stop waiting. `etcd_silence`: for how long etcd's port on the

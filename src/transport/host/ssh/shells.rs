@@ -26,11 +26,11 @@ impl Connection {
         &self,
         what: &str,
         command_line: &str,
-        bound: Duration,
+        timeout: Duration,
     ) -> Result<Option<Pipes>, CallError> {
         let mut is_replaced = false;
         loop {
-            let first = self.session(what, bound).await?;
+            let first = self.session(what, timeout).await?;
             let slot = {
                 let mut sessions = lock(&self.sessions);
                 sessions.add(&first);
@@ -38,7 +38,7 @@ impl Connection {
             };
             let Some(slot) = slot else {
                 self.add_connection().await;
-                return self.pause_for_a_session(what, bound).await;
+                return self.pause_for_a_session(what, timeout).await;
             };
             match start(slot, command_line).await {
                 Ok(pipes) => {
@@ -48,7 +48,7 @@ impl Connection {
                 Err((error, slot)) if is_session_refused(&chain(&error)) => {
                     let allows_some = lock(&self.sessions).refused(&slot);
                     drop(slot);
-                    return self.pause_for_a_session(what, if allows_some { bound } else { Duration::ZERO }).await;
+                    return self.pause_for_a_session(what, if allows_some { timeout } else { Duration::ZERO }).await;
                 }
                 Err((error, _)) if is_replaced => return Err(self.failed(what, &chain(&error))),
                 Err(_) => self.forget(&first).await,

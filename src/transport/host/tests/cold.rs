@@ -49,7 +49,7 @@ async fn a_cold_copy_has_only_the_members_files_and_its_log_once() {
         let before = clock::now().as_second();
         world.change(op.into(), "1").await.unwrap();
         assert!(world.stat(&to).await.modified >= Some(before), "it has the time at which it was made");
-        let listed = process::run(&["tar", "-tf", &to], &[], BOUND).await.unwrap();
+        let listed = process::run(&["tar", "-tf", &to], &[], TIMEOUT).await.unwrap();
         let mut files: Vec<String> =
             listed.stdout.lines().filter(|name| !name.ends_with('/')).map(str::to_owned).collect();
         files.sort();

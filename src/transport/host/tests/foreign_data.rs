@@ -65,12 +65,12 @@ async fn an_archive_creates_only_private_regular_files() {
     world.change(restore("run.etcdops-1.new").into(), "unpack").await.unwrap();
     let prompt = HostPrompt { host: &Host::named("h"), fence: "", service: None };
     let manual = HostOp::from(restore("manual")).by_hand(&prompt).unwrap();
-    let ended = process::run(&["sh", "-ec", &manual[..2].join("\n")], &[], BOUND).await.unwrap();
+    let ended = process::run(&["sh", "-ec", &manual[..2].join("\n")], &[], TIMEOUT).await.unwrap();
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
 
     for into in ["run.etcdops-1.new", "manual"].map(|name| world.path(name)) {
         let argv = ["find", &into, "!", "-type", "d", "-printf", "%P %y %m %n\n"];
-        let listed = process::run(&argv, &[], BOUND).await.unwrap().stdout;
+        let listed = process::run(&argv, &[], TIMEOUT).await.unwrap().stdout;
         let mut files: Vec<&str> = listed.lines().collect();
         files.sort_unstable();
         assert_eq!(files, ["member/snap/db f 600 1", "member/wal/0.wal f 600 1"]);
@@ -96,7 +96,7 @@ async fn search(world: &World, user: &str, key: &str) -> Vec<String> {
     let [data, log] = ["lib/etcd/data", "lib/etcd/wal"].map(|name| quote(&world.path(name)));
     let functions = read_data_dir::FUNCTIONS;
     let script = format!("{COMMON}{OWNER}{functions}data={data} log={log} user={user}\nop_old_data\necho end N 0");
-    let ended = process::run(&["sh", "-c", &script], &[], BOUND).await.unwrap();
+    let ended = process::run(&["sh", "-c", &script], &[], TIMEOUT).await.unwrap();
     let records = Frame::parse(ended.stdout.as_bytes(), "N").unwrap().all(key);
     let relative = |record: &String| Some(record.split_once(&world.path("lib/"))?.1.trim_end().to_owned());
     let found: std::collections::BTreeSet<String> = records.iter().filter_map(relative).collect();

@@ -34,7 +34,7 @@ async fn lines_of(script: &str) -> Vec<String> {
     let world = World::new();
     let script = format!("cd {} || exit\n{COMMON}{SETUP}{script}", quote(&world.path("")));
     let argv = ["unshare", "--pid", "--kill-child", "--mount-proc", "sh", "-c", &script];
-    let ended = process::run(&argv, &[], BOUND).await.unwrap();
+    let ended = process::run(&argv, &[], TIMEOUT).await.unwrap();
     assert_eq!((ended.code, ended.stderr.as_str()), (Some(0), ""), "{}", ended.stdout);
     ended.stdout.lines().map(str::to_owned).collect()
 }

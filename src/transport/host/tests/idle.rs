@@ -21,7 +21,7 @@ async fn a_shell_is_used_again_until_it_has_ended() {
     let world = World::new();
     let first = reader(&world).await;
     assert_eq!(reader(&world).await, first);
-    let done = process::run(&["kill", "-KILL", &first], &[], BOUND).await.unwrap();
+    let done = process::run(&["kill", "-KILL", &first], &[], TIMEOUT).await.unwrap();
     assert_eq!(done.code, Some(0), "{done:?}");
     assert_ne!(reader(&world).await, first);
 }

@@ -28,7 +28,7 @@ pub(super) async fn runs_as_root() -> bool {
     let program = std::env::current_exe().unwrap().display().to_string();
     let name = std::thread::current().name().unwrap().to_owned();
     let argv = ["sudo", "-n", &program, "--exact", &name];
-    let ended = process::run(&argv, &[], BOUND).await.unwrap();
+    let ended = process::run(&argv, &[], TIMEOUT).await.unwrap();
     assert!(ended.code == Some(0), "{}{}", ended.stdout, ended.stderr);
     false
 }

@@ -83,7 +83,7 @@ impl Old {
         let into = self.world.path("unpacked");
         fs::create_dir(&into).unwrap();
         let argv = ["tar", "-C", &into, "-xpf", &self.kept];
-        let ended = process::run(&argv, &[], BOUND).await.unwrap();
+        let ended = process::run(&argv, &[], TIMEOUT).await.unwrap();
         assert_eq!((ended.code, ended.stderr.as_str()), (Some(0), ""));
         into
     }

@@ -188,7 +188,7 @@ async fn only_the_pinned_key_is_accepted_without_a_ca() {
         0,
         &[("advertise-client-urls", &format!("https://127.0.0.1:{}", server.port)), ("auto-tls", "true")],
     );
-    let keys = crate::transport::process::run(&["sh", "-c", &script, "lease", "keys"], &[], BOUND).await;
+    let keys = crate::transport::process::run(&["sh", "-c", &script, "lease", "keys"], &[], TIMEOUT).await;
     let keys = keys.unwrap().stdout;
     assert_eq!(keys.matches("sha256//").count(), 2, "{keys}");
     assert_eq!(*server.asked.lock().unwrap(), "", "a server that is not known yet gets no request");

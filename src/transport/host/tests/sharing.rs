@@ -26,7 +26,7 @@ async fn clusters_on_one_host_have_their_own_marker_and_fence() {
     let runs = ["aaaa", "bbbb", "cccc", "dddd"].map(|end| marker(&format!("2026-11-20-1304-{end}")));
     let all: Vec<(&str, Hosts, &Marker)> =
         NAMES.iter().zip(&runs).map(|(name, run)| (*name, of_cluster(folder.path(), name), run)).collect();
-    let ask = async |hosts: &Hosts, op: HostOp| hosts.perform("h", &op, None, BOUND, &Unwatched).await.unwrap();
+    let ask = async |hosts: &Hosts, op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &Unwatched).await.unwrap();
     for (_, hosts, run) in &all {
         ask(hosts, write_marker(run, false)).await;
         ask(hosts, op::Fence { last: true }.into()).await;
@@ -87,7 +87,7 @@ async fn runs_exclude_each_other_if_inventories_name_one_cluster_differently() {
     let folder = tempfile::tempdir().unwrap();
     let [one, two, neighbour] = [("etcd", "etcd"), ("prod", "etcd"), ("events", "etcd-events")]
         .map(|(name, unit)| with_unit(folder.path(), name, unit));
-    let ask = async |hosts: &Hosts, op: HostOp| hosts.perform("h", &op, None, BOUND, &Unwatched).await;
+    let ask = async |hosts: &Hosts, op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &Unwatched).await;
     let of = |run: &str, unit: &str| Marker { unit: Some(unit.to_owned()), ..marker(run) };
     let (first, second) = (of("2026-11-20-1304-aaaa", "etcd"), of("2026-11-20-1304-bbbb", "etcd"));
     ask(&one, write_marker(&first, false)).await.unwrap();
@@ -145,7 +145,7 @@ async fn a_fence_holds_under_every_name_of_the_cluster() {
 async fn a_thaw_fails_while_the_check_still_reports_the_freeze() {
     let folder = tempfile::tempdir().unwrap();
     let (cluster, flag) = (of_cluster(folder.path(), "a"), folder.path().join("frozen"));
-    let change = async |op: HostOp, key: &str| cluster.perform("h", &op, Some(&tag(key)), BOUND, &Unwatched).await;
+    let change = async |op: HostOp, key: &str| cluster.perform("h", &op, Some(&tag(key)), TIMEOUT, &Unwatched).await;
     change(op::Freeze { at_most: None }.into(), "freeze").await.unwrap();
     let stuck = folder.path().join("stuck");
     std::fs::create_dir(&stuck).unwrap();
@@ -162,11 +162,12 @@ async fn a_freeze_that_two_clusters_share_ends_with_the_last_of_them() {
     let is_frozen = || folder.path().join("frozen").exists();
     let change = async |who: usize, op: HostOp, key: &str| {
         let tag = tag(key);
-        let done = clusters[who].perform("h", &op, Some(&tag), BOUND, &Unwatched).await;
+        let done = clusters[who].perform("h", &op, Some(&tag), TIMEOUT, &Unwatched).await;
         assert_eq!(done.unwrap(), HostAnswer::Done, "{key}");
     };
-    let counts =
-        async |who: usize| clusters[who].perform("h", &op::FreezeCheck.into(), None, BOUND, &Unwatched).await.unwrap();
+    let counts = async |who: usize| {
+        clusters[who].perform("h", &op::FreezeCheck.into(), None, TIMEOUT, &Unwatched).await.unwrap()
+    };
     let freeze = || op::Freeze { at_most: None };
 
     change(0, freeze().into(), "a-1").await;

@@ -22,7 +22,7 @@ async fn the_last_member_runs_while_another_one_is_connected() {
     let mut cluster = ClusterConfig::clone(&cluster(folder.path()));
     cluster.hosts[0].peer_url = Some(format!("http://{peers}"));
     let hosts = Hosts::new(Arc::new(cluster), None);
-    let ask = async |op: HostOp| hosts.perform("h", &op, None, BOUND, &Unwatched).await.unwrap();
+    let ask = async |op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &Unwatched).await.unwrap();
     let start = op::Start { enable: false, unfence: true };
     ask(start.into()).await;
     let runs = async || match ask(op::InspectService.into()).await {
@@ -59,7 +59,7 @@ async fn a_temporary_stop_ends_with_a_start_unless_a_permanent_one_follows() {
         assert!(!service().await.starts_again);
     }
     world.change(stop(Some(1)), "while").await.unwrap();
-    let deadline = std::time::Instant::now() + BOUND;
+    let deadline = std::time::Instant::now() + TIMEOUT;
     while service().await.main_pid.is_none() {
         assert!(std::time::Instant::now() < deadline, "the timer has not started it");
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -82,7 +82,7 @@ async fn the_timer_of_an_earlier_stop_is_removed_before_etcd_stops() {
     let scripts = Scripts { host: &host, cluster: "c" };
     let script = scripts.direct(&stop(None), &Values::new()).unwrap();
     let path = format!("{}:/usr/bin:/bin", folder.path().display());
-    let done = process::run(&["sh", "-c", &script.text], &[("PATH", &path)], BOUND).await;
+    let done = process::run(&["sh", "-c", &script.text], &[("PATH", &path)], TIMEOUT).await;
     assert_eq!(done.unwrap().code, Some(0));
     let told = std::fs::read_to_string(told).unwrap();
     let stops: Vec<&str> = told.lines().filter(|line| line.starts_with("systemctl stop")).collect();

@@ -49,8 +49,8 @@ fn settings_have_the_paths_and_ports_of_the_host() {
     assert_eq!(config.value("listen-peer-urls"), Some("http://0.0.0.0:12380"));
     let host_network = read_config(&[("/HostConfig/NetworkMode", json!("host"))], local());
     assert_eq!(host_network.value("listen-peer-urls"), Some("http://0.0.0.0:2380"));
-    let bound = json!({"Name": "data", "Driver": "local", "Options": {"o": "bind", "device": "/disk/"}});
-    assert_eq!(read_config(&[("/Config/Env", json!([]))], bound).value("data-dir"), Some("/disk/etcd-1.etcd"));
+    let bind_volume = json!({"Name": "data", "Driver": "local", "Options": {"o": "bind", "device": "/disk/"}});
+    assert_eq!(read_config(&[("/Config/Env", json!([]))], bind_volume).value("data-dir"), Some("/disk/etcd-1.etcd"));
 }
 
 #[test]

@@ -9,9 +9,9 @@ use serde_json::Value;
 use crate::transport::tls::{install_provider, no_tls};
 
 /// The time limit of a request.
-const ANSWER_BOUND: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Hashing reads the whole store.
-const HASH_BOUND: Duration = Duration::from_secs(600);
+const HASH_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The sockets in etcd's directory. Up to 3.4 etcd also connects to them as if they were addresses: nothing may listen
 /// there.
@@ -36,7 +36,7 @@ pub(super) struct Hashed {
 
 /// What etcd serves; `None`: it is not ready yet.
 pub(super) async fn served(folder: &Path) -> Option<ServedContent> {
-    let (_, text) = get((folder, CLIENT), "/metrics", "", ANSWER_BOUND).await?;
+    let (_, text) = get((folder, CLIENT), "/metrics", "", RESPONSE_TIMEOUT).await?;
     parse(&text)
 }
 
@@ -46,7 +46,7 @@ pub(super) async fn v2_keys(folder: &Path) -> Option<u64> {
         let inner = node["nodes"].as_array().into_iter().flatten();
         u64::from(node["dir"].as_bool() != Some(true)) + inner.map(count).sum::<u64>()
     }
-    let (status, text) = get((folder, CLIENT), "/v2/keys?recursive=true", "", HASH_BOUND).await?;
+    let (status, text) = get((folder, CLIENT), "/v2/keys?recursive=true", "", HASH_TIMEOUT).await?;
     let answer: Value = serde_json::from_str(&text).ok().filter(|_| status == 200)?;
     answer.get("node").map(count)
 }
@@ -83,7 +83,7 @@ async fn hashed_at(folder: &Path, revision: u64) -> Result<Option<Hashed>, Strin
         compact_revision: i64,
     }
     let body = format!("{{\"revision\":{revision}}}");
-    let answer = get((folder, PEER), "/members/hashkv", &body, HASH_BOUND).await;
+    let answer = get((folder, PEER), "/members/hashkv", &body, HASH_TIMEOUT).await;
     let (status, text) = answer.ok_or("no response")?;
     if status == 404 {
         return Ok(None);
@@ -100,13 +100,13 @@ async fn hashed_at(folder: &Path, revision: u64) -> Result<Option<Hashed>, Strin
 }
 
 /// Sends a GET request to a socket in this directory, and returns the status and body.
-async fn get((folder, socket): (&Path, &str), path: &str, body: &str, bound: Duration) -> Option<(u16, String)> {
+async fn get((folder, socket): (&Path, &str), path: &str, body: &str, timeout: Duration) -> Option<(u16, String)> {
     // The path may be too long for a socket.
     let links = tempfile::Builder::new().prefix("etcdops-boot").tempdir_in("/tmp").ok()?;
     let short = links.path().join("socket");
     std::os::unix::fs::symlink(std::path::absolute(folder.join(socket)).ok()?, &short).ok()?;
     install_provider();
-    let client = reqwest::Client::builder().unix_socket(short).tls_backend_preconfigured(no_tls()).timeout(bound);
+    let client = reqwest::Client::builder().unix_socket(short).tls_backend_preconfigured(no_tls()).timeout(timeout);
     let request = client.build().ok()?.get(format!("http://etcd{path}")).body(body.to_owned());
     let answer = request.send().await.ok()?;
     Some((answer.status().as_u16(), answer.text().await.ok()?))

@@ -18,12 +18,12 @@ use crate::procedures::backup::store::extract::part;
 use crate::transport::process;
 
 /// The time limits for the restore, and for etcd until it serves.
-const RESTORE_BOUND: Duration = Duration::from_secs(3600);
-const START_BOUND: Duration = Duration::from_secs(600);
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
+const START_TIMEOUT: Duration = Duration::from_secs(600);
 const ASK_EVERY: Duration = Duration::from_millis(100);
 const END_EVERY: Duration = Duration::from_millis(1);
 /// The longest wait for its end: a process that waits for a hanging disk does not end even when it is killed.
-const END_BOUND: Duration = Duration::from_secs(10);
+const END_TIMEOUT: Duration = Duration::from_secs(10);
 /// Runs a binary in the directory $0. When this process ends, for whatever reason, its pipe to the shell closes, and
 /// the binary is killed with its process group.
 const START: &str = r#"cd "$0" && exec 3<&0 && { (cat <&3; kill -s KILL 0) >/dev/null 2>&1 & } &&
@@ -47,7 +47,7 @@ pub(super) async fn restore(kept: &StoredBackup, folder: &Path, tools: &Tools) -
         argv.push("--skip-hash-check");
     }
     // Only etcdctl reads it.
-    let ended = process::run(&argv, &[("ETCDCTL_API", "3")], RESTORE_BOUND)
+    let ended = process::run(&argv, &[("ETCDCTL_API", "3")], RESTORE_TIMEOUT)
         .await
         .map_err(|error| BootFailure::failed(format!("{program} cannot be started: {error}")))?;
     // A zero exit status does not guarantee success.
@@ -127,9 +127,9 @@ impl<'a> BootedEtcd<'a> {
                 tokio::time::sleep(ASK_EVERY).await;
             }
         };
-        tokio::time::timeout(START_BOUND, asked).await.unwrap_or_else(|_| {
+        tokio::time::timeout(START_TIMEOUT, asked).await.unwrap_or_else(|_| {
             let last = last_line(&log(self.folder));
-            Err(BootFailure::failed(format!("etcd did not serve within {} s: {last}", START_BOUND.as_secs())))
+            Err(BootFailure::failed(format!("etcd did not serve within {} s: {last}", START_TIMEOUT.as_secs())))
         })
     }
 
@@ -156,7 +156,7 @@ impl Drop for BootedEtcd<'_> {
     /// Ends etcd before its directory is removed, even if the caller has stopped waiting.
     fn drop(&mut self) {
         let _killed = self.child.start_kill();
-        let until = Instant::now() + END_BOUND;
+        let until = Instant::now() + END_TIMEOUT;
         while matches!(self.child.try_wait(), Ok(None)) && Instant::now() < until {
             std::thread::sleep(END_EVERY);
         }

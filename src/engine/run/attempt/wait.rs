@@ -29,7 +29,7 @@ const MOST: u32 = 12;
 const WATCH_EVERY: Duration = Duration::from_secs(5);
 
 /// Tracks the progress and the deadlines of one wait.
-pub(super) struct Patience {
+pub(super) struct WaitTracker {
     within: Span,
     began: Timestamp,
     /// The highest value of each progress measure, keyed by condition index and measure index.
@@ -80,7 +80,7 @@ fn worst_obstacle(reports: &UnmetConditions) -> Option<&Obstacle> {
     obstacles.max_by_key(|obstacle| obstacle.outlook)
 }
 
-impl Patience {
+impl WaitTracker {
     pub(super) fn new(within: Span, now: Timestamp) -> Self {
         Self {
             within,
@@ -139,7 +139,7 @@ impl Attempt<'_, '_, '_> {
     /// unmet.
     pub(super) async fn check_progress(
         &mut self,
-        patience: &mut Patience,
+        tracker: &mut WaitTracker,
         conditions: &Conditions,
         observations: &Observations,
         earlier: Option<&Observations>,
@@ -148,16 +148,16 @@ impl Attempt<'_, '_, '_> {
         let now = self.driver.transport.now();
         let context = self.context();
         // Most waits end within seconds and need no progress queries.
-        if now >= later(patience.watched.1, WATCH_EVERY) {
+        if now >= later(tracker.watched.1, WATCH_EVERY) {
             let watch = |watched: &Observations| {
                 conditions.0.iter().for_each(|one| drop(one.progress(&context, observations, watched)))
             };
-            patience.watched = (self.driver.observe(watch).await.1, now);
+            tracker.watched = (self.driver.observe(watch).await.1, now);
         }
         let unmet =
             conditions.0.iter().enumerate().filter(|(_, one)| one.judge(&context, observations, earlier).is_err());
         let reports: UnmetConditions =
-            unmet.map(|(place, one)| (place, one.progress(&context, observations, &patience.watched.0))).collect();
+            unmet.map(|(place, one)| (place, one.progress(&context, observations, &tracker.watched.0))).collect();
         let needs = |model: &Model| Needs {
             host: self.call.host.clone().filter(|host| observations.has_failed(&Query::service(host))),
             members: reports
@@ -169,7 +169,7 @@ impl Attempt<'_, '_, '_> {
         let dead_end = self.watchdog.check(needs).await;
         let dead_end = dead_end.map(|DeadEnd { why, hint }| Obstacle { text: why, hint, outlook: Outlook::CannotRun });
         let obstacle = dead_end.as_ref().or_else(|| worst_obstacle(&reports));
-        let end = if dead_end.is_some() { Some(End::Blocked) } else { patience.give_up(now, &reports) };
+        let end = if dead_end.is_some() { Some(End::Blocked) } else { tracker.give_up(now, &reports) };
         if let Some(end) = end {
             // Use the plan's wording, which names a new member by its host rather than its ID.
             let planned = |place: usize| registry::condition(self.call.expect.get(place)?).ok();
