@@ -31,14 +31,14 @@ fn main() {
 }
 
 /// Embeds every file `NAME.yaml` of a folder: the list goes to the file `list`, and its names begin with `prefix`.
-fn list_runbooks(folder: &str, prefix: &str, list: &str) {
-    let folder = std::path::absolute(folder).expect("a current folder");
-    let files = std::fs::read_dir(&folder).expect("a folder of runbooks");
+fn list_runbooks(dir: &str, prefix: &str, list: &str) {
+    let dir = std::path::absolute(dir).expect("a current folder");
+    let files = std::fs::read_dir(&dir).expect("a folder of runbooks");
     let mut names: Vec<String> =
         files.filter_map(|file| Some(file.ok()?.file_name().to_str()?.strip_suffix(".yaml")?.to_owned())).collect();
     names.sort();
     let entries = names.iter().map(|name| {
-        let path = folder.join(format!("{name}.yaml")).display().to_string();
+        let path = dir.join(format!("{name}.yaml")).display().to_string();
         format!("    (\"{prefix}{name}\", include_str!({path:?})),\n")
     });
     let text = format!("&[\n{}]\n", entries.collect::<String>());

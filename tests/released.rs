@@ -72,7 +72,7 @@ impl Release {
         for name in ["etcdops.yaml", "notice.yaml"] {
             cli.write(name, &text(&self.file(name)));
         }
-        let root = cli.folder("work").parent().unwrap().display().to_string();
+        let root = cli.dir("work").parent().unwrap().display().to_string();
         holds(&fixture(&self.file("alone.txt")), |asked| {
             let mut ended = Finished::from(cli.program_at(&program()).args(&asked.words).output().unwrap());
             ended.stdout = ended.stdout.replace(&root, "$ROOT");
@@ -119,10 +119,10 @@ impl Release {
 }
 
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
-fn unpack(name: &str, folder: &Path) {
-    fs::create_dir_all(folder).unwrap();
+fn unpack(name: &str, dir: &Path) {
+    fs::create_dir_all(dir).unwrap();
     let mut tar = std::process::Command::new("tar");
-    tar.arg("-xzf").arg(fixture(name)).arg("-C").arg(folder);
+    tar.arg("-xzf").arg(fixture(name)).arg("-C").arg(dir);
     assert!(tar.status().unwrap().success());
 }
 
@@ -184,7 +184,7 @@ fn what_scripts_read_without_a_cluster_is_as_it_was() {
     }
     let secret = cli.write("password", "something\n");
     fs::set_permissions(&secret, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
-    let root = cli.folder("work").parent().unwrap().display().to_string();
+    let root = cli.dir("work").parent().unwrap().display().to_string();
     holds(&fixture("alone.txt"), |asked| {
         let mut command = cli.program_at(&program());
         let ended = command.envs(asked.variables.iter().copied()).args(&asked.words).output().unwrap();
@@ -198,7 +198,7 @@ fn what_scripts_read_without_a_cluster_is_as_it_was() {
 fn the_library_is_listed_and_every_backup_verified() {
     let cli = Cli::new();
     cli.write("etcdops.yaml", "clusters: {lab: {endpoints: ['http://127.0.0.1:1']}}\n");
-    FIRST.put_state(&cli.folder("state").join("etcdops"));
+    FIRST.put_state(&cli.dir("state").join("etcdops"));
     let listed = cli.run(["backups", "list", "-o", "json"]).code(0).stdout;
     let listed: Value = serde_json::from_str(&listed).unwrap();
     let backups = listed["backups"].as_array().unwrap();
@@ -210,7 +210,7 @@ fn the_library_is_listed_and_every_backup_verified() {
 #[test]
 fn an_unfinished_run_is_listed_and_shown() {
     let cli = Cli::new();
-    FIRST.put_state(&cli.folder("state").join("etcdops"));
+    FIRST.put_state(&cli.dir("state").join("etcdops"));
     let listed = cli.run(["runs", "list", "-o", "json"]).code(0).stdout;
     let listed: Value = serde_json::from_str(&listed).unwrap();
     let row = &listed["runs"][0];
@@ -243,7 +243,7 @@ fn add_freeze_commands(lab: &Lab) {
 }
 
 fn add_to_inventory(lab: &Lab, line: &str) {
-    let inventory = lab.folder().join("etcdops.yaml").display().to_string();
+    let inventory = lab.dir().join("etcdops.yaml").display().to_string();
     let edit = format!("s#^    hosts:#    {line}\\n&#");
     assert!(lab.bastion().command("sed", &["-i", &edit, &inventory]).status().unwrap().success());
 }

@@ -29,8 +29,8 @@ const QUIET: SignedDuration = SignedDuration::from_hours(3);
 
 /// A directory under construction. Dropping it before `finish` deletes it with its contents.
 #[derive(Debug)]
-pub struct FolderDraft {
-    folder: Owned,
+pub struct DirDraft {
+    dir: Owned,
     name: String,
     /// Tells other processes that the draft is in use.
     _lock: File,
@@ -39,28 +39,28 @@ pub struct FolderDraft {
     group: Option<Group>,
 }
 
-impl FolderDraft {
+impl DirDraft {
     /// Starts a draft of `parent/name`. Creates `parent` if needed, and deletes a draft left by a killed process.
     pub fn begin(parent: &Path, name: &str) -> Result<Self, FileError> {
         create_private_dir(parent)?;
-        let folder = parent.join(format!(".{name}{PART}"));
-        if folder.exists() {
-            let Some(_lock) = abandoned(&folder) else {
+        let dir = parent.join(format!(".{name}{PART}"));
+        if dir.exists() {
+            let Some(_lock) = abandoned(&dir) else {
                 let busy = io::Error::new(io::ErrorKind::ResourceBusy, "another etcdops process is using it");
-                return Err(failed("create the directory", &folder)(busy));
+                return Err(failed("create the directory", &dir)(busy));
             };
-            let remains = ownership::claim(&folder, Kind::Draft).map_err(failed("create the directory", &folder))?;
-            throw_away(&remains).map_err(failed("remove", &folder))?;
+            let remains = ownership::claim(&dir, Kind::Draft).map_err(failed("create the directory", &dir))?;
+            throw_away(&remains).map_err(failed("remove", &dir))?;
         }
-        create_private_dir(&folder)?;
+        create_private_dir(&dir)?;
         let begin = || -> io::Result<(File, Owned)> {
-            let lock = directory::open(&folder)?;
+            let lock = directory::open(&dir)?;
             lock.try_lock()?;
             // Lock before marking, because other processes delete drafts that are marked but unlocked.
-            Ok((lock, ownership::mark_new_directory(&folder, boot_id().as_bytes())?))
+            Ok((lock, ownership::mark_new_directory(&dir, boot_id().as_bytes())?))
         };
-        let (lock, folder) = begin().map_err(failed("lock the directory", &folder))?;
-        Ok(Self { name: name.to_owned(), folder, _lock: lock, finished: false, group: None })
+        let (lock, dir) = begin().map_err(failed("lock the directory", &dir))?;
+        Ok(Self { name: name.to_owned(), dir, _lock: lock, finished: false, group: None })
     }
 
     #[must_use]
@@ -70,19 +70,19 @@ impl FolderDraft {
     }
 
     /// The draft's temporary path.
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
     /// Renames the draft to its final name. The caller must have synced the files in it.
     pub fn finish(mut self) -> Result<PathBuf, FileError> {
-        let (draft, goal) = (self.folder.entry(), self.folder.entry().sibling(&self.name));
+        let (draft, goal) = (self.dir.entry(), self.dir.entry().sibling(&self.name));
         if let Some(group) = self.group {
             group.share_entry(draft, 1).map_err(failed("change the group of", draft.path()))?;
         }
         let finish = || -> io::Result<()> {
-            self.folder.delete_marker()?;
-            self.folder.open_directory()?.file().sync_all()?;
+            self.dir.delete_marker()?;
+            self.dir.open_directory()?.file().sync_all()?;
             draft.rename_to(&goal)?;
             goal.sync_parent()
         };
@@ -92,11 +92,11 @@ impl FolderDraft {
     }
 }
 
-impl Drop for FolderDraft {
+impl Drop for DirDraft {
     fn drop(&mut self) {
         if !self.finished {
             // Best effort. The caller reports the original error, and the next draft deletes any leftovers.
-            let _ = throw_away(&self.folder);
+            let _ = throw_away(&self.dir);
         }
     }
 }
@@ -125,32 +125,32 @@ fn claim_remains(path: &Path, name: &str) -> io::Result<Owned> {
 }
 
 /// Whether a process works on this draft.
-pub fn is_in_use(folder: &Path) -> bool {
-    let lock = directory::open(folder).map(|folder| folder.try_lock());
+pub fn is_in_use(dir: &Path) -> bool {
+    let lock = directory::open(dir).map(|dir| dir.try_lock());
     matches!(lock, Ok(Err(std::fs::TryLockError::WouldBlock)))
 }
 
 /// Deletes the draft of a process that has exited. Fails if the directory has no draft marker.
-pub fn discard(folder: &Path) -> io::Result<()> {
-    if !folder.exists() {
+pub fn discard(dir: &Path) -> io::Result<()> {
+    if !dir.exists() {
         return Ok(());
     }
-    throw_away(&ownership::claim(folder, Kind::Draft)?)
+    throw_away(&ownership::claim(dir, Kind::Draft)?)
 }
 
-fn is_quiet(folder: &Path) -> bool {
+fn is_quiet(dir: &Path) -> bool {
     let latest = clock::now() - QUIET;
-    let Ok(directory) = Directory::open(folder) else { return false };
+    let Ok(directory) = Directory::open(dir) else { return false };
     let is_old = |name: &OsStr| directory.entry(name).stat().is_ok_and(|found| found.st_mtime < latest.as_second());
     is_old(OsStr::new(".")) && directory.names().is_ok_and(|names| names.iter().all(|name| is_old(name)))
 }
 
 /// Locks a draft unless it is in use. Hold the lock while deleting, so that a new draft with the same name is not
 /// deleted too.
-fn abandoned(folder: &Path) -> Option<File> {
-    let lock = directory::open(folder).ok()?;
+fn abandoned(dir: &Path) -> Option<File> {
+    let lock = directory::open(dir).ok()?;
     lock.try_lock().ok()?;
-    let now = folder.symlink_metadata().ok()?;
+    let now = dir.symlink_metadata().ok()?;
     (lock.metadata().ok()?.ino() == now.ino()).then_some(lock)
 }
 
@@ -164,8 +164,8 @@ fn mark(directory: &Directory) -> io::Result<()> {
 }
 
 /// Whether this machine created the draft since it booted, in which case the lock is reliable.
-fn is_of_this_machine(folder: &Path) -> bool {
-    read_start(&folder.join(MARKER_FILE), 1024).is_ok_and(|made| !made.is_empty() && made == boot_id().as_bytes())
+fn is_of_this_machine(dir: &Path) -> bool {
+    read_start(&dir.join(MARKER_FILE), 1024).is_ok_and(|made| !made.is_empty() && made == boot_id().as_bytes())
 }
 
 /// Deletes a hidden directory. It is marked as a draft first, so that [`remove_stale_drafts`] completes an interrupted
@@ -187,8 +187,8 @@ mod tests {
     use super::*;
     use crate::base::files::write_private;
 
-    fn names(folder: &Path) -> Vec<String> {
-        let entries = std::fs::read_dir(folder).unwrap();
+    fn names(dir: &Path) -> Vec<String> {
+        let entries = std::fs::read_dir(dir).unwrap();
         let mut names: Vec<String> = entries
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .filter(|name| name != MARKER_FILE)
@@ -201,19 +201,19 @@ mod tests {
     fn nothing_is_visible_before_the_end_and_nothing_stays_after_a_failure() {
         let root = tempfile::tempdir().unwrap();
         let parent = root.path().join("a/b");
-        let draft = FolderDraft::begin(&parent, "x").unwrap();
-        write_private(&draft.folder().join("file"), b"1").unwrap();
+        let draft = DirDraft::begin(&parent, "x").unwrap();
+        write_private(&draft.dir().join("file"), b"1").unwrap();
         assert_eq!(names(&parent), [".x.part"]);
-        assert!(FolderDraft::begin(&parent, "x").unwrap_err().to_string().contains("another etcdops"));
+        assert!(DirDraft::begin(&parent, "x").unwrap_err().to_string().contains("another etcdops"));
         sweep(&parent);
-        assert_eq!(names(draft.folder()), ["file"], "a draft in use is not swept");
-        assert!(is_in_use(draft.folder()));
+        assert_eq!(names(draft.dir()), ["file"], "a draft in use is not swept");
+        assert!(is_in_use(draft.dir()));
         drop(draft);
         assert!(names(&parent).is_empty());
         discard(&parent.join(".x.part")).unwrap();
         assert!(discard(&parent).is_err() && parent.exists(), "it has no mark");
-        let draft = FolderDraft::begin(&parent, "x").unwrap();
-        write_private(&draft.folder().join("file"), b"2").unwrap();
+        let draft = DirDraft::begin(&parent, "x").unwrap();
+        write_private(&draft.dir().join("file"), b"2").unwrap();
         let path = draft.finish().unwrap();
         assert_eq!((names(&parent), names(&path)), (vec!["x".to_owned()], vec!["file".to_owned()]));
     }
@@ -223,16 +223,16 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let long_ago = |path: &Path| File::open(path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
         for name in [".x.part", ".y.part", ".z.part"] {
-            let folder = root.path().join(name);
-            std::fs::create_dir(&folder).unwrap();
-            write_private(&folder.join("half"), b"1").unwrap();
-            write_private(&folder.join(MARKER_FILE), b"another machine").unwrap();
-            long_ago(&folder.join(MARKER_FILE));
-            long_ago(&folder);
+            let dir = root.path().join(name);
+            std::fs::create_dir(&dir).unwrap();
+            write_private(&dir.join("half"), b"1").unwrap();
+            write_private(&dir.join(MARKER_FILE), b"another machine").unwrap();
+            long_ago(&dir.join(MARKER_FILE));
+            long_ago(&dir);
         }
         long_ago(&root.path().join(".y.part/half"));
-        let draft = FolderDraft::begin(root.path(), "x").unwrap();
-        assert!(names(draft.folder()).is_empty());
+        let draft = DirDraft::begin(root.path(), "x").unwrap();
+        assert!(names(draft.dir()).is_empty());
         sweep(root.path());
         assert_eq!(names(root.path()), [".x.part", ".z.part"], "another machine may be writing in the last one");
         // A local draft is deleted immediately, because it may contain decrypted data.
@@ -246,7 +246,7 @@ mod tests {
         std::fs::create_dir(&foreign).unwrap();
         long_ago(&foreign);
         sweep(root.path());
-        let refused = FolderDraft::begin(root.path(), "mine").unwrap_err().to_string();
+        let refused = DirDraft::begin(root.path(), "mine").unwrap_err().to_string();
         assert!(refused.contains("was not created by etcdops") && foreign.exists(), "{refused}");
     }
 }

@@ -272,9 +272,9 @@ pub(crate) mod tests {
 
     #[test]
     fn only_the_key_of_a_recipient_opens_it_and_a_changed_byte_is_found() {
-        let folder = tempfile::tempdir().unwrap();
-        let (own, other) = (folder.path().join("own"), folder.path().join("other"));
-        let listed = folder.path().join("recipients");
+        let dir = tempfile::tempdir().unwrap();
+        let (own, other) = (dir.path().join("own"), dir.path().join("other"));
+        let listed = dir.path().join("recipients");
         write_private(&listed, format!("# ours\n{}\n", pair(&own)).as_bytes()).unwrap();
         let _ = pair(&other);
         let recipients = Recipients::read(&[listed.display().to_string()]).unwrap();
@@ -292,8 +292,8 @@ pub(crate) mod tests {
 
     #[test]
     fn a_public_file_and_a_wrong_file_are_refused_as_private_keys() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("key");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("key");
         let public = pair(&path);
         std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o644)).unwrap();
         assert!(PrivateKeys::read(&path, None).unwrap_err().to_string().contains("chmod 600"));

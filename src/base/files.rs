@@ -80,9 +80,9 @@ pub fn create_private_dir(path: &Path) -> Result<(), FileError> {
     let make = || -> io::Result<()> {
         let root = directory::store_root(path);
         let outside_store = root.as_deref().unwrap_or(path);
-        let named_in = folders_of_new(outside_store);
+        let named_in = parents_of_missing_dirs(outside_store);
         DirBuilder::new().recursive(true).mode(0o700).create(outside_store)?;
-        named_in.iter().try_for_each(|folder| sync_dir(folder))?;
+        named_in.iter().try_for_each(|dir| sync_dir(dir))?;
         if root.is_some() {
             Entry::walk(path, Entry::create_directory)?.open_directory()?;
         }
@@ -92,9 +92,9 @@ pub fn create_private_dir(path: &Path) -> Result<(), FileError> {
 }
 
 /// The directories that gain an entry when `path` is created, and so must be synced.
-fn folders_of_new(path: &Path) -> Vec<PathBuf> {
-    let missing = path.ancestors().take_while(|folder| !folder.as_os_str().is_empty() && !folder.exists());
-    missing.map(|folder| folder_of(folder).to_owned()).collect()
+fn parents_of_missing_dirs(path: &Path) -> Vec<PathBuf> {
+    let missing = path.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists());
+    missing.map(|dir| parent_dir(dir).to_owned()).collect()
 }
 
 /// Replaces the content of a file atomically, and keeps its owner and mode. A link is followed, except in a shared backup store.
@@ -116,7 +116,7 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
 pub fn can_replace(path: &Path) -> bool {
     let (Ok(real), Ok(file)) = (path.canonicalize(), path.metadata()) else { return false };
     let is_writable = |path: &Path| rustix::fs::access(path, Access::WRITE_OK).is_ok();
-    is_writable(folder_of(&real)) && (file.uid() == rustix::process::geteuid().as_raw() || is_writable(&real))
+    is_writable(parent_dir(&real)) && (file.uid() == rustix::process::geteuid().as_raw() || is_writable(&real))
 }
 
 /// Writes a file with mode 0600 atomically and durably.
@@ -136,7 +136,7 @@ pub fn write_cache(path: &Path, content: &[u8]) -> Result<(), FileError> {
 
 /// Writes a world-readable file atomically, creating missing parent directories.
 pub fn write_public(path: &Path, content: &[u8]) -> Result<(), FileError> {
-    std::fs::create_dir_all(folder_of(path)).map_err(failed("write", path))?;
+    std::fs::create_dir_all(parent_dir(path)).map_err(failed("write", path))?;
     write_with_mode(path, content, 0o644)
 }
 
@@ -174,7 +174,7 @@ impl Appender {
                 }
             }
             file.sync_all()?;
-            sync_dir(folder_of(path))?;
+            sync_dir(parent_dir(path))?;
             Ok(Self { path: path.to_owned(), file, end })
         };
         open().map_err(failed("open", path))
@@ -236,15 +236,15 @@ pub fn private_bytes(path: &Path) -> Result<Secret<Vec<u8>>, FileError> {
     Ok(Secret::new(bytes))
 }
 
-fn folder_of(path: &Path) -> &Path {
-    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+fn parent_dir(path: &Path) -> &Path {
+    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Returns the directory or its nearest existing ancestor, which identifies the file system it will be on.
-pub fn existing_folder(folder: &Path) -> PathBuf {
-    let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
-    let there = folder.ancestors().find(|folder| folder.is_dir());
-    there.unwrap_or(&folder).to_owned()
+pub fn nearest_existing_dir(dir: &Path) -> PathBuf {
+    let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
+    let there = dir.ancestors().find(|dir| dir.is_dir());
+    there.unwrap_or(&dir).to_owned()
 }
 
 /// The directory for large temporary files. The default is not /tmp, which is often in memory.
@@ -273,14 +273,14 @@ pub fn read_limited(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 }
 
 /// The free bytes on the file system of a directory, which need not exist yet.
-pub fn free_space(folder: &Path) -> Result<u64, FileError> {
-    let stats = rustix::fs::statvfs(existing_folder(folder));
-    let stats = stats.map_err(|error| failed("read the free space of", folder)(error.into()))?;
+pub fn free_space(dir: &Path) -> Result<u64, FileError> {
+    let stats = rustix::fs::statvfs(nearest_existing_dir(dir));
+    let stats = stats.map_err(|error| failed("read the free space of", dir)(error.into()))?;
     Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
 }
 
-fn sync_dir(folder: &Path) -> io::Result<()> {
-    directory::open(folder)?.sync_all()
+fn sync_dir(dir: &Path) -> io::Result<()> {
+    directory::open(dir)?.sync_all()
 }
 
 #[cfg(test)]
@@ -293,21 +293,21 @@ mod tests {
     }
 
     #[test]
-    fn folders_and_files_are_private_and_whole() {
+    fn writes_are_private_and_atomic() {
         let root = tempfile::tempdir().unwrap();
-        let folder = root.path().join("a/b");
+        let dir = root.path().join("a/b");
         // Unless these are synced, a power failure can lose a journal even though its contents were synced.
-        assert_eq!(folders_of_new(&folder), [root.path().join("a"), root.path().to_owned()]);
-        create_private_dir(&folder).unwrap();
-        assert_eq!(folders_of_new(&folder), Vec::<PathBuf>::new());
-        create_private_dir(&folder).unwrap();
-        assert_eq!((mode(&folder), mode(&root.path().join("a"))), (0o700, 0o700));
-        let file = folder.join("x");
+        assert_eq!(parents_of_missing_dirs(&dir), [root.path().join("a"), root.path().to_owned()]);
+        create_private_dir(&dir).unwrap();
+        assert_eq!(parents_of_missing_dirs(&dir), Vec::<PathBuf>::new());
+        create_private_dir(&dir).unwrap();
+        assert_eq!((mode(&dir), mode(&root.path().join("a"))), (0o700, 0o700));
+        let file = dir.join("x");
         write_private(&file, b"one").unwrap();
         write_private(&file, b"two").unwrap();
         assert_eq!(fs::read(&file).unwrap(), b"two");
         assert_eq!(mode(&file), 0o600);
-        assert_eq!(fs::read_dir(&folder).unwrap().count(), 1, "no temporary file stays");
+        assert_eq!(fs::read_dir(&dir).unwrap().count(), 1, "no temporary file stays");
         let error = write_private(&root.path().join("none/x"), b"").unwrap_err();
         assert!(error.to_string().contains("none/x"), "{error}");
     }

@@ -21,7 +21,7 @@ use crate::observe::losses::CurrentState;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, observe};
 use crate::procedures::backup::store;
-use crate::session::folders;
+use crate::session::dirs;
 use crate::session::settings::{self, GlobalOptions, Surroundings};
 use crate::ui::runbook_view::short;
 use crate::ui::text;
@@ -169,9 +169,8 @@ impl CompletionSource {
         let entries = self.entries();
         let only = entries.len() == 1;
         for entry in entries {
-            let record = [folders::records(), folders::cache()]
-                .iter()
-                .find_map(|folder| LastKnown::read(folder, &entry.config.name));
+            let record =
+                [dirs::records(), dirs::cache()].iter().find_map(|dir| LastKnown::read(dir, &entry.config.name));
             let members = match record {
                 Some(record) => record.members,
                 None if only => ask(&entry.config),
@@ -196,7 +195,7 @@ impl CompletionSource {
     }
 
     fn runs() -> Vec<(String, String)> {
-        let store = Store::new(folders::runs());
+        let store = Store::new(dirs::runs());
         let runs = store.list().unwrap_or_default();
         runs.iter().map(|run| (run.to_string(), String::new())).collect()
     }
@@ -206,8 +205,8 @@ impl CompletionSource {
         let entries = self.entries();
         let of = |entry: &ClusterEntry| {
             let mut config = entry.config.clone();
-            config.backups.store.get_or_insert_with(folders::backups);
-            let found = store::register(&config).and_then(|folder| store::list(&folder).ok());
+            config.backups.store.get_or_insert_with(dirs::backups);
+            let found = store::register(&config).and_then(|dir| store::list(&dir).ok());
             let backups = found.map(|found| found.backups).unwrap_or_default();
             let line = |kept: StoredBackup| {
                 let content = &kept.manifest.content;
@@ -220,7 +219,7 @@ impl CompletionSource {
     }
 
     fn catalogue() -> Catalogue {
-        Catalogue::open(&folders::runbooks()).unwrap_or_else(|_| Catalogue::embedded())
+        Catalogue::open(&dirs::runbooks()).unwrap_or_else(|_| Catalogue::embedded())
     }
 
     fn runbooks() -> Vec<(String, String)> {
@@ -287,7 +286,7 @@ fn ask(cluster: &ClusterConfig) -> Vec<Member> {
         let observed = found?;
         if observed.member_list_known {
             let current = CurrentState { cluster, observed: &observed, keys: None, now: clock::now() };
-            let _ = LastKnown::of(&current).write(&folders::cache());
+            let _ = LastKnown::of(&current).write(&dirs::cache());
         }
         Some(observed.members.into_iter().filter_map(|state| state.member).collect())
     };

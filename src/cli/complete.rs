@@ -106,8 +106,8 @@ fn candidates(words: Vec<OsString>, command: Command) -> Option<Vec<CompletionCa
     let index = words.len().checked_sub(1)?;
     let known = Arc::new(CompletionSource::from_words(&words));
     let mut command = with_completers(command, &known);
-    let folder = std::env::current_dir().ok();
-    let mut found = clap_complete::engine::complete(&mut command, words, index, folder.as_deref()).ok()?;
+    let dir = std::env::current_dir().ok();
+    let mut found = clap_complete::engine::complete(&mut command, words, index, dir.as_deref()).ok()?;
     // For an empty path: the current directory is not a candidate for a file.
     found.retain(|candidate| candidate.get_value() != ".");
     // An invisible or untypable character would make it another name on the line.

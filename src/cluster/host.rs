@@ -206,7 +206,7 @@ impl Host {
     /// The directory of etcdops on the host.
     pub fn state_root(&self) -> String {
         match (&self.service.kind, &self.service.process_dir) {
-            (ServiceKind::Process, Some(folder)) => format!("{}/state", folder.display()),
+            (ServiceKind::Process, Some(dir)) => format!("{}/state", dir.display()),
             _ => "/var/lib/etcdops".to_owned(),
         }
     }

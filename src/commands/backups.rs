@@ -168,7 +168,7 @@ pub struct AddBackupArgs {
 
 /// All backups in the backup store of a cluster; none if it has no backup store.
 pub(super) fn backup_list_of(cluster: &ClusterConfig) -> Result<BackupList, Failure> {
-    let found = cluster.backup_store_dir().map_or_else(|| Ok(BackupList::default()), |folder| list(&folder));
+    let found = cluster.backup_store_dir().map_or_else(|| Ok(BackupList::default()), |dir| list(&dir));
     found.map_err(|error| Failure::of(Exit::Refused, &error))
 }
 
@@ -224,7 +224,7 @@ pub async fn run(context: &Context, what: &BackupsCommand) -> Result<Exit, Failu
         BackupsCommand::Verify { backups, all, boot } => verify::run(context, backups, *all, *boot).await,
         BackupsCommand::Prune { plan, yes } => store().await?.prune(*plan, *yes).await,
         BackupsCommand::Remove { backups, yes } => store().await?.remove(backups, *yes).await,
-        BackupsCommand::Copy { backup, folder } => store().await?.copy(backup, folder).await,
+        BackupsCommand::Copy { backup, folder: dir } => store().await?.copy(backup, dir).await,
         BackupsCommand::Sync { plan, yes } => store().await?.sync(*plan, *yes).await,
         BackupsCommand::Fetch { backup } => store().await?.fetch(backup.as_deref()).await,
         BackupsCommand::Add(args) => store().await?.add(args).await,
@@ -302,12 +302,12 @@ impl<'a> BackupCommands<'a> {
         Ok(Exit::Done)
     }
 
-    async fn copy(&self, name: &str, folder: &Path) -> Result<Exit, Failure> {
+    async fn copy(&self, name: &str, dir: &Path) -> Result<Exit, Failure> {
         let found = self.list_backups().await?;
         let kept = self.find(&found, Some(name))?;
-        let op = BackupStoreOp::Copy { name: kept.manifest.name.clone(), to: folder.display().to_string() };
+        let op = BackupStoreOp::Copy { name: kept.manifest.name.clone(), to: dir.display().to_string() };
         self.perform(op).await.map_err(|error| Failure::of(Exit::Refused, &error))?;
-        let copy = folder.join(&kept.manifest.name);
+        let copy = dir.join(&kept.manifest.name);
         self.context.ui.say(&format!("Copied to {} (SHA-256 verified).", copy.display()));
         Ok(Exit::Done)
     }

@@ -267,10 +267,10 @@ mod tests {
 
     #[test]
     fn the_key_of_another_authority_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let [old, new] = ["old", "new"].map(|name| new_authority(name, now()).unwrap());
         let judged = |key: &str| {
-            let place = folder.path().join("ca.key");
+            let place = dir.path().join("ca.key");
             write_private(&place, key.as_bytes()).unwrap();
             require_key(&place.display().to_string(), &new.certificate, Path::new("new.crt"))
         };
@@ -282,9 +282,9 @@ mod tests {
 
     #[test]
     fn retiring_a_ca_counts_every_client_certificate_and_records_no_key() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let [(general, first), (special, second)] = ["general", "special"].map(|name| {
-            let (path, made) = (folder.path().join(name), new_authority(name, now()).unwrap());
+            let (path, made) = (dir.path().join(name), new_authority(name, now()).unwrap());
             write_private(&path, format!("{}{}", made.certificate, made.key).as_bytes()).unwrap();
             (TlsFiles { cert: Some(path), ..TlsFiles::default() }, made.certificate)
         });

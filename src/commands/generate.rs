@@ -26,15 +26,15 @@ pub enum GenerateCommand {
 
 /// `root` is the command tree, for the man pages.
 pub fn run(what: &GenerateCommand, program: clap::Command) -> Result<Exit, Failure> {
-    let (folder, files) = match what {
-        GenerateCommand::Completions { folder } => {
+    let (dir, files) = match what {
+        GenerateCommand::Completions { folder: dir } => {
             let shells = CompletedShell::value_variants().iter();
-            (folder, shells.map(|shell| (shell.file().to_owned(), script(*shell).as_bytes().to_vec())).collect())
+            (dir, shells.map(|shell| (shell.file().to_owned(), script(*shell).as_bytes().to_vec())).collect())
         }
-        GenerateCommand::Man { folder } => (folder, pages(program)),
+        GenerateCommand::Man { folder: dir } => (dir, pages(program)),
     };
     for (name, content) in files {
-        write_public(&folder.join(name), &content).map_err(|error| Failure::of(Exit::Refused, &error))?;
+        write_public(&dir.join(name), &content).map_err(|error| Failure::of(Exit::Refused, &error))?;
     }
     Ok(Exit::Done)
 }

@@ -23,7 +23,7 @@ use crate::procedures::discovery::{Connect, DiscoveryError, problems};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::connect::Secrets;
 use crate::session::settings::GlobalOptions;
-use crate::session::{Context, Exit, Failure, folders};
+use crate::session::{Context, Exit, Failure, dirs};
 use crate::transport::Transport;
 use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
@@ -123,7 +123,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
         draft.hosts.insert(0, HostLine { name, ..HostLine::default() });
     }
     draft.comments = problems::of_ssh(&found).iter().map(problems::SharedFailure::text).collect();
-    borrowed.settle(&mut draft, &folders::config().join("pki"));
+    borrowed.settle(&mut draft, &dirs::config().join("pki"));
     show(context, &found, &draft.cluster().map_err(refused)?, local.as_deref());
     if !routes.blocked.is_empty() {
         let hosts = routes.blocked.join(", ");

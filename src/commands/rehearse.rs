@@ -20,7 +20,7 @@ use crate::procedures::recovery::rehearsal::{Rehearsal, SCHEMA};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
 use crate::session::timer::{self, TimerTask};
-use crate::session::{Context, Exit, Failure, folders, signals};
+use crate::session::{Context, Exit, Failure, dirs, signals};
 use crate::ui::text::wrap;
 
 #[derive(Clone, Debug, clap::Args)]
@@ -52,8 +52,8 @@ pub struct RehearseArgs {
 
 pub async fn run(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure> {
     machine::require_linux("a rehearsal")?;
-    if let Some(folder) = &args.watch {
-        return place::watch(folder).await;
+    if let Some(dir) = &args.watch {
+        return place::watch(dir).await;
     }
     let options = ActOptions { plan: args.plan, yes: args.yes, ..ActOptions::default() };
     if args.remove_timer {
@@ -146,7 +146,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
         failure: ended.failure,
         differs: differences::all(&settings.cluster, manifest, chosen.programs.version),
     };
-    if let Err(error) = rehearsal.write(&folders::rehearsals()) {
+    if let Err(error) = rehearsal.write(&dirs::rehearsals()) {
         ui.warn(&format!("failed to record the rehearsal for `health`: {error}"));
     }
     tell(context, &rehearsal);

@@ -15,7 +15,7 @@ use crate::engine::runbook::schema::json_schema;
 use crate::engine::runbook::types::ParameterType;
 use crate::engine::runbook::{reference, topics};
 use crate::session::act::catalogue;
-use crate::session::{Context, Exit, Failure, folders};
+use crate::session::{Context, Exit, Failure, dirs};
 use crate::ui::runbook_view::RunbookRow;
 use crate::ui::text;
 
@@ -121,15 +121,15 @@ fn check_all(context: &Context, words: &[String]) -> Result<Exit, Failure> {
         }
         checked.push((entry, found));
     }
-    renew_schema(&folders::runbooks());
+    renew_schema(&dirs::runbooks());
     report(context, &checked);
     let is_clean = checked.iter().all(|(_, found)| found.is_empty());
     Ok(if is_clean { Exit::Done } else { Exit::Usage })
 }
 
 /// The schema for editors next to the operator's runbooks is that of this version. Without a right to write there it stays.
-fn renew_schema(folder: &Path) {
-    let path = folder.join(SCHEMA);
+fn renew_schema(dir: &Path) {
+    let path = dir.join(SCHEMA);
     let current = schema_text();
     if std::fs::read_to_string(&path).is_ok_and(|text| text != current) {
         let _ = replace(&path, current.as_bytes());
@@ -188,8 +188,8 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
         return Err(Failure::usage(format!("invalid runbook name `{name}`"))
             .hint("use lower-case letters, digits and `-`, and start with a letter"));
     }
-    let folder = folders::runbooks();
-    let path = folder.join(format!("{name}.yaml"));
+    let dir = dirs::runbooks();
+    let path = dir.join(format!("{name}.yaml"));
     if path.exists() {
         return Err(
             Failure::usage(format!("{} already exists", path.display())).hint("edit it, or choose another name")
@@ -201,8 +201,8 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
         None => TEMPLATE.to_owned(),
     };
     let text = format!("# yaml-language-server: $schema=./{SCHEMA}\n{}", without_schema(&body));
-    create_private_dir(&folder)
-        .and_then(|()| write_private(&folder.join(SCHEMA), schema_text().as_bytes()))
+    create_private_dir(&dir)
+        .and_then(|()| write_private(&dir.join(SCHEMA), schema_text().as_bytes()))
         .and_then(|()| write_private(&path, text.as_bytes()))
         .map_err(|error| Failure::of(Exit::Usage, &error))?;
     ui.data(&path.display().to_string());

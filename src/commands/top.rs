@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::backups::keys::SelectionArgs;
 use super::backups::reader::{BackupReader, unreadable};
-use crate::base::draft::{self, FolderDraft};
+use crate::base::draft::{self, DirDraft};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::base::printable::key_text;
@@ -70,8 +70,8 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
         Some((name, source)) => select_and_weigh(&name, &source).map_err(|damage| unreadable(&name, &damage))?,
         None => {
             let settings = reader.settings()?;
-            let folder = snapshot(context, settings).await?;
-            let source = DatabasePart::open(&folder.folder().join(FILE));
+            let dir = snapshot(context, settings).await?;
+            let source = DatabasePart::open(&dir.dir().join(FILE));
             source.and_then(|source| select_and_weigh("the cluster", &source)).map_err(|damage| {
                 Failure::refused(format!("cannot read the snapshot of {}: {damage}", settings.cluster.name))
                     .hint("etcdops health --deep")
@@ -87,14 +87,14 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
 
 /// A snapshot of the cluster, in a directory that is deleted when it is dropped; after a kill by the next command that
 /// uses the backup store.
-async fn snapshot(context: &Context, settings: &Settings) -> Result<FolderDraft, Failure> {
+async fn snapshot(context: &Context, settings: &Settings) -> Result<DirDraft, Failure> {
     let transport = context.connect(settings).await?;
-    let near = settings.cluster.backup_store_dir().filter(|folder| folder.is_dir());
+    let near = settings.cluster.backup_store_dir().filter(|dir| dir.is_dir());
     let near = near.unwrap_or_else(std::env::temp_dir);
     draft::sweep(&near);
-    let folder = FolderDraft::begin(&near, &format!("top-{}", RunId::new(context.now())));
-    let folder = folder.map_err(|error| Failure::of(Exit::Refused, &error))?;
-    let path = folder.folder().join(FILE).display().to_string();
+    let dir = DirDraft::begin(&near, &format!("top-{}", RunId::new(context.now())));
+    let dir = dir.map_err(|error| Failure::of(Exit::Refused, &error))?;
+    let path = dir.dir().join(FILE).display().to_string();
     let mut failure = Failure::usage(format!("{} has no endpoints", settings.cluster.name)).hint("etcdops config show");
     for endpoint in &settings.cluster.endpoints {
         context.ui.status(Some(&format!("Downloading a snapshot from {endpoint}")));
@@ -105,7 +105,7 @@ async fn snapshot(context: &Context, settings: &Settings) -> Result<FolderDraft,
         let ended = transport.perform(&call, &Unwatched).await;
         context.ui.status(None);
         match ended {
-            Ok(_) => return Ok(folder),
+            Ok(_) => return Ok(dir),
             Err(error) => failure = Failure::from(error).hint("etcdops health"),
         }
     }

@@ -36,7 +36,7 @@ pub struct DataDir {
 
 /// Reads the data directory whose paths begin with `prefix`. Damage names the file and the place in it.
 pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[ArchiveFile], prefix: &str) -> Result<DataDir, Damage> {
-    let reading = FolderReading { source, entries, prefix };
+    let reading = DirReading { source, entries, prefix };
     let snap = reading.snap()?;
     let content = reading.database()?;
     let applied = content.as_ref().map_or(0, |content| content.applied_index);
@@ -67,15 +67,15 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[ArchiveFile], prefix: &st
     })
 }
 
-struct FolderReading<'a, S: ?Sized> {
+struct DirReading<'a, S: ?Sized> {
     source: &'a S,
     entries: &'a [ArchiveFile],
     prefix: &'a str,
 }
 
-impl<'a, S: ReadAt + ?Sized> FolderReading<'a, S> {
+impl<'a, S: ReadAt + ?Sized> DirReading<'a, S> {
     /// The files of a directory, by name.
-    fn folder(&self, name: &str) -> impl Iterator<Item = (&'a str, &'a ArchiveFile)> {
+    fn dir(&self, name: &str) -> impl Iterator<Item = (&'a str, &'a ArchiveFile)> {
         let start = format!("{}{name}/", self.prefix);
         let entries: &'a [ArchiveFile] = self.entries;
         entries.iter().filter_map(move |entry| Some((entry.path.strip_prefix(start.as_str())?, entry)))
@@ -87,8 +87,7 @@ impl<'a, S: ReadAt + ?Sized> FolderReading<'a, S> {
 
     /// The newest valid raft snapshot. Like etcd, this skips one that was not completely written when the power failed.
     fn snap(&self) -> Result<Option<Snap>, Damage> {
-        let named =
-            self.folder("member/snap").filter_map(|(name, entry)| Some((name.parse::<SnapName>().ok()?, entry)));
+        let named = self.dir("member/snap").filter_map(|(name, entry)| Some((name.parse::<SnapName>().ok()?, entry)));
         let mut named: Vec<_> = named.collect();
         named.sort_by_key(|(name, _)| Reverse(*name));
         for (_, entry) in named {
@@ -106,7 +105,7 @@ impl<'a, S: ReadAt + ?Sized> FolderReading<'a, S> {
     /// Reads the log from where etcd would start, and counts the requests to the store after `applied`.
     fn log(&self, from: u64, applied: u64) -> Result<ReplayedLog, Damage> {
         let segments: Vec<(SegmentName, &ArchiveFile)> =
-            self.folder("member/wal").filter_map(|(name, entry)| Some((name.parse().ok()?, entry))).collect();
+            self.dir("member/wal").filter_map(|(name, entry)| Some((name.parse().ok()?, entry))).collect();
         let mut names: Vec<SegmentName> = segments.iter().map(|(name, _)| *name).collect();
         wal::needed(&mut names, from).map_err(|why| Damage::file(format!("{}member/wal: {why}", self.prefix)))?;
         let mut reader = wal::SegmentReader::new(from, applied);
@@ -142,11 +141,11 @@ impl<'a, S: ReadAt + ?Sized> FolderReading<'a, S> {
             return Ok(None);
         };
         let part = self.part(entry);
-        let needed = if self.prefix == V2_FOLDER { content::V2_ONLY } else { content::ALL };
+        let needed = if self.prefix == V2_DIR { content::V2_ONLY } else { content::ALL };
         let read = Database::open(&part).and_then(|database| content::read(&database, needed));
         read.map(Some).map_err(|damage| damage.within(&path))
     }
 }
 
 /// The directory with the output of `etcdctl backup` in an archive.
-pub const V2_FOLDER: &str = "v2/";
+pub const V2_DIR: &str = "v2/";

@@ -6,7 +6,7 @@ use super::archive;
 use super::bolt::Database;
 use super::content;
 use super::damage::Damage;
-use super::data_dir::V2_FOLDER;
+use super::data_dir::V2_DIR;
 use super::data_dir::{self, DATABASE};
 use super::digests::{self, Sha, WantedDigests};
 use super::manifest::{BackupContent, Forced, Form};
@@ -127,12 +127,12 @@ pub fn inspect_archive(file: File, wanted: WantedDigests) -> Result<Inspected, D
 /// Reads a data directory, the output of `etcdctl backup` under `v2/`, or both. The digests are not computed here.
 fn data_dirs(source: &FileSource) -> Result<Inspected, Damage> {
     let entries = archive::entries(source)?;
-    let read = |folder: &str, prefix: &str| {
-        let exists = entries.iter().any(|entry| entry.path.starts_with(folder));
+    let read = |dir: &str, prefix: &str| {
+        let exists = entries.iter().any(|entry| entry.path.starts_with(dir));
         exists.then(|| data_dir::read(source, &entries, prefix)).transpose()
     };
     let own = read("member/", "")?;
-    let v2 = read(V2_FOLDER, V2_FOLDER)?;
+    let v2 = read(V2_DIR, V2_DIR)?;
     let main = own.as_ref().or(v2.as_ref()).cloned();
     let main = main.filter(|main| v2.is_some() || main.content.is_some());
     let main = main.ok_or_else(|| Damage::file(format!("the archive has no {DATABASE}")))?;

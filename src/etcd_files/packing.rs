@@ -121,8 +121,8 @@ mod tests {
 
     #[test]
     fn the_command_that_opens_it_can_be_pasted() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("my snap.db.xz");
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("my snap.db.xz");
         crate::base::files::write_private(&file, b"\xfd7zXZ\0").unwrap();
         let shown = quote(&file.display().to_string());
         assert_eq!(

@@ -101,11 +101,11 @@ fn remember(
     if observed.doubt.loss.is_none() && record.findings.is_empty() && record.cluster_id == observed.cluster_id {
         record.hashes.agreed = agreed.or(record.hashes.agreed);
     }
-    let Some(folder) = transport.records() else { return };
-    let stored = LastKnown::read(folder, &cluster.name);
+    let Some(dir) = transport.records() else { return };
+    let stored = LastKnown::read(dir, &cluster.name);
     if stored.as_ref().is_none_or(|stored| stored.hashes != record.hashes) {
         // The comparison is valid even if this machine cannot save it.
-        let _ = LastKnown { hashes: record.hashes.clone(), ..stored.unwrap_or_else(|| record.clone()) }.write(folder);
+        let _ = LastKnown { hashes: record.hashes.clone(), ..stored.unwrap_or_else(|| record.clone()) }.write(dir);
     }
 }
 

@@ -225,8 +225,8 @@ impl LastKnown {
     }
 
     /// Reads `CLUSTER.json` from `dir`. Returns `None` if it is missing or unreadable.
-    pub fn read(folder: &Path, cluster: &str) -> Option<Self> {
-        Self::parse(&std::fs::read(folder.join(file_name(cluster))).ok()?)
+    pub fn read(dir: &Path, cluster: &str) -> Option<Self> {
+        Self::parse(&std::fs::read(dir.join(file_name(cluster))).ok()?)
     }
 
     pub fn parse(text: &[u8]) -> Option<Self> {
@@ -242,20 +242,20 @@ impl LastKnown {
     }
 
     /// Whether the file exists, readable or not.
-    pub fn is_stored(folder: &Path, cluster: &str) -> bool {
-        folder.join(file_name(cluster)).exists()
+    pub fn is_stored(dir: &Path, cluster: &str) -> bool {
+        dir.join(file_name(cluster)).exists()
     }
 
     /// Removes the file. An error is ignored: a file that stays is only compared with the next cluster of this name.
-    pub fn remove(folder: &Path, cluster: &str) {
-        let _ = ownership::delete(&folder.join(file_name(cluster)), Kind::ClusterRecord);
+    pub fn remove(dir: &Path, cluster: &str) {
+        let _ = ownership::delete(&dir.join(file_name(cluster)), Kind::ClusterRecord);
     }
 
     /// Writes the file, readable only by its owner.
-    pub fn write(&self, folder: &Path) -> Result<(), FileError> {
-        create_private_dir(folder)?;
+    pub fn write(&self, dir: &Path) -> Result<(), FileError> {
+        create_private_dir(dir)?;
         let text = serde_json::to_vec_pretty(self).expect("a record has text keys");
-        write_private(&folder.join(file_name(&self.cluster)), &text)
+        write_private(&dir.join(file_name(&self.cluster)), &text)
     }
 }
 

@@ -41,8 +41,8 @@ pub(super) fn locate(given: Option<&Path>) -> Result<PathBuf, PlaygroundError> {
 
 fn on_path(path: Option<&OsStr>) -> Option<PathBuf> {
     env::split_paths(path?)
-        .filter(|folder| folder.is_absolute())
-        .map(|folder| folder.join("etcd"))
+        .filter(|dir| dir.is_absolute())
+        .map(|dir| dir.join("etcd"))
         .find(|program| is_program(program))
 }
 
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_a_folder_and_the_path_are_searched() {
+    fn a_file_a_dir_and_the_path_are_searched() {
         let root = tempfile::tempdir().unwrap();
         let program = root.path().join("etcd");
         File::create(&program).unwrap();

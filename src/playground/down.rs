@@ -143,12 +143,12 @@ mod tests {
     async fn a_pid_that_is_used_again_is_left_alone() {
         let top = tempfile::tempdir().unwrap();
         let root = top.path().join("playground");
-        let folder = host_dir(&root, "etcd-1");
-        fs::create_dir_all(&folder).unwrap();
+        let dir = host_dir(&root, "etcd-1");
+        fs::create_dir_all(&dir).unwrap();
         let created = "2026-11-20T13:00:00Z".parse().unwrap();
         PlaygroundState::new("/x/etcd".into(), Version::new(3, 5, 0), created, &[1, 2], 1).save(&root).unwrap();
         // This very process, with a start time that is not its own.
-        write_private(&folder.join("pid"), format!("{} 1\n", std::process::id()).as_bytes()).unwrap();
+        write_private(&dir.join("pid"), format!("{} 1\n", std::process::id()).as_bytes()).unwrap();
         let done = down(&root).await.unwrap().unwrap();
         assert_eq!(done.stopped, Vec::<String>::new());
         assert!(!root.exists());

@@ -33,10 +33,10 @@ pub fn log_path(root: &Path, host: &str) -> PathBuf {
 
 /// Writes the missing files of a host. Existing ones stay: commands may have changed them.
 pub fn write_host(root: &Path, state: &PlaygroundState, host: &PlayHost) -> Result<(), PlaygroundError> {
-    let folder = host_dir(root, &host.name);
-    create_private_dir(&folder.join("state"))?;
+    let dir = host_dir(root, &host.name);
+    create_private_dir(&dir.join("state"))?;
     for (name, content) in [("argv", format!("{}\n", state.etcd.display())), ("env", environment(root, state, host))] {
-        let path = folder.join(name);
+        let path = dir.join(name);
         if !path.exists() {
             write_private(&path, content.as_bytes())?;
         }
@@ -98,16 +98,16 @@ fn inventory(root: &Path, state: &PlaygroundState) -> String {
     }
     text.push_str("    hosts:\n");
     for host in &state.hosts {
-        let folder = host_dir(root, &host.name);
+        let dir = host_dir(root, &host.name);
         let service =
-            format!("kind: process, env_file: {}, process_dir: {}", yaml_text(&folder.join("env")), yaml_text(&folder));
+            format!("kind: process, env_file: {}, process_dir: {}", yaml_text(&dir.join("env")), yaml_text(&dir));
         let _ = write!(
             text,
             "      {}:\n        client_url: {}\n        peer_url: {}\n        data_dir: {}\n        service: {{{service}}}\n",
             host.name,
             host.client_url(),
             host.peer_url(),
-            yaml_text(&folder.join("data")),
+            yaml_text(&dir.join("data")),
         );
     }
     text
@@ -140,14 +140,14 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let state = state();
         write_host(root.path(), &state, &state.hosts[0]).unwrap();
-        let folder = host_dir(root.path(), "etcd-1");
-        let env = std::fs::read_to_string(folder.join("env")).unwrap();
+        let dir = host_dir(root.path(), "etcd-1");
+        let env = std::fs::read_to_string(dir.join("env")).unwrap();
         assert!(env.contains("ETCD_INITIAL_CLUSTER=etcd-1=http://127.0.0.1:22,etcd-2=http://127.0.0.1:24\n"), "{env}");
         assert!(!env.contains("etcd-3"), "a spare is no member: {env}");
-        assert_eq!(std::fs::read_to_string(folder.join("argv")).unwrap(), "/opt/e t/etcd\n");
-        write_private(&folder.join("env"), b"ETCD_NAME=x\n").unwrap();
+        assert_eq!(std::fs::read_to_string(dir.join("argv")).unwrap(), "/opt/e t/etcd\n");
+        write_private(&dir.join("env"), b"ETCD_NAME=x\n").unwrap();
         write_host(root.path(), &state, &state.hosts[0]).unwrap();
-        assert_eq!(std::fs::read_to_string(folder.join("env")).unwrap(), "ETCD_NAME=x\n");
+        assert_eq!(std::fs::read_to_string(dir.join("env")).unwrap(), "ETCD_NAME=x\n");
         write_host(root.path(), &state, &state.hosts[2]).unwrap();
         let spare = std::fs::read_to_string(host_dir(root.path(), "etcd-3").join("env")).unwrap();
         assert!(!spare.contains("INITIAL_CLUSTER="), "{spare}");
@@ -159,10 +159,10 @@ mod tests {
         let config = cluster_config(root, &state());
         assert_eq!(config.endpoints, ["http://127.0.0.1:21", "http://127.0.0.1:23"]);
         assert_eq!(config.hosts.len(), 3, "the spare one too");
-        let (host, folder) = (&config.hosts[0], root.join("hosts/etcd-1"));
+        let (host, dir) = (&config.hosts[0], root.join("hosts/etcd-1"));
         assert_eq!((&host.shell, host.elevate, host.service.kind), (&Shell::Local, Become::None, ServiceKind::Process));
-        assert_eq!(host.service.process_dir.as_ref(), Some(&folder));
-        assert_eq!(host.data_dir.as_deref(), folder.join("data").to_str());
+        assert_eq!(host.service.process_dir.as_ref(), Some(&dir));
+        assert_eq!(host.data_dir.as_deref(), dir.join("data").to_str());
         assert_eq!(config.tls.key, None);
 
         let closed = cluster_config(root, &state().with_tls());

@@ -10,7 +10,7 @@ use crate::base::files::create_private_dir;
 /// Held until dropped. Not inherited by the processes that are started.
 #[derive(Debug)]
 pub(super) struct Lock {
-    _folder: File,
+    _dir: File,
 }
 
 /// Makes the directory, private, and locks it.
@@ -23,20 +23,20 @@ pub(super) fn make_and_lock(root: &Path) -> Result<Lock, PlaygroundError> {
 
 /// Locks the directory, which must be there.
 pub(super) fn lock(root: &Path) -> Result<Lock, PlaygroundError> {
-    let folder = File::open(root).map_err(failed("open", root))?;
+    let dir = File::open(root).map_err(failed("open", root))?;
     let busy = || PlaygroundError::Busy { path: root.to_owned() };
-    match folder.try_lock() {
+    match dir.try_lock() {
         Ok(()) => {}
         Err(fs::TryLockError::WouldBlock) => return Err(busy()),
         Err(fs::TryLockError::Error(error)) => return Err(failed("lock", root)(error)),
     }
     // A `down` may have removed the directory between the opening and the lock.
-    let locked = folder.metadata().map_err(failed("check", root))?;
+    let locked = dir.metadata().map_err(failed("check", root))?;
     let same = fs::metadata(root).is_ok_and(|found| (found.dev(), found.ino()) == (locked.dev(), locked.ino()));
     if !same {
         return Err(busy());
     }
-    Ok(Lock { _folder: folder })
+    Ok(Lock { _dir: dir })
 }
 
 #[cfg(test)]
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_lock_is_refused_and_the_folder_is_private() {
+    fn a_second_lock_is_refused_and_the_dir_is_private() {
         let top = tempfile::tempdir().unwrap();
         let root = top.path().join("a/playground");
         let first = make_and_lock(&root).unwrap();

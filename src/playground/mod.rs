@@ -84,8 +84,8 @@ impl PlaygroundError {
                 "give --etcd the etcd binary or its directory, or omit it to use etcd from PATH"
             }
             Self::BrokenState { path, .. } => {
-                let folder = path.parent().unwrap_or(path).display();
-                return Some(format!("check that no etcd is running in {folder}, then remove that directory"));
+                let dir = path.parent().unwrap_or(path).display();
+                return Some(format!("check that no etcd is running in {dir}, then remove that directory"));
             }
             Self::Different { .. } => "delete the existing playground first: etcdops playground down",
             Self::PortTaken { .. } => {

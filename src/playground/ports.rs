@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_start_stays_inside_and_differs_by_folder() {
+    fn the_start_stays_inside_and_differs_by_dir() {
         let width = RANGE.end() - RANGE.start() + 1;
         let starts: BTreeSet<u16> =
             (0..50).map(|number| start(Path::new(&format!("/home/u{number}")), width)).collect();

@@ -17,13 +17,13 @@ pub(super) struct RecordedProcess {
 }
 
 /// The content of the `pid` file, if valid.
-pub(super) fn read_pid_file(folder: &Path) -> Option<RecordedProcess> {
-    parse(&fs::read_to_string(folder.join("pid")).ok()?)
+pub(super) fn read_pid_file(dir: &Path) -> Option<RecordedProcess> {
+    parse(&fs::read_to_string(dir.join("pid")).ok()?)
 }
 
 /// The processes of a host's revert timers, which wait to revert a change. Each is the leader of its own group.
-pub(super) fn revert_timer_processes(folder: &Path) -> Vec<RecordedProcess> {
-    let Ok(entries) = fs::read_dir(folder.join("state")) else {
+pub(super) fn revert_timer_processes(dir: &Path) -> Vec<RecordedProcess> {
+    let Ok(entries) = fs::read_dir(dir.join("state")) else {
         return Vec::new();
     };
     entries
@@ -111,13 +111,13 @@ fn is_alive(stat: &str, started: u64) -> bool {
 }
 
 /// Processes that have a file below `dir` open, as far as this user may see that.
-pub(super) fn holders(folder: &Path) -> Vec<u32> {
-    other_processes().filter(|pid| holds(*pid, folder)).collect()
+pub(super) fn holders(dir: &Path) -> Vec<u32> {
+    other_processes().filter(|pid| holds(*pid, dir)).collect()
 }
 
-fn holds(pid: u32, folder: &Path) -> bool {
+fn holds(pid: u32, dir: &Path) -> bool {
     fs::read_dir(format!("/proc/{pid}/fd")).is_ok_and(|files| {
-        files.flatten().filter_map(|file| fs::read_link(file.path()).ok()).any(|target| target.starts_with(folder))
+        files.flatten().filter_map(|file| fs::read_link(file.path()).ok()).any(|target| target.starts_with(dir))
     })
 }
 

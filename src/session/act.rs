@@ -16,7 +16,7 @@ use super::refusal::{check_names, refusals_failure};
 use super::remembered::last_known;
 use super::settings::Settings;
 use super::takeover::Takeover;
-use super::{Context, Exit, Failure, catch_up, folders, marked_runs, run_retention, secrets, shared_runs};
+use super::{Context, Exit, Failure, catch_up, dirs, marked_runs, run_retention, secrets, shared_runs};
 use crate::base::files::write_private;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
@@ -246,7 +246,7 @@ fn selects_backup(runbook: &crate::engine::runbook::types::Runbook, given: &Para
 
 /// Embedded runbooks, and the user's own.
 pub(crate) fn catalogue() -> Result<Catalogue, Failure> {
-    Ok(Catalogue::open(&folders::runbooks())?)
+    Ok(Catalogue::open(&dirs::runbooks())?)
 }
 
 fn load(
@@ -381,8 +381,8 @@ fn check_store(plan: &Plan) -> Result<(), Failure> {
 /// Creates the renderer that shows a run in this terminal and to other processes. `earlier` holds a resumed run's past
 /// events, which are not shown again.
 pub(crate) fn renderer(context: &Context, earlier: &[Event], run: &RunId) -> Box<dyn Renderer> {
-    let folder = context.runs().folder_of(run);
-    Box::new(Present::new(live::renderer(&context.ui, earlier), &folder))
+    let dir = context.runs().run_dir(run);
+    Box::new(Present::new(live::renderer(&context.ui, earlier), &dir))
 }
 
 /// Asks the operator to confirm the remaining steps.

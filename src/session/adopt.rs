@@ -1,6 +1,6 @@
 //! Chooses between a run's local journal and its copies on the hosts.
 
-use super::{Context, Exit, Failure, adopt, folders};
+use super::{Context, Exit, Failure, adopt, dirs};
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::event::RunOutcome;
@@ -29,7 +29,7 @@ impl AdoptedRun {
     /// Stores the journal locally and locks it. Fails if the local journal has grown since it was read, which can
     /// happen during a prompt.
     pub(crate) fn open(&self) -> Result<FileJournal, Failure> {
-        Store::new(folders::runs())
+        Store::new(dirs::runs())
             .open(&self.stored.id, self.known, self.host_journal.as_deref())
             .map_err(|error| Failure::of(Exit::Refused, &error).cause("nothing was changed"))
     }
@@ -120,7 +120,7 @@ pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &
     let stored = &run.stored;
     let own = match &run.host_journal {
         Some(text) => Some(text.clone()),
-        None => Store::new(folders::runs()).text(&stored.id).map_err(|error| Failure::of(Exit::Refused, &error))?,
+        None => Store::new(dirs::runs()).text(&stored.id).map_err(|error| Failure::of(Exit::Refused, &error))?,
     };
     let own = own.unwrap_or_default();
     for (host, copy) in read_host_journals(&stored.plan.cluster, &stored.id, None, transport).await {
@@ -164,7 +164,7 @@ pub(crate) fn end_in_words(later: &Stored) -> String {
 }
 
 fn diverged(run: &RunId, host: &str, common: usize) -> Failure {
-    let own = Store::new(folders::runs()).journal_of(run);
+    let own = Store::new(dirs::runs()).journal_of(run);
     let own = own.display();
     Failure::refused(format!(
         "the local journal of run {run} and its copy on {host} differ after record {common}"
@@ -209,7 +209,7 @@ async fn read_host_journal(host: &str, run: &RunId, transport: &dyn Transport) -
 
 /// The record that hosts have of the run, if another bastion has continued it. It replaces the one on this machine if the run has ended.
 pub(crate) async fn newer_record(stored: &Stored, transport: &dyn Transport) -> Option<Stored> {
-    let store = Store::new(folders::runs());
+    let store = Store::new(dirs::runs());
     let own = store.text(&stored.id).ok()??;
     let found = adopt::read_host_journals(&stored.plan.cluster, &stored.id, None, transport).await;
     let longer = found.iter().map(|(_, copy)| journal_copies::whole(copy));

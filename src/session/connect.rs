@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::settings::Settings;
-use super::{Context, Exit, Failure, folders};
+use super::{Context, Exit, Failure, dirs};
 use crate::base::duration::Span;
 use crate::base::secret::{Secret, SecretSource, keep, known};
 use crate::cluster::host::{Credentials, Route};
@@ -22,7 +22,7 @@ fn unusable(error: &TlsError) -> Failure {
 }
 
 fn with_records(transport: Result<RealTransport, TlsError>) -> Result<RealTransport, Failure> {
-    Ok(transport.map_err(|error| unusable(&error))?.with_records(folders::records()))
+    Ok(transport.map_err(|error| unusable(&error))?.with_records(dirs::records()))
 }
 
 impl Context {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::folders;
+use super::dirs;
 use super::settings::GlobalOptions;
 use crate::base::clock;
 use crate::engine::run::store::Store;
@@ -33,7 +33,7 @@ impl Context {
 
     /// The runs of this machine.
     pub fn runs(&self) -> Store {
-        Store::new(folders::runs())
+        Store::new(dirs::runs())
     }
 
     pub fn now(&self) -> jiff::Timestamp {

@@ -56,8 +56,8 @@ impl Context {
             .flat_map(|step| &step.calls)
             .filter(|call| matches!(call.action.name.as_str(), "file.put" | "keys.restore"));
         let names: BTreeSet<&str> = sent.filter_map(|call| call.action.with.get("backup")?.as_str()).collect();
-        let folder = settings.cluster.backup_store_dir().filter(|_| !names.is_empty());
-        let found = folder.and_then(|folder| list(&folder).ok()).unwrap_or_default();
+        let dir = settings.cluster.backup_store_dir().filter(|_| !names.is_empty());
+        let found = dir.and_then(|dir| list(&dir).ok()).unwrap_or_default();
         for name in names {
             self.ensure_key(settings, transport, found.find(name)).await?;
         }

@@ -3,7 +3,7 @@
 use super::accepted::{self, Intended};
 use super::settings::Settings;
 use super::shared_runs::OwnRuns;
-use super::{Context, folders};
+use super::{Context, dirs};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{Observed, Remembered};
 use crate::cluster::runs::summary::{Effect, RunSummary};
@@ -120,14 +120,14 @@ fn note_restore(context: &Context, plan: &Plan, observed: &Observed) -> Option<M
 }
 
 fn write(context: &Context, record: &LastKnown) {
-    if let Err(error) = record.write(&folders::records()) {
+    if let Err(error) = record.write(&dirs::records()) {
         context.ui.detail(&format!("failed to save the last known state: {error}"));
     }
 }
 
 /// The last known state of the cluster on this machine.
 pub(crate) fn last_record(cluster: &str) -> Option<LastKnown> {
-    LastKnown::read(&folders::records(), cluster)
+    LastKnown::read(&dirs::records(), cluster)
 }
 
 /// The last known state of the cluster, as plans use it.
@@ -142,5 +142,5 @@ pub(crate) fn lineage(store: &BackupList, cluster: &ClusterConfig) -> Lineage {
 
 /// Forgets a deleted cluster: the next one of this name must not be compared with it.
 pub(crate) fn forget(cluster: &str) {
-    LastKnown::remove(&folders::records(), cluster);
+    LastKnown::remove(&dirs::records(), cluster);
 }

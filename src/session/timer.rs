@@ -23,9 +23,9 @@ use work::{UnitFile, Work};
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// This directory exists only if the machine was booted with systemd.
 const BOOTED: &str = "/run/systemd/system";
-const FOLDER: &str = "/etc/systemd/system";
+const SYSTEM_UNIT_DIR: &str = "/etc/systemd/system";
 /// The variables with etcdops' own paths.
-const FOLDER_VARIABLES: [&str; 5] = ["HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"];
+const DIR_VARIABLES: [&str; 5] = ["HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"];
 
 /// Variables of the AWS tools that hold no secret, for off-site copies.
 const AWS_VARIABLES: [&str; 11] = [
@@ -203,7 +203,7 @@ fn job(
     }
     argv.extend(words);
     let surroundings = context.surroundings().environment;
-    let mut kept = FOLDER_VARIABLES.to_vec();
+    let mut kept = DIR_VARIABLES.to_vec();
     // These tasks search `PATH` for etcd binaries.
     if task == TimerTask::Rehearse || argv.iter().any(|word| word == "--boot") {
         kept.push("PATH");
@@ -230,16 +230,16 @@ fn job(
 
 /// The unit files of service and timer, with their present and their wanted content.
 fn files(name: &str, of_user: bool, wanted: [Option<String>; 2]) -> Result<Vec<UnitFile>, Failure> {
-    let folder = if of_user {
+    let dir = if of_user {
         etcetera::choose_base_strategy()
             .map_err(|error| Failure::refused("cannot find your home directory").cause(error.to_string()))?
             .config_dir()
             .join("systemd/user")
     } else {
-        PathBuf::from(FOLDER)
+        PathBuf::from(SYSTEM_UNIT_DIR)
     };
     let endings = ["service", "timer"].into_iter().zip(wanted);
-    endings.map(|(ending, wanted)| UnitFile::at(folder.join(format!("{name}.{ending}")), wanted)).collect()
+    endings.map(|(ending, wanted)| UnitFile::at(dir.join(format!("{name}.{ending}")), wanted)).collect()
 }
 
 fn systemctl(of_user: bool, words: &[&str]) -> Vec<String> {

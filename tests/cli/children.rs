@@ -16,7 +16,7 @@ const SECRETS: [(&str, &str); 4] = [
 /// A world in which `ssh` keeps its words and its environment, and connects to nothing.
 fn with_ssh() -> (Cli, PathBuf) {
     let mut cli = Cli::new();
-    let observed = cli.folder("tmp").join("seen");
+    let observed = cli.dir("tmp").join("seen");
     let ssh =
         cli.write("bin/ssh", &format!("#!/bin/sh\n{{ echo \"$@\"; env; }} >>'{}'\nexit 255\n", observed.display()));
     std::fs::set_permissions(&ssh, std::fs::Permissions::from_mode(0o755)).unwrap();

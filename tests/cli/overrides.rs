@@ -8,7 +8,7 @@ use crate::support::cli::Cli;
 const TAKE: &str = "steps: [{id: take, do: {backup.take: {}}}]";
 
 fn runbook_directory(cli: &Cli) -> PathBuf {
-    let directory = cli.folder("config").join("etcdops/runbooks");
+    let directory = cli.dir("config").join("etcdops/runbooks");
     fs::create_dir_all(&directory).unwrap();
     cli.write("etcdops.yaml", "clusters: {lab: {endpoints: ['http://127.0.0.1:1']}}\n");
     directory

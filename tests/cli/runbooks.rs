@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use crate::support::cli::Cli;
 
-fn folder(name: &str) -> PathBuf {
+fn dir(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
 }
 
@@ -27,8 +27,8 @@ fn told(name: &str, text: &str) -> String {
     render(&found, &source, false, None)
 }
 
-fn yaml_files(folder: &Path) -> Vec<PathBuf> {
-    let mut files: Vec<PathBuf> = std::fs::read_dir(folder)
+fn yaml_files(dir: &Path) -> Vec<PathBuf> {
+    let mut files: Vec<PathBuf> = std::fs::read_dir(dir)
         .unwrap()
         .map(|file| file.unwrap().path())
         .filter(|path| path.extension().is_some_and(|end| end == "yaml"))
@@ -41,7 +41,7 @@ fn yaml_files(folder: &Path) -> Vec<PathBuf> {
 #[test]
 fn mistakes_are_told_to_the_letter() {
     let mut wrong = Vec::new();
-    for path in yaml_files(&folder("tests/cli/runbooks/bad")) {
+    for path in yaml_files(&dir("tests/cli/runbooks/bad")) {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         let told = format!("{}\n", told(&name, &std::fs::read_to_string(&path).unwrap()));
         let expected = path.with_extension("txt");
@@ -118,7 +118,7 @@ fn the_reference_starts_with_an_index_and_covers_the_language() {
 
 #[test]
 fn the_embedded_runbooks_are_the_folder() {
-    let mut files: Vec<String> = yaml_files(&folder("runbooks"))
+    let mut files: Vec<String> = yaml_files(&dir("runbooks"))
         .iter()
         .map(|path| path.file_stem().unwrap().to_string_lossy().into_owned())
         .collect();
@@ -217,7 +217,7 @@ fn every_forced_start_has_the_settings_of_its_override() {
 /// `ETCDOPS_BLESS=1` writes it again.
 #[test]
 fn the_schema_file_is_current() {
-    let path = folder("runbooks/schema.json");
+    let path = dir("runbooks/schema.json");
     let text = format!("{}\n", serde_json::to_string_pretty(&json_schema()).unwrap());
     if std::env::var_os("ETCDOPS_BLESS").is_some() {
         etcdops::base::files::write_private(&path, text.as_bytes()).unwrap();
@@ -290,7 +290,7 @@ proptest! {
 #[test]
 fn includes_in_a_circle_are_shown_as_a_chain() {
     let cli = Cli::new();
-    let own = cli.folder("config").join("etcdops/runbooks");
+    let own = cli.dir("config").join("etcdops/runbooks");
     std::fs::create_dir_all(&own).unwrap();
     let write = |name: &str, include: &str| {
         let text = format!("title: x\nsteps:\n  - {{id: a, include: {include}}}\n");
@@ -315,10 +315,10 @@ fn a_runbook_of_ones_own_is_begun_checked_and_wins() {
         .code(0)
         .stdout("$ROOT/config/etcdops/runbooks/restart.yaml\n")
         .says(&["overrides the built-in runbook", "etcdops runbooks check restart"]);
-    let text = std::fs::read_to_string(cli.folder("config").join("etcdops/runbooks/restart.yaml")).unwrap();
+    let text = std::fs::read_to_string(cli.dir("config").join("etcdops/runbooks/restart.yaml")).unwrap();
     assert!(text.starts_with("# yaml-language-server: $schema=./schema.json\ntitle: Restart"), "{text}");
     // Editors read the schema next to it, which an older version may have written.
-    let schema = cli.folder("config").join("etcdops/runbooks/schema.json");
+    let schema = cli.dir("config").join("etcdops/runbooks/schema.json");
     etcdops::base::files::replace(&schema, b"{}").unwrap();
     let _ = cli.run(["runbooks", "check", "restart"]).code(0).stdout("1 runbook checked, no errors\n");
     let current: serde_json::Value = serde_json::from_str(&std::fs::read_to_string(schema).unwrap()).unwrap();

@@ -32,10 +32,10 @@ fn client_url(world: &World) -> String {
     members["members"][0]["endpoint"].as_str().unwrap().to_owned()
 }
 
-fn arguments(folder: &Path, member: &str) -> Vec<String> {
-    let folder = format!("folder={}", folder.display());
+fn arguments(dir: &Path, member: &str) -> Vec<String> {
+    let dir = format!("folder={}", dir.display());
     let member = format!("member={member}");
-    ["run", "book.yaml", "--yes", "--set", &folder, "--set", &member].map(str::to_owned).into()
+    ["run", "book.yaml", "--yes", "--set", &dir, "--set", &member].map(str::to_owned).into()
 }
 
 fn text(path: &Path) -> String {
@@ -47,31 +47,31 @@ fn files_are_written_moved_and_put_aside_and_a_member_is_asked_over_http() {
     let world = World::new();
     world.0.write("book.yaml", BOOK);
     world.0.write("files/old/data", "kept\n");
-    let folder = world.0.work().join("files");
+    let dir = world.0.work().join("files");
     let member = client_url(&world);
 
     // There is no answer: nothing is changed.
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let refused = world.0.run(arguments(&folder, &format!("http://{nobody}"))).code(3);
+    let refused = world.0.run(arguments(&dir, &format!("http://{nobody}"))).code(3);
     let _ = refused.says(&["connection refused", "nothing was changed"]);
-    assert!(!folder.join("told").exists() && folder.join("old").exists());
+    assert!(!dir.join("told").exists() && dir.join("old").exists());
 
-    let _ = world.0.run(arguments(&folder, &member)).code(0);
-    assert_eq!(text(&folder.join("c")), "it's\n$(x) `y`\n");
-    assert!(!folder.join("a b").exists(), "it was moved");
-    let told: Value = serde_json::from_str(&text(&folder.join("told"))).unwrap();
+    let _ = world.0.run(arguments(&dir, &member)).code(0);
+    assert_eq!(text(&dir.join("c")), "it's\n$(x) `y`\n");
+    assert!(!dir.join("a b").exists(), "it was moved");
+    let told: Value = serde_json::from_str(&text(&dir.join("told"))).unwrap();
     assert!(told["etcdserver"].is_string(), "{told}");
     let run = world.runs()[0]["id"].as_str().unwrap().to_owned();
-    assert!(!folder.join("old").exists());
-    assert_eq!(text(&folder.join(format!("old.etcdops-{run}.old/data"))), "kept\n");
+    assert!(!dir.join("old").exists());
+    assert_eq!(text(&dir.join(format!("old.etcdops-{run}.old/data"))), "kept\n");
 
     // An existing file at the destination is not overwritten.
-    fs::rename(folder.join("c"), folder.join("d")).unwrap();
+    fs::rename(dir.join("c"), dir.join("d")).unwrap();
     world.0.write("files/c", "somebody else's\n");
-    let failed = world.0.run(arguments(&folder, &member)).code(1);
+    let failed = world.0.run(arguments(&dir, &member)).code(1);
     let _ = failed.says(&["are both there"]);
-    assert_eq!(text(&folder.join("c")), "somebody else's\n");
-    assert_eq!(text(&folder.join("a b")), "it's\n$(x) `y`\n");
+    assert_eq!(text(&dir.join("c")), "somebody else's\n");
+    assert_eq!(text(&dir.join("a b")), "it's\n$(x) `y`\n");
     what_manual_prints_can_be_typed(&world);
 }
 
@@ -156,11 +156,11 @@ fn one_that_was_started_by_hand_is_not_taken_for_stopped(world: &World) {
     let book = STOP.replace("WORK", &world.0.work().display().to_string());
     world.0.write("stop.yaml", &book);
     let _ = world.0.run(["stop", "etcd-3", "--yes"]).code(0);
-    let folder = world.0.folder("data").join("etcdops/playground/hosts/etcd-3");
+    let dir = world.0.dir("data").join("etcdops/playground/hosts/etcd-3");
     let (client, peer) = (Port::take(), Port::take());
-    let mut by_hand = std::process::Command::new(text(&folder.join("argv")).trim());
+    let mut by_hand = std::process::Command::new(text(&dir.join("argv")).trim());
     by_hand.env_clear().stdout(Stdio::null()).stderr(Stdio::null());
-    for (name, value) in text(&folder.join("env")).lines().filter_map(|line| line.split_once('=')) {
+    for (name, value) in text(&dir.join("env")).lines().filter_map(|line| line.split_once('=')) {
         let elsewhere = match name {
             "ETCD_LISTEN_CLIENT_URLS" => format!("http://127.0.0.1:{}", client.number),
             "ETCD_LISTEN_PEER_URLS" => format!("http://127.0.0.1:{}", peer.number),

@@ -42,7 +42,7 @@ impl World {
     }
 
     fn journal(&self) -> PathBuf {
-        let runs = self.cli.folder("state").join("etcdops/runs");
+        let runs = self.cli.dir("state").join("etcdops/runs");
         runs.join(&self.run).join("journal.jsonl")
     }
 
@@ -51,7 +51,7 @@ impl World {
     }
 
     fn copy(&self, host: usize) -> PathBuf {
-        let hosts = self.cli.folder("data").join("etcdops/playground/hosts");
+        let hosts = self.cli.dir("data").join("etcdops/playground/hosts");
         hosts.join(format!("etcd-{host}/state/{}/journal", self.run))
     }
 

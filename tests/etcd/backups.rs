@@ -33,7 +33,7 @@ fn what_others_made_is_taken_in_proved_by_boot_and_copied_and_a_changed_byte_is_
     let added = cli.run(["backups", "add", &file]);
     assert_eq!(added.code, 0, "{added:?}");
     assert_eq!(cli.run(["backups", "add", &file]).code, 3, "the name is taken");
-    let live = etcds.nodes[0].folder.join("data/member/snap/db");
+    let live = etcds.nodes[0].dir.join("data/member/snap/db");
     let refused = cli.run(["backups", "add", &live.to_string_lossy()]).code(3);
     let said = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(said.contains("etcd runs on it") && said.contains("(etcdops backup)"), "{said}");
@@ -99,7 +99,8 @@ fn damage_is_told_where_it_cannot_be_recorded(cli: &Cli) {
     fs::rename(cli.work().join("elsewhere/by-hand"), &own).unwrap();
     let whole = verified("by-hand");
     assert!(
-        whole.contains("cannot verify 1 backup") && whole.contains("the backup is intact, but the result could not be recorded"),
+        whole.contains("cannot verify 1 backup")
+            && whole.contains("the backup is intact, but the result could not be recorded"),
         "{whole}"
     );
     change(&own.join("snapshot.db"), 5000);
@@ -230,7 +231,7 @@ fn data_directories_are_taken_in_whole_and_damage_is_told_with_its_place() {
     let (mut etcds, _) = saved();
     let cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);
-    let data = etcds.nodes[0].folder.join("data");
+    let data = etcds.nodes[0].dir.join("data");
     let add = |words: &[&str]| cli.run([&["backups", "add"], words].concat());
     let whole = data.to_string_lossy().into_owned();
     let refused = add(&[&whole]);
@@ -238,7 +239,7 @@ fn data_directories_are_taken_in_whole_and_damage_is_told_with_its_place() {
     etcds.kill(0);
     let _ = add(&[&whole]).code(0);
     let _ = add(&[&data.join("member").to_string_lossy(), "--name", "member"]).code(0);
-    let log = etcds.nodes[0].folder.join("apart-wal");
+    let log = etcds.nodes[0].dir.join("apart-wal");
     fs::rename(data.join("member/wal"), &log).unwrap();
     let missing = add(&[&whole, "--name", "apart"]);
     assert!(missing.code == 3 && missing.stderr.contains("member/wal"), "{missing:?}");

@@ -238,7 +238,7 @@ fn a_cold_copy_is_booted_too() {
         etcds.control(0, &["put", "second", "2"]);
         etcds.control(0, &["del", "first"]);
         etcds.kill(0);
-        let data = etcds.nodes[0].folder.join("data").to_string_lossy().into_owned();
+        let data = etcds.nodes[0].dir.join("data").to_string_lossy().into_owned();
         for version in [USUAL, "3.7.3"] {
             let cli = cli_with(version);
             let _ = cli.run(["backups", "add", &data, "--name", "cold"]).code(0);
@@ -275,15 +275,15 @@ fn what_etcdctl_backup_made_is_booted_with_its_keys() {
         // etcd writes its database for it.
         snapshot_of(&etcds, "written.db");
         etcds.kill(0);
-        let data = etcds.nodes[0].folder.join("data").to_string_lossy().into_owned();
+        let data = etcds.nodes[0].dir.join("data").to_string_lossy().into_owned();
         let (whole, old) = (etcds.path("whole"), etcds.path("old"));
         old_backup(wrote, &data, &whole, &["--with-v3"]);
         old_backup(wrote, &data, &old, &[]);
         for version in ["3.3.25", "3.4.23", "3.7.3"] {
             let cli = cli_with(version);
-            for folder in [&whole, &old] {
-                let folder = folder.to_string_lossy();
-                let _ = cli.run(["backups", "add", &folder, "--v2-backup"]).code(0);
+            for dir in [&whole, &old] {
+                let dir = dir.to_string_lossy();
+                let _ = cli.run(["backups", "add", &dir, "--v2-backup"]).code(0);
             }
             let said = match (wrote, version) {
                 ("3.4.23", "3.3.25") => {

@@ -49,7 +49,7 @@ fn every_form_is_read_without_an_inventory() {
     // The database of a killed member has only what it has committed.
     etcds.control(0, &["defrag"]);
     etcds.kill(0);
-    let (snapshot, data) = (etcds.path("new.db"), etcds.nodes[0].folder.join("data"));
+    let (snapshot, data) = (etcds.path("new.db"), etcds.nodes[0].dir.join("data"));
     let mut cli = Cli::new();
     let (work, bytes) = (cli.work(), fs::read(&snapshot).unwrap());
     fs::create_dir(work.join("tmp")).unwrap();

@@ -49,8 +49,8 @@ impl World {
     /// No file of the library, nor of the copies, has the value in it.
     #[track_caller]
     fn nothing_is_plain(&self) {
-        fn holds(folder: &Path) -> bool {
-            fs::read_dir(folder).unwrap().map(Result::unwrap).any(|entry| {
+        fn holds(dir: &Path) -> bool {
+            fs::read_dir(dir).unwrap().map(Result::unwrap).any(|entry| {
                 let path = entry.path();
                 if path.is_dir() {
                     return holds(&path);
@@ -120,7 +120,7 @@ fn a_data_directory_stays_encrypted_and_so_does_what_is_taken_out_of_it() {
     let to = key(&world.file("key"));
     world.encrypt(&format!(", encrypt: {{to: {to}, identity: key}}"));
     world.etcds.kill(0);
-    let data = world.etcds.nodes[0].folder.join("data");
+    let data = world.etcds.nodes[0].dir.join("data");
     let run = |words: &[&str]| world.cli.run(words).code(0);
     let _ = run(&["backups", "add", &data.to_string_lossy(), "--name", "cold"]);
     let _ = run(&["backups", "extract", "cold"]);

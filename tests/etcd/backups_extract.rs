@@ -13,7 +13,7 @@ use crate::support::wait_until;
 
 /// The whole data directory of the first member, which does not run.
 fn add(cli: &Cli, etcds: &Etcds, name: &str) {
-    let data = etcds.nodes[0].folder.join("data").to_string_lossy().into_owned();
+    let data = etcds.nodes[0].dir.join("data").to_string_lossy().into_owned();
     let _ = cli.run(["backups", "add", &data, "--name", name]).code(0);
 }
 
@@ -36,7 +36,7 @@ fn tells(said: &str, parts: &[&str]) {
 }
 
 /// All that is in the library, also what cannot be seen.
-fn folders(cli: &Cli) -> Vec<String> {
+fn dirs(cli: &Cli) -> Vec<String> {
     let entries = fs::read_dir(cli.work().join("library/c")).unwrap();
     let mut names: Vec<String> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
     names.sort();
@@ -98,10 +98,10 @@ fn a_database_is_taken_out_with_what_only_the_log_has() {
 }
 
 fn refused_and_nothing_is_left(cli: &Cli) {
-    let before = folders(cli);
+    let before = dirs(cli);
     let refused = |words: &[&str], why: &str| {
         tells(&extract(cli, words, 3), &[why, "nothing was added"]);
-        assert_eq!(folders(cli), before);
+        assert_eq!(dirs(cli), before);
     };
     refused(&["cold"], "there is a backup cold-db already");
     refused(&["all"], "etcdops recover --from-backup all");
@@ -152,7 +152,7 @@ fn a_log_that_leaves_doubt_is_not_applied() {
     tells(&extract(&cli, &["cold"], 0), &[lacks, "etcdops backups salvage DIRECTORY"]);
     assert_eq!(
         fs::read(cli.work().join("library/c/cold-db/snapshot.db")).unwrap(),
-        fs::read(etcds.nodes[0].folder.join("data/member/snap/db")).unwrap()
+        fs::read(etcds.nodes[0].dir.join("data/member/snap/db")).unwrap()
     );
 }
 
@@ -182,17 +182,17 @@ fn of_a_mixed_copy_the_v3_part_is_taken_and_of_a_v2_copy_nothing() {
         &["it holds data of the v2 API alone", "etcdops recover --from-backup old brings that back"],
     );
 
-    let folder = old.path("by-etcdctl").to_string_lossy().into_owned();
-    let data = old.nodes[0].folder.join("data").to_string_lossy().into_owned();
+    let dir = old.path("by-etcdctl").to_string_lossy().into_owned();
+    let data = old.nodes[0].dir.join("data").to_string_lossy().into_owned();
     #[expect(clippy::disallowed_methods, reason = "tests use etcdctl as users do")]
     let made = std::process::Command::new(programs("3.4.23").join("etcdctl"))
         .env("ETCDCTL_API", "2")
-        .args(["backup", "--data-dir", &data, "--backup-dir", &folder, "--with-v3"])
+        .args(["backup", "--data-dir", &data, "--backup-dir", &dir, "--with-v3"])
         .output()
         .unwrap();
     assert!(made.status.success(), "{made:?}");
-    let add = ["backups", "add", &folder, "--v2-backup", "--name", "v2"];
+    let add = ["backups", "add", &dir, "--v2-backup", "--name", "v2"];
     let _ = cli.run(add).code(0);
     tells(&extract(&cli, &["v2"], 3), &["etcdops recover --from-backup v2 brings that back", "nothing was added"]);
-    assert_eq!(folders(&cli), ["mixed", "mixed-db", "old", "v2"]);
+    assert_eq!(dirs(&cli), ["mixed", "mixed-db", "old", "v2"]);
 }

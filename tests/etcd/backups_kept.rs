@@ -29,7 +29,7 @@ fn names(cli: &Cli) -> Vec<String> {
 }
 
 /// Every folder of the library, also those that cannot be seen.
-fn folders(cli: &Cli) -> usize {
+fn dirs(cli: &Cli) -> usize {
     fs::read_dir(cli.work().join("library/c")).unwrap().count()
 }
 
@@ -52,7 +52,7 @@ fn a_backup_that_succeeded_removes_what_no_rule_keeps_and_a_failed_one_nothing()
         let _ = cli.run(["backup", "--yes"]).code(0);
         taken.insert(0, names(&cli)[0].clone());
     }
-    assert_eq!((names(&cli), folders(&cli)), (taken[..2].to_vec(), 2));
+    assert_eq!((names(&cli), dirs(&cli)), (taken[..2].to_vec(), 2));
 
     // One fewer would be kept now; but nothing new was taken.
     inventory(&cli, &etcds, "{store: library, keep: {last: 1}}");
@@ -81,7 +81,7 @@ fn pruning_is_shown_and_agreed_to_and_the_newest_verified_backup_stays() {
     declined(&cli);
     assert_eq!(names(&cli), all);
     let _ = cli.run(["backups", "prune", "--yes"]).code(0).says(&["Deleted 2 backups"]);
-    assert_eq!((names(&cli), folders(&cli)), (all[..2].to_vec(), 2));
+    assert_eq!((names(&cli), dirs(&cli)), (all[..2].to_vec(), 2));
 
     // The newest is damaged: the one before is the newest that can be trusted, and the damaged one is not ours to throw away.
     damage(&cli, &all[0]);
@@ -122,9 +122,9 @@ fn a_backup_is_removed_by_its_name_alone() {
         .code(2)
         .says(&["backup `their` not found", "did you mean `theirs`?"]);
     let _ = cli.run(["backups", "remove", "theirs"]).code(3).says(&["nothing was removed"]);
-    assert_eq!(folders(&cli), 2);
+    assert_eq!(dirs(&cli), 2);
     let _ = cli.run(["backups", "remove", "theirs", "--yes"]).code(0).says(&["Deleted 1 backup."]);
-    assert_eq!((names(&cli), folders(&cli)), (vec![own], 1));
+    assert_eq!((names(&cli), dirs(&cli)), (vec![own], 1));
 }
 
 /// Also if the inventory names no place for backups: there are some, so they are taken regularly.
@@ -188,7 +188,7 @@ fn a_directory_with_the_manifest_of_another_program_is_not_removed() {
     cli.write("library/c/torn/manifest.json", r#"{"schema": "etcdops/backup/v1", "na"#);
     let refused = cli.run(["backups", "remove", "torn", "theirs", "--yes"]);
     let _ = refused.code(3).says(&["cannot remove theirs", "nothing was removed"]);
-    assert_eq!(folders(&cli), 2);
+    assert_eq!(dirs(&cli), 2);
     let _ = cli.run(["backups", "remove", "torn", "--yes"]).code(0);
-    assert!(data.exists() && folders(&cli) == 1);
+    assert!(data.exists() && dirs(&cli) == 1);
 }

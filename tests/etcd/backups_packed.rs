@@ -20,7 +20,7 @@ fn saved() -> (Etcds, PathBuf, PathBuf) {
     let path = etcds.path("s.db");
     etcds.control(0, &["snapshot", "save", &path.to_string_lossy()]);
     etcds.kill(0);
-    let data = etcds.nodes[0].folder.join("data");
+    let data = etcds.nodes[0].dir.join("data");
     (etcds, path, data)
 }
 
@@ -77,10 +77,10 @@ fn packed_backups_are_taken_in_as_they_are() {
     assert_eq!(found.len(), 6, "{found:#?}");
     let own = etcdops::base::hash::sha256_hex(&bytes);
     for backup in &found {
-        let is_folder = backup["name"] == "f";
+        let is_dir = backup["name"] == "f";
         assert_eq!(backup["keys"], 1, "{backup:#}");
-        assert_eq!(backup["form"], if is_folder { "data-dir" } else { "snapshot" }, "{backup:#}");
-        assert!(is_folder || backup["sha256"] == own.as_str(), "{backup:#}");
+        assert_eq!(backup["form"], if is_dir { "data-dir" } else { "snapshot" }, "{backup:#}");
+        assert!(is_dir || backup["sha256"] == own.as_str(), "{backup:#}");
     }
     let _ = cli.run(["backups", "verify", "--all"]).code(0);
     let left = fs::read_dir(file("library/c")).unwrap();

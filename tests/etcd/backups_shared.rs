@@ -4,7 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
-use etcdops::base::draft::FolderDraft;
+use etcdops::base::draft::DirDraft;
 use etcdops::base::ownership::{self, Kind};
 use etcdops::base::{directory, files};
 
@@ -129,14 +129,14 @@ fn a_link_that_appears_during_an_operation_redirects_nothing() {
         cli.write(&format!("{name}/manifest.json"), r#"{"schema": "etcdops/backup/v1"}"#);
     }
     directory::register_store(&store, true);
-    let draft = FolderDraft::begin(&store, "new").unwrap();
+    let draft = DirDraft::begin(&store, "new").unwrap();
     let expired = ownership::claim(&store.join("old"), Kind::Backup).unwrap();
     let before = fingerprint(&private);
     fs::rename(&store, &moved).unwrap();
     symlink(&private, &store).unwrap();
 
-    assert!(directory::create(&draft.folder().join("snapshot.db")).is_err());
-    assert!(files::write_private(&draft.folder().join("manifest.json"), b"new").is_err());
+    assert!(directory::create(&draft.dir().join("snapshot.db")).is_err());
+    assert!(files::write_private(&draft.dir().join("manifest.json"), b"new").is_err());
     assert!(files::replace(&store.join("old/manifest.json"), b"new").is_err());
     expired.delete().unwrap();
     drop(draft);

@@ -113,7 +113,7 @@ fn restore(etcds: &mut Etcds, file: &Path, by: By, bump: u64) {
     let text = |path: &Path| path.to_str().unwrap().to_owned();
     for index in 0..etcds.nodes.len() {
         etcds.kill(index);
-        let (data, wal) = (etcds.nodes[index].folder.join("data"), scratch.path().join("wal"));
+        let (data, wal) = (etcds.nodes[index].dir.join("data"), scratch.path().join("wal"));
         if data.exists() {
             fs::remove_dir_all(&data).unwrap();
         }
@@ -151,7 +151,7 @@ fn restore(etcds: &mut Etcds, file: &Path, by: By, bump: u64) {
 
 /// The names and modes of the files that a restore creates.
 fn files(etcds: &Etcds) -> Vec<(&'static str, u32)> {
-    let member = etcds.nodes[1].folder.join("data/member");
+    let member = etcds.nodes[1].dir.join("data/member");
     assert_eq!(fs::read_dir(member.join("snap")).unwrap().count(), 2);
     let names = ["", "snap", "snap/db", "wal", "wal/0000000000000000-0000000000000000.wal"];
     names.map(|name| (name, fs::metadata(member.join(name)).unwrap().mode())).to_vec()

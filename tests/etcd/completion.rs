@@ -132,7 +132,7 @@ fn completes_everything(name: &str) {
     }
     // The shell expands the tilde only if the completion has left it unquoted.
     cli.write("../home/ca.crt", "");
-    let whole = format!("etcdops health --cacert {}/ca.crt", cli.folder("home").display());
+    let whole = format!("etcdops health --cacert {}/ca.crt", cli.dir("home").display());
     assert_eq!(shell.complete("etcdops health --cacert ~/ca."), whole, "{name}");
 }
 

@@ -15,7 +15,7 @@ fn cluster(members: usize) -> (Etcds, Cli) {
     let etcds = Etcds::start(USUAL, members, true, &[]);
     wait_until("etcd is healthy", || etcds.etcdctl(0, &["endpoint", "health", "--cluster"]).status.success());
     let mut cli = Cli::new();
-    symlink(etcds.root.path(), cli.folder("home").join("pki")).unwrap();
+    symlink(etcds.root.path(), cli.dir("home").join("pki")).unwrap();
     let ssh = cli.write("bin/ssh", "#!/bin/sh\nexit 255\n");
     fs::set_permissions(ssh, fs::Permissions::from_mode(0o755)).unwrap();
     cli.set("PATH", &format!("{}/bin:/usr/bin:/bin", cli.work().display()));
@@ -24,7 +24,7 @@ fn cluster(members: usize) -> (Etcds, Cli) {
 }
 
 fn inventory(cli: &Cli) -> PathBuf {
-    cli.folder("config").join("etcdops/etcdops.yaml")
+    cli.dir("config").join("etcdops/etcdops.yaml")
 }
 
 fn terminal(cli: &Cli, words: &str) -> Terminal {
@@ -69,7 +69,7 @@ fn init_asks_for_everything_that_is_missing() {
 
     let text = fs::read_to_string(inventory(&cli)).unwrap();
     assert_eq!(text.matches("cannot connect over SSH").count(), 1, "{text}");
-    let key = cli.folder("home").join("pki/client.key").display().to_string();
+    let key = cli.dir("home").join("pki/client.key").display().to_string();
     assert!(text.contains("  prod:\n") && text.contains(&key) && !text.contains("http://"), "{text}");
     let _ = cli.run(["members"]).code(0).shows(&["e1", "e2"]);
 }

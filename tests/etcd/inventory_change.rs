@@ -24,7 +24,7 @@ impl World {
     }
 
     fn inventory(&self) -> PathBuf {
-        self.0.folder("data").join("etcdops/playground/inventory.yaml")
+        self.0.dir("data").join("etcdops/playground/inventory.yaml")
     }
 
     fn endpoints(&self) -> String {

@@ -90,8 +90,8 @@ fn measured(keys: Size) -> Vec<(String, u64)> {
     let url = etcds.url(0);
     let inventory = format!("clusters:\n  c:\n    endpoints: [{url}]\n    backups: {{store: library}}\n");
     cli.write("etcdops.yaml", &inventory);
-    let folder = cli.work().join("library/c");
-    let [large, other] = ["large", "other"].map(|name| folder.join(name));
+    let dir = cli.work().join("library/c");
+    let [large, other] = ["large", "other"].map(|name| dir.join(name));
     std::fs::create_dir_all(&large).unwrap();
     std::fs::create_dir_all(&other).unwrap();
     write_database(&large.join("snapshot.db"), keys);
@@ -142,9 +142,9 @@ fn the_history_of_eight_gigabytes_is_read_in_200_megabytes() {
     let size = Size { count: 7_000_000, value: 900, digits: 10 };
     let etcds = serving(USUAL, &[]);
     let cli = cli_for(&etcds);
-    let folder = cli.work().join("library/c/large");
-    std::fs::create_dir_all(&folder).unwrap();
-    let mut writer = Writer::new(File::create_new(folder.join("snapshot.db")).unwrap()).unwrap();
+    let dir = cli.work().join("library/c/large");
+    std::fs::create_dir_all(&dir).unwrap();
+    let mut writer = Writer::new(File::create_new(dir.join("snapshot.db")).unwrap()).unwrap();
     let value = vec![b'x'; size.value];
     for number in 0..2 * size.count {
         let (key, deleted) = (name(number % size.count, size), number >= size.count);
@@ -156,9 +156,9 @@ fn the_history_of_eight_gigabytes_is_read_in_200_megabytes() {
     writer.end_bucket(b"key").unwrap();
     writer.end_bucket(b"meta").unwrap();
     writer.finish().unwrap();
-    let content = content_of(&File::open(folder.join("snapshot.db")).unwrap()).unwrap();
+    let content = content_of(&File::open(dir.join("snapshot.db")).unwrap()).unwrap();
     keep(&cli, "large", content);
-    forget_reader(&folder.join("manifest.json"));
+    forget_reader(&dir.join("manifest.json"));
     let (revision, change) = (size.count.to_string(), (size.count + 2).to_string());
     for words in [
         &["backups", "verify", "large"][..],

@@ -70,7 +70,7 @@ fn salvaged_keys_come_back_on_an_older_version() {
     let (mut etcds, known) = filled("3.7.3");
     let cli = cli_with("3.7.3");
     let database = etcds.path("alone.db");
-    std::fs::copy(etcds.nodes[0].folder.join("data/member/snap/db"), &database).unwrap();
+    std::fs::copy(etcds.nodes[0].dir.join("data/member/snap/db"), &database).unwrap();
     damage(&database, 29, 5);
     salvaged(&cli, &database, "pages");
     let path = rewritten(&etcds, file_of(&cli, "pages"));

@@ -28,7 +28,7 @@ impl World {
     }
 
     fn env(&self, host: &str) -> PathBuf {
-        let hosts = self.0.folder("data").join("etcdops/playground/hosts");
+        let hosts = self.0.dir("data").join("etcdops/playground/hosts");
         hosts.join(host).join("env")
     }
 

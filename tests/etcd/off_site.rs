@@ -86,10 +86,10 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
         cli.run(["backup", "--plan", "-v"]).code(0).shows(&["copy new backups, encrypted, to s3://etcd-backups/etcd"]);
     world.backup();
     let [name] = world.copies().try_into().unwrap();
-    let folder = world.storage.copies("c").join(&name);
-    assert_eq!(entries(&folder), [".made-by-etcdops", "manifest.json", "snapshot.db.zst.age"]);
-    for file in entries(&folder) {
-        let bytes = fs::read(folder.join(file)).unwrap();
+    let dir = world.storage.copies("c").join(&name);
+    assert_eq!(entries(&dir), [".made-by-etcdops", "manifest.json", "snapshot.db.zst.age"]);
+    for file in entries(&dir) {
+        let bytes = fs::read(dir.join(file)).unwrap();
         assert!(!bytes.windows(VALUE.len()).any(|part| part == VALUE.as_bytes()));
     }
     assert_eq!(world.complaint(), None);
@@ -114,7 +114,7 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
 
     // One byte less or another one is noticed, and nothing of it stays.
     world.lose_backup_store();
-    let file = folder.join("snapshot.db.zst.age");
+    let file = dir.join("snapshot.db.zst.age");
     let mut bytes = fs::read(&file).unwrap();
     let last = bytes.len() - 1;
     bytes[last] ^= 1;
@@ -150,7 +150,7 @@ fn a_copy_that_fails_is_reported_until_it_succeeds() {
     credentials(&world.cli, SECRET);
     world.inventory(&world.storage.place("").replace(BUCKET, "missing"));
     check("there is no such bucket");
-    fs::remove_dir_all(world.cli.folder("home").join(".aws")).unwrap();
+    fs::remove_dir_all(world.cli.dir("home").join(".aws")).unwrap();
     check("~/.aws/credentials");
     let plain = format!(
         "clusters:\n  c:\n    endpoints: [{}]\n    backups: {{copies: s3://etcd-backups}}\n",
@@ -249,7 +249,7 @@ fn metadata() -> String {
 #[test]
 fn the_role_of_this_machine_is_used_only_if_the_inventory_says_so() {
     let mut world = World::new("");
-    fs::remove_dir_all(world.cli.folder("home").join(".aws")).unwrap();
+    fs::remove_dir_all(world.cli.dir("home").join(".aws")).unwrap();
     world.cli.set("AWS_EC2_METADATA_SERVICE_ENDPOINT", &metadata());
     let _ = world.cli.run(["config", "check"]).code(2).shows(&["there are no credentials"]);
     world.inventory(&world.storage.place(", instance_role: true"));

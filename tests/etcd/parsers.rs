@@ -66,7 +66,7 @@ fn made_by_etcd() -> [Vec<u8>; 2] {
     etcds.control(0, &["snapshot", "save", &saved.to_string_lossy()]);
     etcds.kill(0);
     let log = "data/member/wal/0000000000000000-0000000000000000.wal";
-    let mut log = fs::read(etcds.nodes[0].folder.join(log)).unwrap();
+    let mut log = fs::read(etcds.nodes[0].dir.join(log)).unwrap();
     log.truncate(16 << 10);
     [fs::read(saved).unwrap(), log]
 }
@@ -92,9 +92,9 @@ fn changed_files_are_refused_without_a_panic() {
     for ((name, parse), (seed_of, seed)) in all::ALL.iter().zip(&seeds) {
         assert_eq!(name, seed_of);
         println!("{name}");
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("fuzz").join(name);
-        fs::create_dir_all(&folder).unwrap();
-        fs::write(folder.join("first"), seed).unwrap();
+        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("fuzz").join(name);
+        fs::create_dir_all(&dir).unwrap();
+        fs::write(dir.join("first"), seed).unwrap();
         parse(seed);
         for _ in 0..ROUNDS {
             parse(&dice.changed(seed));

@@ -39,12 +39,12 @@ impl Play {
         self.run(&["playground", "up", "--etcd", etcd.to_str().unwrap()])
     }
 
-    fn folder(&self) -> PathBuf {
-        self.cli.folder("data").join("etcdops/playground")
+    fn dir(&self) -> PathBuf {
+        self.cli.dir("data").join("etcdops/playground")
     }
 
     fn host(&self, number: usize) -> PathBuf {
-        self.folder().join(format!("hosts/etcd-{number}"))
+        self.dir().join(format!("hosts/etcd-{number}"))
     }
 
     fn pid(&self, number: usize) -> u32 {
@@ -91,7 +91,7 @@ fn up_twice_status_and_down_twice() {
             "etcdops playground down",
         ])
         .says(&["not systemd units", "boot"]);
-    assert_eq!(fs::metadata(play.folder()).unwrap().permissions().mode() & 0o777, 0o700);
+    assert_eq!(fs::metadata(play.dir()).unwrap().permissions().mode() & 0o777, 0o700);
     let pids: Vec<u32> = (1..=3).map(|number| play.pid(number)).collect();
     let _ = play.run(&["playground", "up"]).code(0).shows(&["is already up", "all healthy"]);
     assert_eq!(pids, (1..=3).map(|number| play.pid(number)).collect::<Vec<_>>());
@@ -102,7 +102,7 @@ fn up_twice_status_and_down_twice() {
 
     let _ = play.run(&["playground", "down"]).code(0).shows(&["Stopped etcd-1, etcd-2, etcd-3", "Removed"]);
     assert!(pids.iter().all(|pid| !lives(*pid)));
-    let left: Vec<_> = fs::read_dir(play.cli.folder("data").join("etcdops")).unwrap().collect();
+    let left: Vec<_> = fs::read_dir(play.cli.dir("data").join("etcdops")).unwrap().collect();
     assert!(left.is_empty(), "{left:?}");
     let _ = play.run(&["playground", "down"]).code(0).shows(&["No playground to delete"]);
     let _ = play.run(&["playground", "status"]).code(3).says(&["no playground found", "etcdops playground up"]);
@@ -149,9 +149,9 @@ fn what_waits_to_undo_something_later_ends_too() {
 #[test]
 fn every_version_one_member_and_a_spare() {
     for version in ["3.3.25", "3.4.23", "3.5.16", "3.6.16", "3.7.3"] {
-        let folder = programs(version);
+        let dir = programs(version);
         let play = Play::new();
-        let program = folder.join("etcd");
+        let program = dir.join("etcd");
         let words = ["playground", "up", "--members", "1", "--spare", "1", "--etcd", program.to_str().unwrap()];
         let _ = play.run(&words).code(0).shows(&[&format!("1 member, etcd {version}")]);
         let status = play.status();
@@ -180,15 +180,14 @@ fn no_etcd_and_no_real_etcd_are_told_and_leave_nothing() {
         "--etcd",
     ]);
     let _ = play.run(&["playground", "up", "--members", "0"]).code(2).says(&["1 to 9"]);
-    assert!(!play.folder().exists());
+    assert!(!play.dir().exists());
 }
 
 #[test]
 fn a_port_that_was_taken_meanwhile_is_named() {
     let play = Play::new();
     let _ = play.up("3.5.35").code(0);
-    let state: Value =
-        serde_json::from_str(&fs::read_to_string(play.folder().join("playground.json")).unwrap()).unwrap();
+    let state: Value = serde_json::from_str(&fs::read_to_string(play.dir().join("playground.json")).unwrap()).unwrap();
     let port = u16::try_from(state["hosts"][1]["peer_port"].as_u64().unwrap()).unwrap();
     play.kill(2);
     let mut holder = None;

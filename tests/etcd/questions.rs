@@ -356,8 +356,8 @@ fn unknown_names_are_told_with_the_nearest_one_and_values_reach_a_shell_as_they_
     hostile::said_as_typed(&ran.stdout, "gotcha");
     let shown = world.0.run(["run", "./say.yaml", "--set", &set, "--manual"]).code(0);
     assert!(shown.stdout.contains("touch gotcha"), "{}", shown.stdout);
-    for folder in [world.0.work(), "/".into()] {
-        assert!(!folder.join("gotcha").exists(), "{}", folder.display());
+    for dir in [world.0.work(), "/".into()] {
+        assert!(!dir.join("gotcha").exists(), "{}", dir.display());
     }
 }
 
@@ -407,7 +407,7 @@ fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
 #[test]
 fn a_run_that_is_given_up_names_the_settings_that_it_has_changed_and_the_way_back() {
     let world = World::new();
-    let file = world.0.folder("data").join("etcdops/playground/hosts/etcd-3/env");
+    let file = world.0.dir("data").join("etcdops/playground/hosts/etcd-3/env");
     let text = || std::fs::read_to_string(&file).unwrap();
     let before = text();
     world.0.write("configure.yaml", CONFIGURE);

@@ -56,12 +56,12 @@ impl Play {
         etcdctl(&programs(USUAL), endpoint, words)
     }
 
-    fn folder(&self, host: &str) -> PathBuf {
-        self.0.folder("data").join("etcdops/playground/hosts").join(host)
+    fn dir(&self, host: &str) -> PathBuf {
+        self.0.dir("data").join("etcdops/playground/hosts").join(host)
     }
 
     fn kill(&self, host: &str) {
-        let pid = fs::read_to_string(self.folder(host).join("pid")).unwrap();
+        let pid = fs::read_to_string(self.dir(host).join("pid")).unwrap();
         let pid = pid.split_whitespace().next().unwrap().parse().unwrap();
         let _gone = kill_process(Pid::from_raw(pid).unwrap(), Signal::KILL);
     }
@@ -76,7 +76,7 @@ impl Play {
 
     /// The playground's inventory with these keys under `backups`.
     fn inventory_with(&self, backups: &str) -> String {
-        let text = fs::read_to_string(self.0.folder("data").join("etcdops/playground/inventory.yaml")).unwrap();
+        let text = fs::read_to_string(self.0.dir("data").join("etcdops/playground/inventory.yaml")).unwrap();
         text.replace("  playground:\n", &format!("  playground:\n    backups: {{{backups}}}\n"))
     }
 
@@ -249,7 +249,7 @@ fn a_file_is_a_backup_once_and_one_that_is_not_ours_is_never_taken_without_a_wor
     assert_eq!(chosen(), own);
     play.crash();
     for host in MEMBERS {
-        fs::remove_dir_all(play.folder(host).join("data")).unwrap();
+        fs::remove_dir_all(play.dir(host).join("data")).unwrap();
     }
     assert_eq!(chosen(), own);
     let _ = play.run(&["recover", "--from-backup", "by-hand", "--plan"]).code(3);
@@ -276,7 +276,7 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
     play.control(&["snapshot", "save", &saved]);
     play.crash();
     let stopped = play.0.work().join("stopped.db").to_string_lossy().into_owned();
-    fs::copy(play.folder("etcd-1").join("data/member/snap/db"), &stopped).unwrap();
+    fs::copy(play.dir("etcd-1").join("data/member/snap/db"), &stopped).unwrap();
 
     let stored = play.backups();
     for flags in [&[][..], &["--logical"], &["--revision", "2"]] {
@@ -308,8 +308,8 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
 
     // A data directory by its path: its database is taken out of it as well.
     play.crash();
-    let folder = play.folder("etcd-1").join("data").to_string_lossy().into_owned();
-    let from_folder = play.run(&["recover", "--from-backup", &folder, "--yes"]).code(0);
-    let _ = from_folder.says(&["Saved the database of backup data as data-db"]);
+    let dir = play.dir("etcd-1").join("data").to_string_lossy().into_owned();
+    let from_dir = play.run(&["recover", "--from-backup", &dir, "--yes"]).code(0);
+    let _ = from_dir.says(&["Saved the database of backup data as data-db"]);
     keys(&["first", "second"]);
 }

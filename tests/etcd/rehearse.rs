@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use etcdops::base::draft::FolderDraft;
+use etcdops::base::draft::DirDraft;
 use etcdops::playground::{self, Options};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -112,9 +112,9 @@ fn however_a_rehearsal_ends_nothing_of_it_stays() {
         // One for each: what is being killed may still begin something.
         let began = cli.work().join(format!("began-{round}"));
         let waits = format!("echo >{}; exec sleep 600", began.display());
-        let folder = tools(&cli, odd, &waits);
+        let dir = tools(&cli, odd, &waits);
         let mut command = cli.program();
-        command.args(["rehearse", "--etcd", &folder]);
+        command.args(["rehearse", "--etcd", &dir]);
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         wait_until("it waits", || began.exists());
         assert!(processes(&cli) > 0 && drafts(&cli).len() == 1);
@@ -130,8 +130,8 @@ fn however_a_rehearsal_ends_nothing_of_it_stays() {
 fn its_cluster_answers_only_with_its_own_certificate() {
     let parent = tempfile::tempdir().unwrap();
     // Its lock tells other rehearsals, of tests beside this one, that the cluster is in use.
-    let place = FolderDraft::begin(parent.path(), "rehearsal").unwrap();
-    let root = place.folder().join("cluster");
+    let place = DirDraft::begin(parent.path(), "rehearsal").unwrap();
+    let root = place.dir().join("cluster");
     let options = Options { members: Some(1), spare: None, etcd: Some(programs(USUAL)), tls: true, timeout: SOON };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let made = runtime.block_on(playground::up(&root, &options, &|_: &str| ())).unwrap();

@@ -86,7 +86,7 @@ Keys
         let found = std::fs::read_dir(cli.work().join("library/c")).unwrap();
         let hidden = found.filter(|entry| entry.as_ref().unwrap().file_name().to_string_lossy().starts_with('.'));
         assert_eq!(hidden.count(), 0);
-        let records = cli.program_at("grep".as_ref()).args(["-r", "SECRET"]).arg(cli.folder("state")).output();
+        let records = cli.program_at("grep".as_ref()).args(["-r", "SECRET"]).arg(cli.dir("state")).output();
         assert!(records.unwrap().stdout.is_empty());
         let _ = cli.run(words.iter().chain(&["--plan"])).code(0).shows(&["Nothing differs"]);
     }
@@ -254,7 +254,7 @@ fn cold_copies_and_encrypted_backups_are_read_as_well() {
     backup(&etcds, &cli, "sealed");
     cli.write("etcdops.yaml", &plain);
     etcds.kill(0);
-    let data = etcds.nodes[0].folder.join("data").to_string_lossy().into_owned();
+    let data = etcds.nodes[0].dir.join("data").to_string_lossy().into_owned();
     let _ = cli.run(["backups", "add", &data, "--name", "cold"]).code(0);
     etcds.start_again(0);
     wait_until("etcd serves", || etcds.etcdctl(0, &["del", "--prefix", "/app/"]).status.success());

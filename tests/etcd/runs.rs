@@ -110,7 +110,7 @@ fn resume_shows_what_remains_and_what_is_in_doubt_and_asks() {
     signal(&child, Signal::KILL);
     child.wait().unwrap();
     let run = slow.0.runs()[0]["id"].as_str().unwrap().to_owned();
-    let record = slow.0.0.folder("state").join(format!("etcdops/runs/{run}/journal.jsonl"));
+    let record = slow.0.0.dir("state").join(format!("etcdops/runs/{run}/journal.jsonl"));
     let before = std::fs::read(&record).unwrap();
 
     let mut asked = slow.0.terminal(&format!("resume {run}"));
@@ -132,7 +132,7 @@ fn a_marker_that_outlived_its_run_is_taken_away_and_blocks_no_other() {
     let slow = Slow::new();
     let cli = &slow.0.0;
     let mut child = slow.begun();
-    let marker = cli.folder("data").join("etcdops/playground/hosts/etcd-2/state/playground.run");
+    let marker = cli.dir("data").join("etcdops/playground/hosts/etcd-2/state/playground.run");
     let text = std::fs::read(&marker).unwrap();
     slow.let_go();
     assert_eq!(child.wait().unwrap().code(), Some(0));
@@ -173,7 +173,7 @@ fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for(
     };
     again();
     // Another account has the plan, and no record of the run: its hosts have one.
-    let state = world.0.folder("state");
+    let state = world.0.dir("state");
     let aside = state.with_extension("aside");
     std::fs::rename(&state, &aside).unwrap();
     again();

@@ -17,13 +17,13 @@ fn says(ran: &Ran, parts: &[&str]) {
     }
 }
 
-fn folder(world: &World) -> PathBuf {
-    world.0.folder("state").join("etcdops/runs")
+fn dir(world: &World) -> PathBuf {
+    world.0.dir("state").join("etcdops/runs")
 }
 
 /// The record of a run under another name, as long as this.
 fn copied(world: &World, of: &str, name: &str, records: usize) {
-    let text = fs::read_to_string(folder(world).join(of).join("journal.jsonl")).unwrap();
+    let text = fs::read_to_string(dir(world).join(of).join("journal.jsonl")).unwrap();
     let text: String = text.replace(of, name).split_inclusive('\n').take(records).collect();
     world.0.write(&format!("../state/etcdops/runs/{name}/journal.jsonl"), &text);
 }
@@ -36,7 +36,7 @@ fn listed(world: &World) -> Vec<(String, String)> {
 #[test]
 fn old_runs_go_by_the_inventorys_rule_and_unfinished_ones_stay() {
     let world = World::new();
-    let own = fs::read_to_string(world.0.folder("data").join("etcdops/playground/inventory.yaml")).unwrap();
+    let own = fs::read_to_string(world.0.dir("data").join("etcdops/playground/inventory.yaml")).unwrap();
     world.0.write("etcdops.yaml", &own.replace("    hosts:\n", "    runs: {keep: 2}\n    hosts:\n"));
     let _ = world.0.run(["config", "show"]).code(0).shows(&["runs.keep"]);
     let _ = world.0.run(["backup", "--yes"]).code(0);
@@ -51,7 +51,7 @@ fn old_runs_go_by_the_inventorys_rule_and_unfinished_ones_stay() {
     let names: Vec<&str> = left.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(left.len(), 3, "{left:?}");
     assert!(names.contains(&first.as_str()) && names.contains(&"2026-01-03-0000-aaaa"), "{left:?}");
-    assert_eq!(fs::read_dir(folder(&world)).unwrap().count(), 4, "three runs and the index");
+    assert_eq!(fs::read_dir(dir(&world)).unwrap().count(), 4, "three runs and the index");
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn a_list_reads_each_record_that_is_over_once() {
     }
     assert_eq!(listed(&world).len(), MANY + 1);
     // The size and the time of the file are as they were: what it says now is not read.
-    let path = folder(&world).join("2026-01-01-0000-a009").join("journal.jsonl");
+    let path = dir(&world).join("2026-01-01-0000-a009").join("journal.jsonl");
     let (text, written) = (fs::read(&path).unwrap(), fs::metadata(&path).unwrap().modified().unwrap());
     etcdops::base::files::replace(&path, &vec![b'x'; text.len()]).unwrap();
     fs::File::open(&path).unwrap().set_modified(written).unwrap();
@@ -84,7 +84,7 @@ fn a_newer_record_is_refused_with_the_version_to_install() {
     let world = World::new();
     let _ = world.0.run(["backup", "--yes"]).code(0);
     let run = listed(&world)[0].0.clone();
-    let path = folder(&world).join(&run).join("journal.jsonl");
+    let path = dir(&world).join(&run).join("journal.jsonl");
     let text = fs::read_to_string(&path).unwrap();
     let newer =
         text.replace("etcdops/journal/v3", "etcdops/journal/v4").replacen("\"made_by\":\"", "\"made_by\":\"9", 1);

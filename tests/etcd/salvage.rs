@@ -94,11 +94,11 @@ pub fn salvaged(cli: &Cli, path: &Path, name: &str) -> Value {
 /// The content that an etcd of this version serves from the backup.
 #[expect(clippy::disallowed_methods, reason = "tests use etcd's tools as users do")]
 pub fn restored(etcds: &mut Etcds, version: &str, file: &Path) -> Keys {
-    let data = etcds.nodes[0].folder.join("data");
+    let data = etcds.nodes[0].dir.join("data");
     fs::remove_dir_all(&data).unwrap();
-    let folder = programs(version);
-    let tool = if folder.join("etcdutl").exists() { "etcdutl" } else { "etcdctl" };
-    let output = Command::new(folder.join(tool))
+    let dir = programs(version);
+    let tool = if dir.join("etcdutl").exists() { "etcdutl" } else { "etcdctl" };
+    let output = Command::new(dir.join(tool))
         .env("ETCDCTL_API", "3")
         .args(["snapshot", "restore", "--name", "e1", "--data-dir"])
         .arg(&data)
@@ -126,7 +126,7 @@ fn every_key_that_can_be_read_comes_back_and_the_others_are_reported() {
         let cli = cli_with(version);
         // Alone, without the log next to it.
         let database = etcds.path("alone.db");
-        fs::copy(etcds.nodes[0].folder.join("data/member/snap/db"), &database).unwrap();
+        fs::copy(etcds.nodes[0].dir.join("data/member/snap/db"), &database).unwrap();
         let hit = damage(&database, 13, 5);
         let report = &salvaged(&cli, &database, "pages")["salvaged"];
         let found = restored(&mut etcds, version, &file_of(&cli, "pages"));
@@ -177,7 +177,7 @@ fn without_its_last_transaction_a_database_has_an_unknown_end() {
     }
     etcds.kill(0);
     let database = etcds.path("alone.db");
-    fs::copy(etcds.nodes[0].folder.join("data/member/snap/db"), &database).unwrap();
+    fs::copy(etcds.nodes[0].dir.join("data/member/snap/db"), &database).unwrap();
     let file = OpenOptions::new().write(true).open(&database).unwrap();
     file.write_all_at(&[0; PAGE], root(&database) * PAGE as u64).unwrap();
     let report = &salvaged(&cli_with(version), &database, "root")["salvaged"];
@@ -194,7 +194,7 @@ fn a_few_keys_are_salvaged_too() {
     let saved = etcds.path("saved.db").to_string_lossy().into_owned();
     etcds.control(0, &["snapshot", "save", &saved]);
     etcds.kill(0);
-    let database = etcds.nodes[0].folder.join("data/member/snap/db");
+    let database = etcds.nodes[0].dir.join("data/member/snap/db");
     let cli = cli_with(version);
     let _ = salvaged(&cli, &database, "few");
     let found = restored(&mut etcds, version, &file_of(&cli, "few"));
@@ -206,7 +206,7 @@ fn the_log_fills_what_the_database_has_lost() {
     let version = "3.5.35";
     let (mut etcds, known) = stopped(version);
     let cli = cli_with(version);
-    let data = etcds.nodes[0].folder.join("data");
+    let data = etcds.nodes[0].dir.join("data");
     damage(&data.join("member/snap/db"), 3, 1);
     let manifest = salvaged(&cli, &data, "with-log");
     // A few keys may depend on a transaction whose result is only in the database.
@@ -258,7 +258,7 @@ fn the_log_of_a_restored_cluster_is_applied_to_what_it_was_restored_from() {
         etcds.kill(0);
 
         let cli = cli_with(version);
-        let data = etcds.nodes[0].folder.join("data");
+        let data = etcds.nodes[0].dir.join("data");
         let whole = &salvaged(&cli, &data, "whole")["salvaged"];
         assert_eq!((&whole["missing"], &whole["uncertain"]), (&0.into(), &0.into()), "{version}: {whole:#}");
         damage(&data.join("member/snap/db"), 3, 1);
@@ -296,7 +296,7 @@ steps:
 fn a_run_whose_clean_up_keeps_failing_can_be_abandoned() {
     let playground = Playground::new();
     let cli = &playground.0;
-    let data = cli.folder("data").join("etcdops/playground/hosts/etcd-3/data");
+    let data = cli.dir("data").join("etcdops/playground/hosts/etcd-3/data");
     cli.write("lose-data.yaml", &LOSE_DATA.replace("DATA", &data.to_string_lossy()));
     let _ = cli
         .run(["run", "./lose-data.yaml", "--yes"])

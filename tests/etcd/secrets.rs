@@ -30,9 +30,9 @@ steps:
 "#;
 
 /// Every file below a folder that holds one of these texts, but for what the commands themselves have written into `work`.
-fn holding(folder: &Path, texts: &[&str], but: &Path) -> Vec<PathBuf> {
+fn holding(dir: &Path, texts: &[&str], but: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).unwrap().flatten() {
+    for entry in fs::read_dir(dir).unwrap().flatten() {
         let path = entry.path();
         let kind = entry.file_type().unwrap();
         if kind.is_dir() && path != but {
@@ -117,7 +117,7 @@ fn commands_of_the_inventory_are_in_no_record() {
     const FROZEN: &str = "title: Freeze\nsteps:\n  - id: held\n    hosts: etcd-1\n    hold: {config.freeze: {}}\n    steps: [{id: look, do: {service.inspect: {}}}]\n";
     let world = world(FROZEN);
     let cli = &world.0;
-    let own = fs::read_to_string(cli.folder("data").join("etcdops/playground/inventory.yaml")).unwrap();
+    let own = fs::read_to_string(cli.dir("data").join("etcdops/playground/inventory.yaml")).unwrap();
     let with = |off: &str| {
         let freeze = format!("    freeze: {{on: 'echo gets --password Geh3im; true', off: '{off}'}}\n    hosts:\n");
         cli.write("etcdops.yaml", &own.replace("    hosts:\n", &freeze));
@@ -132,11 +132,11 @@ fn commands_of_the_inventory_are_in_no_record() {
     // The commands are those that the inventory has now.
     with("touch $HOME/thawed");
     let _ = cli.run(["resume", "--yes"]).code(0);
-    assert!(cli.folder("home").join("thawed").exists());
-    let hosts = cli.folder("data");
-    let records = [cli.folder("state"), hosts];
-    for folder in records {
-        let found = holding(&folder, &["Geh3im"], &cli.work());
+    assert!(cli.dir("home").join("thawed").exists());
+    let hosts = cli.dir("data");
+    let records = [cli.dir("state"), hosts];
+    for dir in records {
+        let found = holding(&dir, &["Geh3im"], &cli.work());
         assert_eq!(found, Vec::<PathBuf>::new());
     }
 }
@@ -177,7 +177,7 @@ async fn init_keeps_tls_if_a_member_also_advertises_plain_http() {
     cli.set("ETCDOPS_PASSWORD", "Sekr3tPassw0rd");
     let init = ["init", &etcds.url(0), "--user", "root", "--yes"].map(str::to_owned);
     let ran = cli.run(init.into_iter().chain(tls_flags(&etcds)));
-    let inventory = fs::read_to_string(cli.folder("config").join("etcdops/etcdops.yaml")).unwrap();
+    let inventory = fs::read_to_string(cli.dir("config").join("etcdops/etcdops.yaml")).unwrap();
     assert!(inventory.contains(&etcds.url(0)) && !inventory.contains("http://"), "{inventory}");
     let _ = ran.shows(&["1 of 1 member up"]);
     let _ = cli.run(["backup", "--yes"]).code(0);

@@ -27,10 +27,10 @@ fn hosts_of(cluster: &Etcds) -> Hosts {
                 assumed: false,
                 unit: node.name.clone(),
                 env_file: None,
-                process_dir: Some(node.folder.clone()),
+                process_dir: Some(node.dir.clone()),
                 engine: None,
             },
-            data_dir: Some(node.folder.join("data").to_string_lossy().into_owned()),
+            data_dir: Some(node.dir.join("data").to_string_lossy().into_owned()),
             ..Host::named(&node.name)
         }
     };
@@ -60,8 +60,8 @@ fn wait_for_quorum(cluster: &Etcds) {
 
 /// As when the power fails while etcd writes its raft snapshot.
 fn tear_newest_snapshot(cluster: &Etcds, index: usize) {
-    let folder = cluster.nodes[index].folder.join("data/member/snap");
-    let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let dir = cluster.nodes[index].dir.join("data/member/snap");
+    let files = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let snapshots = files.filter(|path| path.extension().is_some_and(|end| end == "snap"));
     let file = std::fs::File::options().write(true).open(snapshots.max().unwrap()).unwrap();
     file.set_len(file.metadata().unwrap().len() / 2).unwrap();
@@ -147,7 +147,7 @@ async fn a_damaged_page_and_a_cut_log_are_found_before_etcd_finds_them() {
     assert!(whole.intact() && whole.sound_database && whole.kubernetes, "{whole:?}");
     assert!(whole.unread.is_none() && whole.reaches() >= 202, "{whole:?}");
 
-    let member = cluster.nodes[0].folder.join("data/member");
+    let member = cluster.nodes[0].dir.join("data/member");
     let log = std::fs::read_dir(member.join("wal")).unwrap().map(|entry| entry.unwrap().path());
     let log = log.filter(|path| path.extension().is_some_and(|end| end == "wal")).max().unwrap();
     let file = std::fs::File::options().write(true).open(&log).unwrap();

@@ -105,12 +105,12 @@ fn damage_is_seen(lab: &Lab, name: &str, file: &std::path::Path) {
 
 /// The program, its inventory and what that names, on a host. The inventory's folder.
 fn installed_on(lab: &Lab, host: &str) -> String {
-    let folder = lab.folder().display().to_string();
+    let dir = lab.dir().display().to_string();
     lab.put(crate::support::cli::program_path(), host, "/usr/local/bin/etcdops", "755");
     for name in ["etcdops.yaml", "pki/ca.crt", "pki/client.crt", "pki/client.key", "password"] {
-        lab.put(&lab.folder().join(name), host, &format!("{folder}/{name}"), "600");
+        lab.put(&lab.dir().join(name), host, &format!("{dir}/{name}"), "600");
     }
-    folder
+    dir
 }
 
 /// A spare host is the machine with etcdops: one with systemd.
@@ -119,8 +119,8 @@ fn timers_take_verified_backups_and_rehearse_and_a_failed_one_is_seen_in_unit_an
     let options = ["--members", "3", "--spare", "1", "--tls", "--client-cert-auth", "--auth"];
     let lab = Lab::up(&options);
     let here = "etcd-4";
-    let folder = installed_on(&lab, here);
-    let etcdops = |words: &str| lab.try_exec(here, &format!("etcdops --config {folder}/etcdops.yaml {words}"));
+    let dir = installed_on(&lab, here);
+    let etcdops = |words: &str| lab.try_exec(here, &format!("etcdops --config {dir}/etcdops.yaml {words}"));
     let units = "ls /etc/systemd/system/etcdops-backup-lab.*";
     let refused = etcdops("backup --install-timer 6h");
     assert!(refused.code == Some(3) && refused.stderr.contains("ExecStart="), "{refused:?}");
@@ -218,7 +218,7 @@ fn a_host_whose_bastion_died_starts_etcd_again_by_itself() {
         "          - {{id: held_up, do: {{wait: {{}}}}, expect: [{{command: {{on: etcd-3, argv: [test, -e, /run/go-on]}}}}], within: 10m}}\n{taking}"
     );
     let text = built_in.replace("start_again_after: 3m", "start_again_after: 20s");
-    let book = lab.folder().join("offline.yaml");
+    let book = lab.dir().join("offline.yaml");
     File::create(&book).and_then(|mut file| file.write_all(text.replace(taking, &held_up).as_bytes())).unwrap();
     let arguments = ["run", book.to_str().unwrap(), "--set", "host=etcd-3", "--yes"];
     let child = begun(lab.bastion(), &arguments, "host_work/stopped/held_up");
@@ -252,7 +252,7 @@ fn a_slow_copy_postpones_the_timer_that_starts_etcd() {
     lab.shadow_tool("etcd-3", "tar", "#!/bin/sh\ncase $* in *-cf*) sleep 45 ;; esac\nexec /usr/bin/tar \"$@\"");
     let text =
         include_str!("../../runbooks/backup-offline.yaml").replace("start_again_after: 3m", "start_again_after: 30s");
-    let book = lab.folder().join("offline.yaml");
+    let book = lab.dir().join("offline.yaml");
     File::create(&book).and_then(|mut file| file.write_all(text.as_bytes())).unwrap();
     let run = begun(
         lab.bastion(),

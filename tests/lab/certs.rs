@@ -46,7 +46,7 @@ fn certificates_of_etcd_3_6_are_renewed_in_the_same_way() {
 
 fn renewed(version: &str) {
     let lab = Lab::up(&["--members", "3", "--etcd", version, "--tls", "--client-cert-auth"]);
-    let key = lab.folder().join("pki/ca.key").display().to_string();
+    let key = lab.dir().join("pki/ca.key").display().to_string();
     let (started, before) = (starts(&lab), own(&lab));
     assert!(before.iter().all(|(_, days)| (360..366).contains(days)), "{before:?}");
     let soon = lab.etcdops(&["certs", "--within", "400d"]);
@@ -95,7 +95,7 @@ fn a_command_that_breaks_the_certificates_changes_nothing_in_the_end() {
 
 /// The client's certificate is renewed with the key of its intermediate CA, and etcd accepts the result.
 fn client_under_an_intermediate(lab: &Lab) {
-    let pki = lab.folder().join("pki");
+    let pki = lab.dir().join("pki");
     let script = format!(
         "set -e; cd {}
          new_key='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
@@ -144,7 +144,7 @@ fn interrupted(lab: &Lab, words: &[&str]) {
 fn another_authority(version: &str, carry_out: fn(&Lab, &[&str])) {
     let with = ["--members", "3", "--spare", "1", "--etcd", version, "--tls", "--client-cert-auth"];
     let lab = Lab::up(&with);
-    let pki = lab.folder().join("pki");
+    let pki = lab.dir().join("pki");
     let (ca, key) = (pki.join("new.crt").display().to_string(), pki.join("new.key").display().to_string());
     let own_ca = pki.join("ca.crt");
     let made = lab.bastion().command(
@@ -211,7 +211,7 @@ fn output(mut command: Command) -> (bool, String) {
 #[test]
 fn expired_certificates_of_all_members_are_renewed_as_health_says() {
     let lab = Lab::up(&["--members", "2", "--etcd", "3.7", "--tls"]);
-    let pki = lab.folder().join("pki");
+    let pki = lab.dir().join("pki");
     for host in ["etcd-1", "etcd-2"] {
         let expired = format!(
             "cd {} && printf 'subjectAltName=DNS:{host}' >old.ext && openssl req -new -key {host}.key -subj /CN={host} \
@@ -239,7 +239,7 @@ fn expired_certificates_of_all_members_are_renewed_as_health_says() {
 fn a_wait_ends_if_no_server_certificate_is_valid() {
     let lab = Lab::up(&["--members", "1", "--tls"]);
     lab.etcdctl(&["put", "kept", "yes"]);
-    let pki = lab.folder().join("pki");
+    let pki = lab.dir().join("pki");
     let for_another_name = format!(
         "cd {} && printf 'subjectAltName=DNS:other' >old.ext && openssl req -new -key etcd-1.key -subj /CN=etcd-1 \
          | openssl x509 -req -days 10 -CA ca.crt -CAkey ca.key -set_serial 9 -extfile old.ext -out old.crt",
@@ -269,7 +269,7 @@ fn an_expired_ca_is_critical_and_can_be_renewed() {
     const ON_HOST: &str = "/etc/etcd/pki/ca.crt";
     let lab = Lab::up(&["--members", "1", "--tls", "--client-cert-auth"]);
     lab.etcdctl(&["put", "kept", "yes"]);
-    let pki = lab.folder().join("pki");
+    let pki = lab.dir().join("pki");
     let in_pki = |script: &str| {
         let ran = output(lab.bastion().command("sh", &["-ec", &format!("cd {}; {script}", pki.display())]));
         assert!(ran.0, "{}", ran.1);

@@ -15,7 +15,7 @@ openssl req -x509 -key server.key -subj /CN=etcd-1 -days 300 -CA int.crt -CAkey 
 #[test]
 fn an_intermediate_ca_that_expires_tomorrow_is_reported() {
     let lab = Lab::up(&["--members", "1", "--tls", "--client-cert-auth"]);
-    lab.put(&lab.folder().join("pki/ca.key"), "etcd-1", "/root/ca.key", "600");
+    lab.put(&lab.dir().join("pki/ca.key"), "etcd-1", "/root/ca.key", "600");
     lab.exec("etcd-1", ISSUE);
     ends(&lab, &["health", "-o", "nagios"], 0);
     let limit = etcdops::base::clock::now().as_second() + 86_400;

@@ -94,7 +94,7 @@ fn etcd_s_own_file() {
     // The member keeps the name that its host has given it.
     assert!(lines_gone(&before, &after).is_empty(), "{before}\n{after}");
     assert!(after.contains("other=http://etcd-2:2380"), "{after}");
-    let text = fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap_or_default();
+    let text = fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap_or_default();
     assert!(!text.contains("initial-cluster"), "the inventory knows nothing of it");
 }
 

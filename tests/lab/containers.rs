@@ -119,13 +119,13 @@ steps:
 fn the_fence_of_a_container_without_a_unit_survives_a_reboot_until_a_restore_lifts_it() {
     let lab = Lab::up(&["--engine", "docker", "--members", "1", "--no-start"]);
     lab.exec("etcd-1", STANDALONE);
-    let inventory = lab.folder().join("etcdops.yaml");
+    let inventory = lab.dir().join("etcdops.yaml");
     let text = fs::read_to_string(&inventory).unwrap();
     fs::write(&inventory, text.replacen("    endpoints:", "    service: {container: member}\n    endpoints:", 1))
         .unwrap();
     wait_until("etcd accepts a write", || lab.try_etcdctl(&["put", "kept", "yes"]).code == Some(0));
     ends(&lab, &["backup", "--yes"], 0);
-    let runbook = lab.folder().join("fence.yaml");
+    let runbook = lab.dir().join("fence.yaml");
     fs::write(&runbook, FENCE).unwrap();
     ends(&lab, &["run", runbook.to_str().unwrap(), "--yes"], 0);
 

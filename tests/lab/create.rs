@@ -53,7 +53,7 @@ fn certificates_are_made_with_the_cluster() {
     lab.exec("etcd-3", "echo ETCD_ADVERTISE_CLIENT_URLS=http://etcd-3:2379 >>/etc/default/etcd");
     let inventory = lab.bastion().home().join("etcdops.yaml");
     let listed = |tls: &str| {
-        let text = fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap();
+        let text = fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap();
         let text = text.replace("http:", "https:").replacen("  lab:\n", &format!("  lab:\n{tls}"), 1);
         fs::write(&inventory, text).unwrap();
     };

@@ -98,7 +98,7 @@ fn a_cluster_becomes_what_the_inventory_declares() {
     let cache = std::env::var("ETCDOPS_CACHE").unwrap_or_else(|_| "/var/cache/etcdops".to_owned());
     let declared =
         format!("  lab:\n    want: {{members: 5, version: \"3.7\"}}\n    install: {{binaries: {cache}/etcd}}\n");
-    let inventory = lab.folder().join("etcdops.yaml");
+    let inventory = lab.dir().join("etcdops.yaml");
     let text = std::fs::read_to_string(&inventory).unwrap().replacen("  lab:\n", &declared, 1);
     etcdops::base::files::replace(&inventory, text.as_bytes()).unwrap();
     let writer = Writer::start(&lab, "3.6.16", &THREE);

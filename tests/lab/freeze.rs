@@ -35,8 +35,8 @@ systemd-run --quiet --unit=agent --on-active=1s --on-unit-inactive=1s --timer-pr
 
 fn with_agent(lab: &Lab, host: &str) -> String {
     lab.exec(host, AGENT);
-    let path = lab.folder().join("frozen.yaml");
-    let inventory = fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap();
+    let path = lab.dir().join("frozen.yaml");
+    let inventory = fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap();
     let freeze = "    freeze: {on: agent off, off: agent on, check: agent is-off, busy: agent busy}\n    hosts:\n";
     fs::write(&path, inventory.replace("    hosts:\n", freeze)).unwrap();
     path.display().to_string()
@@ -46,7 +46,7 @@ fn with_agent(lab: &Lab, host: &str) -> String {
 fn an_agent_is_waited_for_frozen_and_thawed_only_after_success() {
     let lab = Lab::up(&["--members", "3"]);
     let config = with_agent(&lab, "etcd-3");
-    let book = lab.folder().join("held.yaml");
+    let book = lab.dir().join("held.yaml");
     let held = |steps: &str| {
         let text = format!(
             "title: Work while configuration management is frozen\nsteps:\n  - id: held\n    hosts: [etcd-3]\n    hold: {{config.freeze: {{at_most: 2s}}}}\n    steps:\n{steps}"

@@ -133,7 +133,7 @@ fn the_guided_recovery_asks_for_a_host_and_updates_the_inventory() {
     let (lab, written) = with_keys(&["--members", "2", "--spare", "1", "--inventory", "smallest"]);
     lab.kill("etcd-2");
     wait_for_lost_quorum(&lab);
-    let inventory = lab.folder().join("etcdops.yaml");
+    let inventory = lab.dir().join("etcdops.yaml");
     let text = std::fs::read_to_string(&inventory).unwrap();
     std::fs::write(&inventory, text.split("    hosts:").next().unwrap()).unwrap();
     let answers = [

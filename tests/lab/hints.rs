@@ -77,7 +77,7 @@ fn hints_repair_clusters_of_one_two_and_three_with_the_smallest_inventory() {
     for host in ["etcd-3", "etcd-2"] {
         lab.etcdops(&["remove-member", host, "--no-backup", "--yes"]).good();
     }
-    let inventory = lab.folder().join("etcdops.yaml");
+    let inventory = lab.dir().join("etcdops.yaml");
     let text = std::fs::read_to_string(&inventory).unwrap();
     std::fs::write(&inventory, text.replace(", \"http://etcd-2:2379\"", "")).unwrap();
     lab.etcdops(&["backup", "--yes"]).good();

@@ -30,7 +30,7 @@ fn init_finds_the_ssh_aliases_of_addresses_or_names_the_line_to_add() {
     assert!((1..=3).all(|number| written.contains(&format!("etcd{number}: {{ssh: etcd-{number},"))), "{written}");
     run("aliases", &["config", "check"]).good();
 
-    let (config, partial) = (lab.folder().join("ssh/config"), lab.folder().join("ssh/partial"));
+    let (config, partial) = (lab.dir().join("ssh/config"), lab.dir().join("ssh/partial"));
     write_public(&partial, fs::read_to_string(config).unwrap().replace("Host etcd-3\n", "Host *.none\n").as_bytes())
         .unwrap();
     let shown = said(&run("partial", &["init", "etcd-1", "--yes", "--ssh-config", &partial.to_string_lossy()]), 0);
@@ -42,7 +42,7 @@ fn init_finds_the_ssh_aliases_of_addresses_or_names_the_line_to_add() {
 #[test]
 fn a_new_ca_reaches_the_installers_other_certificates() {
     let lab = Lab::up(&["--layout", "kubespray"]);
-    let pki = lab.folder().join("pki");
+    let pki = lab.dir().join("pki");
     lab.put(&pki.join("ca.key"), "etcd-1", &format!("{SSL}/ca-key.pem"), "600");
     // etcdops cannot renew the last file, because it has its key.
     lab.exec("etcd-1", &format!("cd {SSL}; cp admin-etcd-1.pem node-cp.pem; cat admin-etcd-1*.pem >combined.pem"));

@@ -18,8 +18,8 @@ const SET: &str = "globalLogLevel set to";
 
 /// Gives etcd's unit a drop-in and restarts it, whether it comes up with that or not.
 fn configured(lab: &Lab, host: &str, lines: &str) {
-    let folder = "/etc/systemd/system/etcd.service.d";
-    let write = format!("mkdir -p {folder} && printf '[Service]\\n{lines}\\n' >{folder}/50-log.conf");
+    let dir = "/etc/systemd/system/etcd.service.d";
+    let write = format!("mkdir -p {dir} && printf '[Service]\\n{lines}\\n' >{dir}/50-log.conf");
     let restart = "{ systemctl reset-failed etcd; systemctl restart etcd || :; }";
     lab.exec(host, &format!("{write} && systemctl daemon-reload && {restart}"));
 }

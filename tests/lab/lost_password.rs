@@ -38,7 +38,7 @@ fn start_writer(lab: &Lab) {
 fn a_user_without_the_root_role_is_refused_before_any_change() {
     let lab = Lab::up(&["--members", "2", "--etcd", "3.6", "--auth", "--tls", "--client-cert-auth"]);
     // The common name of the lab's client certificate is `client`.
-    let password_file = lab.folder().join("password");
+    let password_file = lab.dir().join("password");
     let password = std::fs::read_to_string(&password_file).unwrap();
     lab.etcdctl(&["user", "add", &format!("client:{}", password.trim())]);
     lab.etcdctl(&["put", "key", "kept"]);
@@ -65,9 +65,9 @@ fn a_user_without_the_root_role_is_refused_before_any_change() {
     );
 
     // The user of a certificate needs no login, so its role is known without quorum.
-    let inventory = std::fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap();
+    let inventory = std::fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap();
     let lines: Vec<&str> = inventory.lines().filter(|line| !line.contains("auth:")).collect();
-    std::fs::write(lab.folder().join("etcdops.yaml"), lines.join("\n")).unwrap();
+    std::fs::write(lab.dir().join("etcdops.yaml"), lines.join("\n")).unwrap();
     expect("recover --from-survivor etcd-1 --yes", 3, "root role is required");
 
     assert_eq!(lab.exec("etcd-1", "pidof etcd"), pid);
@@ -78,7 +78,7 @@ fn a_user_without_the_root_role_is_refused_before_any_change() {
 #[test]
 fn access_is_regained_without_losing_an_acknowledged_write() {
     let lab = Lab::up(&["--members", "3", "--auth", "--v2"]);
-    let password = std::fs::read_to_string(lab.folder().join("password")).unwrap();
+    let password = std::fs::read_to_string(lab.dir().join("password")).unwrap();
     let password = password.trim();
     lab.etcdctl(&["lease", "grant", "3600"]);
     start_writer(&lab);

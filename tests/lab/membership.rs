@@ -34,7 +34,7 @@ fn removed_first(progress: &str, old: &str, new: &str) {
 }
 
 fn scheme(lab: &Lab) -> &'static str {
-    if lab.folder().join("pki").exists() { "https" } else { "http" }
+    if lab.dir().join("pki").exists() { "https" } else { "http" }
 }
 
 /// After etcd-3, whose host is silent, was replaced by etcd-4.
@@ -54,7 +54,7 @@ fn all_changes(version: &str, options: &[&str]) {
     let up = [&["--members", "3", "--spare", "1", "--etcd", version], options].concat();
     let lab = Lab::up(&up);
     let learners = !version.starts_with("3.3");
-    let inventory = lab.folder().join("etcdops.yaml");
+    let inventory = lab.dir().join("etcdops.yaml");
     let text = fs::read_to_string(&inventory).unwrap();
     etcdops::base::files::replace(&inventory, text.replacen("clusters:", "# by hand\nclusters:", 1).as_bytes())
         .unwrap();

@@ -50,9 +50,9 @@ impl Newcomer<'_> {
 #[test]
 fn five_minutes_from_nothing_to_a_replaced_member() {
     let lab = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.6", "--tls", "--client-cert-auth"]);
-    let folder = lab.folder().display().to_string();
+    let dir = lab.dir().display().to_string();
     let way = format!(
-        "init https://etcd-1:2379 --ssh-config {folder}/ssh/config --cacert {folder}/pki/ca.crt --cert {folder}/pki/client.crt --key {folder}/pki/client.key"
+        "init https://etcd-1:2379 --ssh-config {dir}/ssh/config --cacert {dir}/pki/ca.crt --cert {dir}/pki/client.crt --key {dir}/pki/client.key"
     );
     let file = lab.bastion().home().join(".config/etcdops/etcdops.yaml");
     let mut newcomer = Newcomer { lab: &lab, questions: 0, lines: 0 };
@@ -94,7 +94,7 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
 fn a_host_is_enough_to_begin_with_as_kubeadm_sets_it_up() {
     let lab = Lab::up(&["--members", "1", "--tls", "--client-cert-auth", "--config", "file"]);
     for ending in ["crt", "key"] {
-        let own = lab.folder().join(format!("pki/client.{ending}"));
+        let own = lab.dir().join(format!("pki/client.{ending}"));
         let there = format!("/etc/etcd/pki/healthcheck-client.{ending}");
         lab.put(&own, "etcd-1", &there, "600");
     }
@@ -103,7 +103,7 @@ fn a_host_is_enough_to_begin_with_as_kubeadm_sets_it_up() {
     let pki = lab.bastion().home().join(".config/etcdops/pki");
     let other = format!("mkdir -p {0}/etcd-1 && echo other >{0}/etcd-1/ca.crt", pki.display());
     assert!(lab.bastion().command("sh", &["-c", &other]).status().unwrap().success());
-    let way = format!("init etcd-1 --ssh-config {}/ssh/config", lab.folder().display());
+    let way = format!("init etcd-1 --ssh-config {}/ssh/config", lab.dir().display());
     let answers = [("[y/N] ", "y"), ("Cluster name [main]: ", ""), ("Enter: none): ", ""), ("[y/N] ", "y")];
     let shown = newcomer.types(&way, &answers, 0);
     assert!(shown.contains("etcd-1:/etc/etcd/pki/healthcheck-client.key"), "{shown}");

@@ -21,8 +21,8 @@ pub fn package(goal: &Path) {
 
 #[test]
 fn the_package_installs_on_a_bare_host() {
-    let folder = tempfile::tempdir().unwrap();
-    let [one, other] = ["one.deb", "other.deb"].map(|name| folder.path().join(name));
+    let dir = tempfile::tempdir().unwrap();
+    let [one, other] = ["one.deb", "other.deb"].map(|name| dir.path().join(name));
     package(&one);
     package(&other);
     let digest = |path: &Path| etcdops::base::hash::sha256_reader(std::fs::File::open(path).unwrap()).unwrap();

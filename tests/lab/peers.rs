@@ -50,8 +50,8 @@ fn a_way_that_etcd_could_not_go_is_found_before_anything_changes() {
     let own =
         "openssl req -x509 -newkey rsa:2048 -nodes -days 2 -keyout server.key -out server.crt -subj /CN=x -addext";
     with_certificate(&format!("{own} subjectAltName=DNS:etcd-3; cp server.crt ca.crt"), &["certificate"]);
-    let folder = lab.folder().join("pki");
-    let read = |name: &str| std::fs::read_to_string(folder.join(name)).unwrap_or_default();
+    let dir = lab.dir().join("pki");
+    let read = |name: &str| std::fs::read_to_string(dir.join(name)).unwrap_or_default();
     let other =
         format!("printf '%s' '{}' >server.crt; printf '%s' '{}' >server.key", read("etcd-2.crt"), read("etcd-2.key"));
     with_certificate(&other, &["etcd-1 does not reach etcd-3", "the peer certificate does not match the peer URL"]);

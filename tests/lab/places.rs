@@ -13,14 +13,14 @@ fn a_config_file_is_overruled_and_a_mount_point_emptied_and_a_file_sent() {
     let lab = Lab::up(&["--members", "3", "--spare", "1", "--config", "file", "--data-mount"]);
     // A file of this machine, byte for byte, with owner and mode; what was there keeps its content under another name.
     let bytes: Vec<u8> = (0..200_000_u32).flat_map(u32::to_le_bytes).collect();
-    let local = lab.folder().join("thing.bin");
+    let local = lab.dir().join("thing.bin");
     fs::write(&local, &bytes).unwrap();
     let digest = sha256_hex(&bytes);
     lab.exec(
         "etcd-4",
         "echo old >/srv/thing; echo data >/var/lib/etcd/default/old; mkdir /var/lib/etcd/default/member",
     );
-    let book = lab.folder().join("odd.yaml");
+    let book = lab.dir().join("odd.yaml");
     let text = format!(
         "title: Odd places\nsteps:\n  - {{id: put, hosts: [etcd-4], do: {{file.put: {{local: \"{}\", sha256: {digest}, path: /srv/thing, mode: \"640\", owner: etcd}}}}}}\n  - {{id: aside, hosts: [etcd-4], do: {{file.move_aside: {{path: /var/lib/etcd/default}}}}}}\n",
         local.display()
@@ -56,11 +56,11 @@ fn a_config_file_is_overruled_and_a_mount_point_emptied_and_a_file_sent() {
         lab.exec("etcd-1", "ls -A /run/etcdops 2>/dev/null; sha256sum /etc/etcd/etcd.yml /etc/default/etcd"),
         before
     );
-    in_a_folder_of_root_s(&lab);
+    in_a_dir_of_root_s(&lab);
 }
 
 /// etcd may not make its data directory again once it has been moved away, nor a log of its own anywhere there.
-fn in_a_folder_of_root_s(lab: &Lab) {
+fn in_a_dir_of_root_s(lab: &Lab) {
     let count = || lab.etcdctl(&["member", "list"]).lines().count();
     let add = ["add-member", "etcd-4", "--no-backup", "--yes"];
     let refused = |words: &str| {

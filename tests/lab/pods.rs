@@ -173,13 +173,13 @@ fn static_pods_are_recovered_and_log_more_for_a_while() {
 fn lends_its_tools(lab: &Lab) {
     let version = lab.exec("etcd-1", "readlink /usr/bin/etcdutl").trim().replace("/opt/etcd/", "");
     let cache = std::env::var("ETCDOPS_CACHE").unwrap_or_else(|_| "/var/cache/etcdops".to_owned());
-    let folder = format!("{cache}/etcd/{}", version.trim_end_matches("/etcdutl"));
+    let dir = format!("{cache}/etcd/{}", version.trim_end_matches("/etcdutl"));
     for host in HOSTS {
         lab.exec(host, "rm /usr/bin/etcdutl /usr/bin/etcdctl");
     }
-    let inventory = lab.folder().join("etcdops.yaml");
+    let inventory = lab.dir().join("etcdops.yaml");
     let text = fs::read_to_string(&inventory).unwrap();
-    write_private(&inventory, format!("{}\n    tools: {folder}\n", text.trim_end()).as_bytes()).unwrap();
+    write_private(&inventory, format!("{}\n    tools: {dir}\n", text.trim_end()).as_bytes()).unwrap();
 }
 
 /// Kubelet runs it as well: which of the two is left to chance.

@@ -74,8 +74,8 @@ fn backup_file(lab: &Lab) -> std::path::PathBuf {
 
 /// The name of the backup that this file belongs to.
 fn name_of(file: &std::path::Path) -> String {
-    let folder = file.parent().and_then(std::path::Path::file_name);
-    folder.unwrap().to_string_lossy().into_owned()
+    let dir = file.parent().and_then(std::path::Path::file_name);
+    dir.unwrap().to_string_lossy().into_owned()
 }
 
 fn plan_of(lab: &Lab, arguments: &[&str]) -> Value {
@@ -196,7 +196,7 @@ fn versions_sizes_and_layouts_come_back_from_total_loss() {
         let done = lab.etcdops(&["recover", "--from-backup", &backup, "--yes"]);
         assert_eq!(done.code, Some(0), "{options:?}\n{}{}", done.stdout, done.stderr);
         let run = run_id(lab.bastion());
-        let old = [DATA, "/srv/etcd", &format!("{DATA}/*")].map(|folder| format!("{folder}.etcdops-{run}.old/member"));
+        let old = [DATA, "/srv/etcd", &format!("{DATA}/*")].map(|dir| format!("{dir}.etcdops-{run}.old/member"));
         let old = format!("ls -d {} 2>/dev/null; true", old.join(" "));
         for host in &names {
             assert_ne!(lab.exec(host, &old), "", "{options:?}: the old data of {host} is kept");

@@ -136,7 +136,7 @@ fn one_name_for_two(lab: &Lab) {
     called("etcd-1", 2);
     refused(lab, &["remove-member", "etcd-1"], "`etcd-1` may mean");
     called("etcd-2", 1);
-    let inventory = fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap();
+    let inventory = fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap();
     let path = lab.bastion().home().join("twice.yaml");
     write_private(&path, inventory.replace("      etcd-3:", "      etcd-2:").as_bytes()).unwrap();
     let config = path.display().to_string();
@@ -147,7 +147,7 @@ fn one_name_for_two(lab: &Lab) {
 
 /// With two ssh lines swapped, a command for one member would hit the other.
 fn swapped_ssh_lines(lab: &Lab) {
-    let inventory = fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap();
+    let inventory = fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap();
     let exchange = [("ssh: etcd-2", "ssh: other"), ("ssh: etcd-3", "ssh: etcd-2"), ("ssh: other", "ssh: etcd-3")];
     let swapped = exchange.iter().fold(inventory, |text, (from, to)| text.replace(from, to));
     let path = lab.bastion().home().join("swapped.yaml");

@@ -192,7 +192,7 @@ steps:
 #[test]
 fn a_password_that_a_host_says_is_neither_shown_nor_recorded() {
     let lab = Lab::up(&["--members", "1", "--etcd", "3.5", "--auth"]);
-    let password = fs::read_to_string(lab.folder().join("password")).unwrap();
+    let password = fs::read_to_string(lab.dir().join("password")).unwrap();
     let password = password.trim();
     lab.exec("etcd-1", &format!("echo 'it is {password}.' >/root/secret"));
     let runbook = lab.bastion().home().join("telltale.yaml");

@@ -28,7 +28,7 @@ fn wait_for_key(lab: &Lab, host: &str) {
 /// Writes the lab's smallest inventory with these lines, and returns its path.
 fn inventory(lab: &Lab, name: &str, lines: &str) -> String {
     let path = lab.bastion().home().join(name);
-    fs::write(&path, fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap() + lines).unwrap();
+    fs::write(&path, fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap() + lines).unwrap();
     path.display().to_string()
 }
 

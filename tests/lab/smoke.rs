@@ -15,10 +15,10 @@ fn hosts_are_real_and_nothing_of_them_is_left_behind() {
     }
     assert_eq!(lab.exec("etcd-3", "systemctl is-active etcd"), "active\n");
     assert_eq!(lab.try_exec("etcd-4", "systemctl is-active etcd").stdout, "inactive\n");
-    let folder = lab.folder().to_owned();
+    let dir = lab.dir().to_owned();
     drop(lab);
-    assert!(!folder.exists());
-    let name = folder.file_name().expect("a name").to_string_lossy().into_owned();
+    assert!(!dir.exists());
+    let name = dir.file_name().expect("a name").to_string_lossy().into_owned();
     assert!(!Path::new(&format!("/sys/fs/cgroup/systemd/etcdops-lab-{name}-etcd-1")).exists());
 }
 

@@ -30,7 +30,7 @@ fn names_the_limit(finished: &Finished, code: i32, limit: &str) {
 fn limits_of_ssh_are_adapted_to_or_named_and_never_taken_for_a_dead_host() {
     let lab = Lab::up(&["--members", "3", "--etcd", "3.5.35", "--tls"]);
     lab.etcdctl(&["put", "kept", "value"]);
-    let path = lab.folder().join("etcdops.yaml");
+    let path = lab.dir().join("etcdops.yaml");
     let inventory = fs::read_to_string(&path).unwrap().replacen("    data_dir:", "    api: ssh\n    data_dir:", 1);
     write_private(&path, inventory.as_bytes()).unwrap();
     for host in HOSTS {
@@ -60,7 +60,7 @@ fn limits_of_ssh_are_adapted_to_or_named_and_never_taken_for_a_dead_host() {
 
 /// The login takes longer than a member may take to respond.
 fn a_slow_jump_host_hides_no_member(lab: &Lab) {
-    let path = lab.folder().join("ssh/config");
+    let path = lab.dir().join("ssh/config");
     let direct = fs::read_to_string(&path).unwrap();
     let proxy = format!("sh -c 'sleep 4; exec ssh -F {} -W %h:%p etcd-1'", path.display());
     write_private(&path, format!("Host etcd-2 etcd-3\n  ProxyCommand {proxy}\n\n{direct}").as_bytes()).unwrap();

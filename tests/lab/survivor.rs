@@ -24,7 +24,7 @@ fn keys(lab: &Lab, hosts: &[&str], name: &str) -> usize {
 }
 
 fn urls(lab: &Lab, hosts: &[&str]) -> String {
-    let scheme = if lab.folder().join("pki").exists() { "https" } else { "http" };
+    let scheme = if lab.dir().join("pki").exists() { "https" } else { "http" };
     let urls: Vec<String> = hosts.iter().map(|host| format!("{scheme}://{host}:2379")).collect();
     urls.join(",")
 }

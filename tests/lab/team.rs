@@ -250,7 +250,7 @@ fn a_private_store_is_shared_by_following_the_hints() {
     let lab = Lab::up(&["--members", "1", "--etcd", VERSION]);
     let [a, b] = lab.accounts(["operator-a", "operator-b"]);
     lab.etcdctl(&["put", "first", "secret"]);
-    let store = lab.folder().join("team/store/my backups");
+    let store = lab.dir().join("team/store/my backups");
     let configure = |group: &str| {
         let line = format!("    backups: {{store: \"{}\"{group}}}", store.display());
         for account in [&a, &b] {
@@ -287,7 +287,7 @@ fn the_guide_shares_the_inventory_of_init_and_root_stays_its_owner() {
     let [a, b] = lab.accounts(["operator-a", "operator-b"]);
     a.sh("mv etcdops.yaml unused; etcdops init etcd-1 --yes && mv unused etcdops.yaml").good();
     // The bastion shares /etc with the machine that runs the tests.
-    let directory = lab.folder().join("team/etc").display().to_string();
+    let directory = lab.dir().join("team/etc").display().to_string();
     let guide = include_str!("../../docs/guide/team.md").split_once("## Share the inventory").unwrap().1;
     let commands = guide.split("```sh\n").nth(2).unwrap().split_once("```").unwrap().0;
     let commands = commands.replace("/etc/etcdops", &directory).replace("ACCOUNT", "operator-a");

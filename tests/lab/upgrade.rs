@@ -304,8 +304,8 @@ fn a_downgrade_removes_newer_settings(lab: &Lab) {
 
 /// Programs are not sent to a disk without room for them. Whoever insists fills no disk for good, and gets back what was sent to the others.
 fn a_small_disk_stays_usable(lab: &Lab) {
-    let folder = programs();
-    let upgrade = ["upgrade", "--to", "3.6.16", "--binaries", &folder, "--no-backup", "--yes"];
+    let dir = programs();
+    let upgrade = ["upgrade", "--to", "3.6.16", "--binaries", &dir, "--no-backup", "--yes"];
     lab.fill_but("etcd-2", 40_000);
     let refused = lab.etcdops(&upgrade);
     assert!(refused.code == Some(3) && said(&refused).contains("etcd-2 has only"), "{refused:#?}");

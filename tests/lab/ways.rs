@@ -24,7 +24,7 @@ fn written(lab: &Lab, name: &str, text: &str) -> String {
 }
 
 fn own(lab: &Lab) -> String {
-    fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap()
+    fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap()
 }
 
 /// The start time of the host's etcd, from systemd.
@@ -44,13 +44,13 @@ pub fn with_password(lab: &Lab, arguments: &[&str], password: &str) -> String {
 
 /// Everything that etcdops has written below the operator's home.
 fn records(lab: &Lab) -> String {
-    let mut folders = vec![lab.bastion().home().to_owned()];
+    let mut dirs = vec![lab.bastion().home().to_owned()];
     let mut text = String::new();
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(&folder).unwrap().flatten() {
+    while let Some(dir) = dirs.pop() {
+        for entry in fs::read_dir(&dir).unwrap().flatten() {
             let path: PathBuf = entry.path();
             if path.is_dir() {
-                folders.push(path);
+                dirs.push(path);
             } else if path.is_file() {
                 text.push_str(&String::from_utf8_lossy(&fs::read(&path).unwrap()));
             }
@@ -95,7 +95,7 @@ fn sudo_asks_for_its_password_and_ipv6_is_a_way_like_any_other() {
         inventory = inventory.replace(&format!("{{ssh: {host},"), &format!("{{ssh: \"[fd77::{number}]\","));
         ssh.push_str(&format!("Host fd77::{number}\n  HostKeyAlias {host}\n\n"));
     }
-    let config = lab.folder().join("ssh/config");
+    let config = lab.dir().join("ssh/config");
     let text = fs::read_to_string(&config).unwrap();
     write_private(&config, format!("{ssh}{text}").as_bytes()).unwrap();
     let six = written(&lab, "six.yaml", &inventory);
@@ -194,7 +194,7 @@ fn a_way_that_has_ended_is_opened_again(lab: &Lab, config: &str) {
     });
     assert_eq!(healthy.next(), Some(true));
     // Written so that it does not name itself.
-    let all = format!("{}/ssh/[c]onfig", lab.folder().display());
+    let all = format!("{}/ssh/[c]onfig", lab.dir().display());
     Finished::from(lab.bastion().command("pkill", &["-f", &all]).output().unwrap()).good();
     // Earlier results are in the pipe.
     let mut later = healthy.by_ref().skip(5).take(50);
@@ -216,7 +216,7 @@ fn a_hostile_text_stays_a_text(lab: &Lab) {
 #[test]
 fn a_host_behind_another_one_is_reached_with_a_key_that_only_the_agent_has() {
     let lab = Lab::up(&["--members", "3"]);
-    let ssh = lab.folder().join("ssh");
+    let ssh = lab.dir().join("ssh");
     let (config, key) = (ssh.join("config"), ssh.join("id").display().to_string());
     let text = fs::read_to_string(&config).unwrap();
     let in_a_file = format!("  IdentityFile {key}\n  IdentitiesOnly yes\n");
@@ -246,7 +246,7 @@ fn a_host_behind_another_one_is_reached_with_a_key_that_only_the_agent_has() {
 
 /// A host with another key than the known one, and one with an unknown key: nothing is sent to them.
 fn who_is_not_who_was_known_is_not_worked_on(lab: &Lab) {
-    let path = lab.folder().join("ssh/known_hosts");
+    let path = lab.dir().join("ssh/known_hosts");
     let whole = fs::read_to_string(&path).unwrap();
     let of = |host: &str| whole.lines().find(|line| line.starts_with(host)).unwrap();
     let key = |host: &str| of(host).split_once(' ').unwrap().1;

@@ -37,7 +37,7 @@ fn the_inventory_and_the_runbook_are_read_as_before() {
 #[test]
 fn encrypted_backups_are_verified_and_read() {
     let cli = bastion("");
-    RELEASE.put_state(&cli.folder("state").join("etcdops"));
+    RELEASE.put_state(&cli.dir("state").join("etcdops"));
     let names = backups(&cli);
     assert_eq!(names.len(), 3, "{names:?}");
     let _ = cli.run(["backups", "verify", "--all"]).code(0);

@@ -17,7 +17,7 @@ const RELEASE: Release = Release("0.3.0");
 fn bastion() -> (Cli, String) {
     let cli = Cli::new();
     cli.write("etcdops.yaml", "clusters: {lab: {endpoints: ['http://127.0.0.1:1']}}\n");
-    let state = cli.folder("state").join("etcdops");
+    let state = cli.dir("state").join("etcdops");
     RELEASE.put_state(&state);
     let mut names = entries(&state.join("backups/lab")).into_iter();
     let name = names.find(|name| name.ends_with("-history")).unwrap();
@@ -59,7 +59,7 @@ fn on_hosts_key_lists_undo_records_and_remembered_services_are_used() {
         lab.exec(host, &format!("systemctl disable --now etcd && {copy} && systemctl daemon-reload"));
     }
     let wrong = lab.bastion().home().join("wrong.yaml");
-    let inventory = fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap();
+    let inventory = fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap();
     fs::write(&wrong, inventory.replace("unit: etcd", "unit: other")).unwrap();
     let plan = || lab.etcdops(&["--config", wrong.to_str().unwrap(), "recover", "--start", "--plan"]);
     fs::remove_file(state.join("clusters/lab.services")).unwrap();

@@ -8,42 +8,42 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedN
 /// Signs certificates into a directory.
 pub struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
-    folder: PathBuf,
+    dir: PathBuf,
     /// The CA's own certificate.
     pub certificate: PathBuf,
 }
 
 impl Authority {
     /// The CA's certificate is `ca.pem`; a client certificate for `root` is next to it.
-    pub fn new(folder: &Path, name: &str) -> Self {
+    pub fn new(dir: &Path, name: &str) -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name = named(name);
         let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-        let certificate = folder.join("ca.pem");
+        let certificate = dir.join("ca.pem");
         write(&certificate, &issuer.pem());
-        let authority = Self { issuer, folder: folder.to_owned(), certificate };
-        authority.issue_as(folder, "client", &[], "root");
+        let authority = Self { issuer, dir: dir.to_owned(), certificate };
+        authority.issue_as(dir, "client", &[], "root");
         authority
     }
 
     /// The client certificate and its key.
     pub fn client(&self) -> (PathBuf, PathBuf) {
-        (self.folder.join("client.pem"), self.folder.join("client.key"))
+        (self.dir.join("client.pem"), self.dir.join("client.key"))
     }
 
     /// `FILE.pem` and `FILE.key` for these DNS names and addresses.
-    pub fn issue(&self, folder: &Path, file: &str, names: &[&str]) {
-        self.issue_as(folder, file, names, names.first().copied().unwrap_or("nobody"));
+    pub fn issue(&self, dir: &Path, file: &str, names: &[&str]) {
+        self.issue_as(dir, file, names, names.first().copied().unwrap_or("nobody"));
     }
 
     /// With this common name.
-    pub fn issue_as(&self, folder: &Path, file: &str, names: &[&str], common_name: &str) {
-        self.issue_until(folder, file, names, common_name, (2040, 1, 1));
+    pub fn issue_as(&self, dir: &Path, file: &str, names: &[&str], common_name: &str) {
+        self.issue_until(dir, file, names, common_name, (2040, 1, 1));
     }
 
     /// Valid until this day.
-    pub fn issue_until(&self, folder: &Path, file: &str, names: &[&str], common_name: &str, until: (i32, u8, u8)) {
+    pub fn issue_until(&self, dir: &Path, file: &str, names: &[&str], common_name: &str, until: (i32, u8, u8)) {
         let mut params = CertificateParams::default();
         params.distinguished_name = named(common_name);
         params.not_before = rcgen::date_time_ymd(2020, 1, 1);
@@ -56,8 +56,8 @@ impl Authority {
         }
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
-        write(&folder.join(format!("{file}.pem")), &certificate.pem());
-        write(&folder.join(format!("{file}.key")), &key.serialize_pem());
+        write(&dir.join(format!("{file}.pem")), &certificate.pem());
+        write(&dir.join(format!("{file}.key")), &key.serialize_pem());
     }
 }
 

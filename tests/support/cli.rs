@@ -34,19 +34,19 @@ pub struct Ran {
 impl Cli {
     pub fn new() -> Self {
         let root = tempfile::Builder::new().prefix("etcdops-cli-").tempdir().unwrap();
-        for folder in ["home", "tmp", "work", "config", "data", "cache", "state", "runtime"] {
-            std::fs::create_dir(root.path().join(folder)).unwrap();
+        for dir in ["home", "tmp", "work", "config", "data", "cache", "state", "runtime"] {
+            std::fs::create_dir(root.path().join(dir)).unwrap();
         }
         Self { root, environment: Vec::new(), reserved: OnceLock::new(), cleanup: OnceLock::new() }
     }
 
     /// A directory of this world: `work` is the directory in which commands run.
-    pub fn folder(&self, name: &str) -> PathBuf {
+    pub fn dir(&self, name: &str) -> PathBuf {
         self.root.path().join(name)
     }
 
     pub fn work(&self) -> PathBuf {
-        self.folder("work")
+        self.dir("work")
     }
 
     /// One more variable for every command.
@@ -77,7 +77,7 @@ impl Cli {
 
     /// Everything that a command sees of its environment.
     pub fn environment(&self) -> Vec<(String, String)> {
-        let place = |name: &str| self.folder(name).to_string_lossy().into_owned();
+        let place = |name: &str| self.dir(name).to_string_lossy().into_owned();
         let mut all = vec![
             ("PATH".to_owned(), "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".to_owned()),
             ("HOME".to_owned(), place("home")),
@@ -124,7 +124,7 @@ impl Cli {
     /// Listens on the last port in the block of this world's playground. While all its members are stopped, that of another test could
     /// otherwise take their ports.
     fn reserve_ports(&self) -> Option<()> {
-        let state = std::fs::read(self.folder("data").join("etcdops/playground/playground.json")).ok()?;
+        let state = std::fs::read(self.dir("data").join("etcdops/playground/playground.json")).ok()?;
         let state: serde_json::Value = serde_json::from_slice(&state).ok()?;
         let own = u16::try_from(state["hosts"][0]["client_port"].as_u64()?).ok()?;
         self.reserved.set(TcpListener::bind((Ipv4Addr::LOCALHOST, own - own % BLOCK + BLOCK - 1)).ok()?).ok()

@@ -17,16 +17,16 @@ pub const USUAL: &str = "3.5.35";
 /// The directory with etcd's binaries of one version, as `tests/setup` puts them.
 pub fn programs(version: &str) -> PathBuf {
     let cache = super::cache();
-    let folder = cache.join("etcd").join(version);
-    assert!(folder.join("etcd").exists(), "no etcd {version} in {}: `tests/setup test` fetches it", folder.display());
-    folder
+    let dir = cache.join("etcd").join(version);
+    assert!(dir.join("etcd").exists(), "no etcd {version} in {}: `tests/setup test` fetches it", dir.display());
+    dir
 }
 
 /// The output of this directory's etcdctl through one endpoint.
 #[track_caller]
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
-pub fn etcdctl(folder: &Path, endpoint: &str, words: &[&str]) -> String {
-    let output = Command::new(folder.join("etcdctl"))
+pub fn etcdctl(dir: &Path, endpoint: &str, words: &[&str]) -> String {
+    let output = Command::new(dir.join("etcdctl"))
         .env("ETCDCTL_API", "3")
         .args(["--endpoints", endpoint])
         .args(words)
@@ -38,9 +38,9 @@ pub fn etcdctl(folder: &Path, endpoint: &str, words: &[&str]) -> String {
 
 /// Opens a file whose lock is shared between the processes of all tests.
 pub fn lock_file(name: &str) -> File {
-    let folder = std::env::temp_dir().join(format!("etcdops-test-ports-{}", rustix::process::geteuid().as_raw()));
-    std::fs::create_dir_all(&folder).unwrap();
-    File::create(folder.join(name)).unwrap()
+    let dir = std::env::temp_dir().join(format!("etcdops-test-ports-{}", rustix::process::geteuid().as_raw()));
+    std::fs::create_dir_all(&dir).unwrap();
+    File::create(dir.join(name)).unwrap()
 }
 
 /// A port that no other test uses, held by a lock during its lifetime.
@@ -75,7 +75,7 @@ pub struct Node {
     pub name: String,
     pub client: Port,
     pub peer: Port,
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The URL that it advertises to clients instead of its own.
     pub advertised: Option<String>,
     child: Option<Child>,
@@ -114,16 +114,16 @@ impl Etcds {
 
     /// A further node, not started.
     pub fn prepare(&mut self, name: &str) -> usize {
-        let folder = self.root.path().join(name);
-        std::fs::create_dir(&folder).unwrap();
+        let dir = self.root.path().join(name);
+        std::fs::create_dir(&dir).unwrap();
         if let Some(authority) = &self.authority {
-            authority.issue(&folder, "server", &["localhost", "127.0.0.1"]);
+            authority.issue(&dir, "server", &["localhost", "127.0.0.1"]);
         }
         self.nodes.push(Node {
             name: name.to_owned(),
             client: Port::take(),
             peer: Port::take(),
-            folder,
+            dir,
             advertised: None,
             child: None,
         });
@@ -162,7 +162,7 @@ impl Etcds {
         command.env_clear().env("ETCD_BCRYPT_COST", "4").stdin(Stdio::null());
         for (flag, value) in [
             ("name", node.name.as_str()),
-            ("data-dir", &node.folder.join("data").to_string_lossy()),
+            ("data-dir", &node.dir.join("data").to_string_lossy()),
             ("listen-client-urls", &url),
             ("advertise-client-urls", node.advertised.as_ref().unwrap_or(&url)),
             ("listen-peer-urls", &peer_url),
@@ -175,7 +175,7 @@ impl Etcds {
             command.arg(format!("--{flag}={value}"));
         }
         if let Some(authority) = &self.authority {
-            let file = |name: &str| node.folder.join(name).to_string_lossy().into_owned();
+            let file = |name: &str| node.dir.join(name).to_string_lossy().into_owned();
             let ca = authority.certificate.to_string_lossy().into_owned();
             for part in ["", "peer-"] {
                 command.arg(format!("--{part}cert-file={}", file("server.pem")));
@@ -185,7 +185,7 @@ impl Etcds {
             command.args(["--client-cert-auth", "--peer-client-cert-auth"]);
         }
         command.args(&self.flags);
-        let log = File::options().create(true).append(true).open(node.folder.join("log")).unwrap();
+        let log = File::options().create(true).append(true).open(node.dir.join("log")).unwrap();
         command.stdout(log.try_clone().unwrap()).stderr(log);
         self.nodes[index].child = Some(command.spawn().unwrap());
     }
@@ -219,7 +219,7 @@ impl Etcds {
     }
 
     pub fn log(&self, index: usize) -> String {
-        std::fs::read_to_string(self.nodes[index].folder.join("log")).unwrap_or_default()
+        std::fs::read_to_string(self.nodes[index].dir.join("log")).unwrap_or_default()
     }
 
     /// etcdctl with this cluster's certificates, against one node.

@@ -74,13 +74,13 @@ impl Fake {
     }
 
     /// Agrees on TLS with this certificate (`FILE.pem`, `FILE.key`) and says nothing more.
-    pub async fn secure(folder: &Path, file: &str) -> Self {
+    pub async fn secure(dir: &Path, file: &str) -> Self {
         etcdops::transport::tls::install_provider();
-        let chain = CertificateDer::pem_file_iter(folder.join(format!("{file}.pem")))
+        let chain = CertificateDer::pem_file_iter(dir.join(format!("{file}.pem")))
             .unwrap()
             .collect::<Result<Vec<_>, _>>()
             .unwrap();
-        let key = PrivateKeyDer::from_pem_file(folder.join(format!("{file}.key"))).unwrap();
+        let key = PrivateKeyDer::from_pem_file(dir.join(format!("{file}.key"))).unwrap();
         let mut config = rustls::ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap();
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));

@@ -60,7 +60,7 @@ impl From<Output> for Finished {
 /// A lab that exists until it is dropped.
 pub struct Lab {
     name: String,
-    folder: PathBuf,
+    dir: PathBuf,
     bastion: Bastion,
     homes: tempfile::TempDir,
 }
@@ -82,16 +82,16 @@ impl Lab {
                 .expect("the lab's program starts"),
         );
         assert!(made.code == Some(0), "failed to start the lab:\n{}", made.stderr);
-        let folder = env::var("ETCDOPS_LABS").unwrap_or_else(|_| "/run/etcdops-labs".to_owned());
-        let folder = Path::new(&folder).join(&name);
+        let dir = env::var("ETCDOPS_LABS").unwrap_or_else(|_| "/run/etcdops-labs".to_owned());
+        let dir = Path::new(&dir).join(&name);
         let homes = tempfile::tempdir().expect("a temporary folder");
-        let bastion = Bastion::new(&folder, homes.path().join("bastion"));
-        Self { name, folder, bastion, homes }
+        let bastion = Bastion::new(&dir, homes.path().join("bastion"));
+        Self { name, dir, bastion, homes }
     }
 
     /// The lab's files: `etcdops.yaml`, `ssh/config`, `pki/`, …
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     /// The machine that the operator sits at.
@@ -101,7 +101,7 @@ impl Lab {
 
     /// One more bastion: the same network and inventory, a home directory (and so a record of runs) of its own.
     pub fn other_bastion(&self, name: &str) -> Bastion {
-        Bastion::new(&self.folder, self.homes.path().join(name))
+        Bastion::new(&self.dir, self.homes.path().join(name))
     }
 
     /// Runs etcdops on the bastion to its end, without a terminal.
@@ -146,7 +146,7 @@ impl Lab {
 
     /// Runs a shell line on the host through ssh, as the operator.
     pub fn ssh(&self, host: &str, script: &str) -> Finished {
-        let config = self.folder.join("ssh/config");
+        let config = self.dir.join("ssh/config");
         self.through("bastion", &["ssh", "-F", &config.to_string_lossy(), host, script])
     }
 
@@ -156,7 +156,7 @@ impl Lab {
         let file = fs::File::open(local).expect("the file to copy");
         let ended = Finished::from(
             run_as_root(&[])
-                .arg(door(&self.folder, host))
+                .arg(door(&self.dir, host))
                 .args(["sh", "-c"])
                 .arg(format!("mkdir -p $(dirname {path}) && cat >{path} && chmod {mode} {path}"))
                 .stdin(file)
@@ -235,7 +235,7 @@ impl Lab {
     fn through(&self, name: &str, arguments: &[&str]) -> Finished {
         run_as_root(&[])
             .args(["timeout", "--kill-after=5", COMMAND_BOUND])
-            .arg(door(&self.folder, name))
+            .arg(door(&self.dir, name))
             .args(arguments)
             .output()
             .expect("`timeout` starts")

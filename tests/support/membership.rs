@@ -79,7 +79,7 @@ pub fn serves(lab: &Lab) {
 }
 
 pub fn endpoint(lab: &Lab, host: &str) -> String {
-    let scheme = if lab.folder().join("pki").exists() { "https" } else { "http" };
+    let scheme = if lab.dir().join("pki").exists() { "https" } else { "http" };
     format!("{scheme}://{host}:2379")
 }
 

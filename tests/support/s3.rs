@@ -21,16 +21,16 @@ pub const BUCKET: &str = "etcd-backups";
 
 pub struct Storage {
     port: Port,
-    folder: TempDir,
+    dir: TempDir,
     server: Option<Child>,
 }
 
 impl Storage {
     /// With one empty bucket.
     pub fn start() -> Self {
-        let folder = tempfile::Builder::new().prefix("etcdops-s3-").tempdir().unwrap();
-        std::fs::create_dir(folder.path().join(BUCKET)).unwrap();
-        let mut storage = Self { port: Port::take(), folder, server: None };
+        let dir = tempfile::Builder::new().prefix("etcdops-s3-").tempdir().unwrap();
+        std::fs::create_dir(dir.path().join(BUCKET)).unwrap();
+        let mut storage = Self { port: Port::take(), dir, server: None };
         storage.up();
         storage
     }
@@ -44,7 +44,7 @@ impl Storage {
             .env_clear()
             .envs([("ROOT_ACCESS_KEY", KEY), ("ROOT_SECRET_KEY", SECRET)])
             .args(["--quiet", "--port", &self.address(), "posix"])
-            .arg(self.folder.path())
+            .arg(self.dir.path())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -76,7 +76,7 @@ impl Storage {
 
     /// Whether parts of an unfinished upload are there.
     pub fn has_parts(&self) -> bool {
-        let bucket = self.folder.path().join(BUCKET).join(".sgwtmp/multipart");
+        let bucket = self.dir.path().join(BUCKET).join(".sgwtmp/multipart");
         let uploads = entries(&bucket).into_iter().flat_map(|name| {
             let object = bucket.join(name);
             entries(&object).into_iter().map(move |id| object.join(id))
@@ -95,7 +95,7 @@ impl Storage {
 
     /// The directory with the copies of this cluster.
     pub fn copies(&self, cluster: &str) -> PathBuf {
-        self.folder.path().join(BUCKET).join("etcd").join(cluster)
+        self.dir.path().join(BUCKET).join("etcd").join(cluster)
     }
 }
 
@@ -147,15 +147,15 @@ fn relay(client: &TcpStream, mut server: &TcpStream, requests: &Mutex<Vec<String
 
 /// The credentials, where the AWS tools have them.
 pub fn credentials(cli: &Cli, secret: &str) {
-    let folder = cli.folder("home").join(".aws");
-    std::fs::create_dir_all(&folder).unwrap();
+    let dir = cli.dir("home").join(".aws");
+    std::fs::create_dir_all(&dir).unwrap();
     let text = format!("[default]\naws_access_key_id = {KEY}\naws_secret_access_key = {secret}\n");
-    etcdops::base::files::write_private(&folder.join("credentials"), text.as_bytes()).unwrap();
+    etcdops::base::files::write_private(&dir.join("credentials"), text.as_bytes()).unwrap();
 }
 
 /// Names of the entries, sorted; nothing if there is no such directory.
-pub fn entries(folder: &Path) -> Vec<String> {
-    let found = std::fs::read_dir(folder).into_iter().flatten();
+pub fn entries(dir: &Path) -> Vec<String> {
+    let found = std::fs::read_dir(dir).into_iter().flatten();
     let mut names: Vec<String> = found.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
     names.sort();
     names

@@ -12,8 +12,8 @@ impl Slowness {
     /// Returns once the fault acts.
     #[track_caller]
     pub fn start(lab: &Lab, host: &str, fault: &str) -> Self {
-        let folder = lab.folder().display().to_string();
-        let mut command = lab.bastion().command("python3", &["-c", include_str!("slowness.py"), &folder, host, fault]);
+        let dir = lab.dir().display().to_string();
+        let mut command = lab.bastion().command("python3", &["-c", include_str!("slowness.py"), &dir, host, fault]);
         let mut running = Self(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
         let mut line = String::new();
         BufReader::new(running.0.stdout.take().unwrap()).read_line(&mut line).unwrap();

@@ -41,7 +41,7 @@ impl Writer {
         let home = lab.bastion().home();
         let (go, log) = (home.join("writer.go"), home.join("writer.log"));
         fs::write(&go, "").unwrap();
-        let pki = lab.folder().join("pki");
+        let pki = lab.dir().join("pki");
         let scheme = if pki.exists() { "https" } else { "http" };
         let urls: Vec<String> = hosts.iter().map(|host| format!("{scheme}://{host}:2379")).collect();
         let endpoints = urls.join(",");
@@ -53,7 +53,7 @@ impl Writer {
                 environment.push(format!("ETCDCTL_{name}={}", pki.join(file).display()));
             }
         }
-        if let Ok(password) = fs::read_to_string(lab.folder().join("password")) {
+        if let Ok(password) = fs::read_to_string(lab.dir().join("password")) {
             environment.push(format!("ETCDCTL_USER=root:{}", password.trim()));
         }
         let mut words: Vec<&str> = environment.iter().map(String::as_str).collect();

@@ -68,7 +68,7 @@ impl SimHost {
     }
 
     /// Directories that are not modelled are there when something is in them, or when every system has them.
-    fn has_folder(&self, path: &str) -> bool {
+    fn has_dir(&self, path: &str) -> bool {
         let inside = format!("{path}/");
         ["/var/lib", "/etc", "/run", "/srv", "/tmp"].contains(&path)
             || self.files.get(path).is_some_and(|entry| entry.dir)
@@ -87,18 +87,18 @@ impl SimHost {
     }
 
     pub(super) fn disk(&self, path: &str) -> DiskState {
-        let own = self.disks.iter().find(|(folder, _)| path.starts_with(folder.as_str()));
+        let own = self.disks.iter().find(|(dir, _)| path.starts_with(dir.as_str()));
         DiskState {
             free: own.map_or(self.disk_free, |(_, free)| *free),
             total: self.disk_total,
-            device: Some(own.map_or_else(|| "/".to_owned(), |(folder, _)| folder.clone())),
+            device: Some(own.map_or_else(|| "/".to_owned(), |(dir, _)| dir.clone())),
         }
     }
 
     /// etcd writes its database again, next to the present one. What does not fit on a small disk of its own stays there and fills it.
     pub(super) fn defragment(&mut self, needed: u64) -> Result<(), String> {
         let path = format!("{DATA_DIR}/member/snap/db.tmp.473421858");
-        let own = self.disks.iter_mut().find(|(folder, _)| path.starts_with(folder.as_str()));
+        let own = self.disks.iter_mut().find(|(dir, _)| path.starts_with(dir.as_str()));
         let Some((_, free)) = own.filter(|(_, free)| **free < needed) else {
             return Ok(());
         };
@@ -166,7 +166,7 @@ impl SimHost {
         }
         if let Some((parent, _)) = to.rsplit_once('/')
             && !parent.is_empty()
-            && !self.has_folder(parent)
+            && !self.has_dir(parent)
         {
             return Err((Fault::Missing, format!("the folder {parent} is not there")));
         }
@@ -188,8 +188,8 @@ impl SimHost {
     /// A mount point stays; what is in it goes into a directory inside.
     pub(super) fn move_aside(&mut self, path: &str, to: &str) -> Result<(), Trouble> {
         if !self.mounts.contains(path) {
-            let folder = self.files.get(path).filter(|entry| entry.dir);
-            let empty = folder.map(|entry| FileEntry { mode: entry.mode.clone(), ..FileEntry::dir(&entry.owner) });
+            let dir = self.files.get(path).filter(|entry| entry.dir);
+            let empty = dir.map(|entry| FileEntry { mode: entry.mode.clone(), ..FileEntry::dir(&entry.owner) });
             self.rename(path, to)?;
             self.files.extend(empty.map(|empty| (path.to_owned(), empty)));
             return Ok(());

@@ -16,7 +16,7 @@ use etcdops::op::backup_store::{Fetch, Salvage, TakeSnapshot};
 use etcdops::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, Fault};
 
 /// The path of this backup store.
-const FOLDER: &str = "/library";
+const DIR: &str = "/library";
 
 /// The place with copies, if the inventory names one.
 pub const OFF_SITE: &str = "s3://copies/etcd";
@@ -185,7 +185,7 @@ impl State {
     /// One name, one backup: the same one again replaces it.
     fn keep(&mut self, manifest: Manifest) {
         self.backups.retain(|kept| kept.manifest.name != manifest.name);
-        let path = format!("{FOLDER}/{}/{}", manifest.name, manifest.file);
+        let path = format!("{DIR}/{}/{}", manifest.name, manifest.file);
         self.backups.push(StoredBackup::new(manifest, path));
     }
 

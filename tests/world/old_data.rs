@@ -65,9 +65,9 @@ impl State {
             return Err((trouble.fault, format!("{to}: {}", trouble.message)));
         }
         let archive = self.archived(data);
-        let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
-        if !self.hosts[other].files.get(folder).is_some_and(|entry| entry.dir) {
-            return Err((Fault::Missing, format!("the folder {folder} is not there")));
+        let dir = path.rsplit_once('/').map_or("", |(dir, _)| dir);
+        if !self.hosts[other].files.get(dir).is_some_and(|entry| entry.dir) {
+            return Err((Fault::Missing, format!("the folder {dir} is not there")));
         }
         if self.hosts[other].files.contains_key(path) {
             return Err((Fault::Refused, format!("{path} already exists")));
@@ -125,7 +125,7 @@ pub(super) const LINK: &str = "link to elsewhere";
 
 impl super::World {
     /// An empty directory of root's.
-    pub fn make_folder(&self, host: &str, path: &str) {
+    pub fn make_dir(&self, host: &str, path: &str) {
         self.touch(host, |state, place| {
             state.place(place, path, FileEntry::dir("root:root"));
         });

@@ -10,7 +10,7 @@ use etcdops::host::service::static_pod::{self, KubeletState};
 use etcdops::host::settings::{ConfigKind, ConfigState};
 use etcdops::op::backup_store::LocalTool;
 
-const FOLDER: &str = "/etc/kubernetes/manifests";
+const DIR: &str = "/etc/kubernetes/manifests";
 const ASIDE: &str = "/etc/kubernetes/manifests.etcdops";
 
 /// What was changed while etcd ran.
@@ -66,18 +66,18 @@ pub(super) fn host(mut host: SimHost, voters: &[String]) -> SimHost {
     let cluster = if is_member { founders(voters) } else { founders(std::slice::from_ref(&host.name)) };
     let text = manifest(&host.name, host.version, &cluster);
     host.files.retain(|_, entry| entry.dir);
-    let folder = if is_member { FOLDER } else { ASIDE };
+    let dir = if is_member { DIR } else { ASIDE };
     let mut entry = FileEntry::file(&text, "root:root");
     "600".clone_into(&mut entry.mode);
-    host.files.insert(format!("{folder}/etcd.yaml"), entry);
+    host.files.insert(format!("{dir}/etcd.yaml"), entry);
     host.unit.kind = ServiceKind::StaticPod;
     host.unit.enabled = is_member;
     host
 }
 
 impl SimHost {
-    fn manifests_in(&self, folder: &str) -> Vec<String> {
-        let begin = format!("{folder}/");
+    fn manifests_in(&self, dir: &str) -> Vec<String> {
+        let begin = format!("{dir}/");
         let files = self.files.range(begin.clone()..);
         let inside = files.take_while(|(path, _)| path.starts_with(&begin));
         // Kubelet takes no notice of names that begin with a dot.
@@ -87,13 +87,13 @@ impl SimHost {
 
     /// The changed copy with which etcd starts while an override is in place. The last one has the settings of those before it.
     fn overriding_manifest(&self) -> Option<(String, String)> {
-        let folder = format!("/run/etcdops/{}/", self.unit.name);
-        let inside = self.files.range(folder.clone()..).take_while(|(path, _)| path.starts_with(&folder));
+        let dir = format!("/run/etcdops/{}/", self.unit.name);
+        let inside = self.files.range(dir.clone()..).take_while(|(path, _)| path.starts_with(&dir));
         inside.last().map(|(path, entry)| (path.clone(), entry.content.clone()))
     }
 
     pub(super) fn pod_config(&self) -> ConfigState {
-        let paths = [FOLDER, ASIDE].into_iter().flat_map(|folder| self.manifests_in(folder));
+        let paths = [DIR, ASIDE].into_iter().flat_map(|dir| self.manifests_in(dir));
         let mut files: Vec<_> = paths.map(|path| self.config_text(&path, ConfigKind::Manifest)).collect();
         if let (Some(own), Some((path, changed))) = (files.first_mut(), self.overriding_manifest()) {
             own.target = path;
@@ -104,8 +104,8 @@ impl SimHost {
             own.text = Some(changed);
         }
         let file = |path: &str, kind| self.config_text(path, kind);
-        let folder = KubeletState { aside: ASIDE, linked: false, changed: later.is_some(), kubelet: true };
-        static_pod::config(&files, folder, Some(self.version), &file)
+        let dir = KubeletState { aside: ASIDE, linked: false, changed: later.is_some(), kubelet: true };
+        static_pod::config(&files, dir, Some(self.version), &file)
     }
 
     /// The findings for a pod; a unit stays unchanged.
@@ -154,12 +154,12 @@ impl State {
                 target.files.insert(format!("{to}{}", &path[from.len()..]), entry);
             }
         }
-        target.unit.enabled = to == FOLDER;
+        target.unit.enabled = to == DIR;
     }
 
     pub(super) fn put_manifest_in(&mut self, host: usize) {
         if self.is_pod(host) {
-            self.move_manifest(host, ASIDE, FOLDER);
+            self.move_manifest(host, ASIDE, DIR);
         }
     }
 
@@ -172,7 +172,7 @@ impl State {
 
     pub(super) fn take_manifest_out(&mut self, host: usize) {
         if self.is_pod(host) {
-            self.move_manifest(host, FOLDER, ASIDE);
+            self.move_manifest(host, DIR, ASIDE);
             let files = &mut self.hosts[host].files;
             if let Some(changed) = files.remove(LATER) {
                 files.insert(format!("{ASIDE}/etcd.yaml"), changed);

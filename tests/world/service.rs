@@ -12,7 +12,7 @@ use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::member::{Id, MemberIds};
 use etcdops::cluster::version::Version;
 use etcdops::host::service::{ServiceState, Traces};
-use etcdops::host::settings::next_start::{Ground, ResolvedFolder};
+use etcdops::host::settings::next_start::{Ground, ResolvedDir};
 use etcdops::host::settings::overriding::{OverridePath, draft};
 use etcdops::host::settings::reader::{self, Sources};
 use etcdops::host::settings::{self, ConfigKind, ConfigState, ConfigText, Setting};
@@ -139,14 +139,14 @@ impl State {
     /// The unit file and its drop-ins, in the order in which they are read.
     fn unit_parts(&self, host: usize) -> Vec<String> {
         let target = &self.hosts[host];
-        let folders = ["/etc", "/run"].map(|root| format!("{root}/systemd/system/{}.service.d/", target.unit.name));
-        let in_folder = |folder: &String| {
-            let files = target.files.range(folder.clone()..);
-            let files = files.take_while(|(path, _)| path.starts_with(folder.as_str()));
+        let dirs = ["/etc", "/run"].map(|root| format!("{root}/systemd/system/{}.service.d/", target.unit.name));
+        let in_dir = |dir: &String| {
+            let files = target.files.range(dir.clone()..);
+            let files = files.take_while(|(path, _)| path.starts_with(dir.as_str()));
             let drop_ins = files.filter(|(path, entry)| !entry.dir && path.to_ascii_lowercase().ends_with(".conf"));
             drop_ins.map(|(path, _)| path.clone()).collect::<Vec<String>>()
         };
-        let mut drop_ins: Vec<String> = folders.iter().flat_map(in_folder).collect();
+        let mut drop_ins: Vec<String> = dirs.iter().flat_map(in_dir).collect();
         // By their own names, whichever directory they are in.
         drop_ins.sort_by(|one, other| one.rsplit('/').next().cmp(&other.rsplit('/').next()));
         std::iter::once(target.unit.file.clone()).chain(drop_ins).collect()
@@ -271,17 +271,17 @@ impl State {
     fn ground(&self, host: usize) -> Ground {
         let target = &self.hosts[host];
         let holds = |path: &str| target.files.get(path).is_some_and(|entry| entry.data.is_some());
-        let folder = |key: &str| {
+        let dir = |key: &str| {
             let path = self.unit_setting(host, key)?;
             let filled = holds(&path);
-            Some(ResolvedFolder { path, filled })
+            Some(ResolvedDir { path, filled })
         };
         let process = target.process.as_ref();
         let member_data = self.current_data(host);
         let now = |key: &str| process.and_then(|process| process.setting(key)).map(str::to_owned);
         Ground {
-            data: folder("data-dir"),
-            log: folder("wal-dir"),
+            data: dir("data-dir"),
+            log: dir("wal-dir"),
             runs_on: now("data-dir"),
             logs_to: now("wal-dir"),
             version: Some(target.version),

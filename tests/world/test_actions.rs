@@ -154,7 +154,7 @@ impl World {
     }
 
     /// From now on, a directory of the host belongs to another account.
-    pub fn give_folder(&self, host: &str, path: &str, owner: &str) {
+    pub fn give_dir(&self, host: &str, path: &str, owner: &str) {
         self.touch(host, |state, place| {
             if let Some(entry) = state.hosts[place].files.get_mut(path) {
                 owner.clone_into(&mut entry.owner);
@@ -227,9 +227,9 @@ impl World {
     }
 
     /// The directory is on a separate disk, with this number of free bytes.
-    pub fn give_disk(&self, host: &str, folder: &str, free: u64) {
+    pub fn give_disk(&self, host: &str, dir: &str, free: u64) {
         self.touch(host, |state, place| {
-            state.hosts[place].disks.insert(folder.to_owned(), free);
+            state.hosts[place].disks.insert(dir.to_owned(), free);
         });
     }
 

@@ -84,8 +84,8 @@ impl State {
     pub(super) fn upgrade(&mut self, host: usize, upgrade: &Upgrade) -> Result<(), (Fault, String)> {
         let Upgrade { version, from, edits, flags } = upgrade;
         let wanted: WantedVersion = version.parse().map_err(|_| (Fault::Refused, "no version".to_owned()))?;
-        let there = |folder: &String| self.hosts[host].files.contains_key(&format!("{folder}/etcd-{version}"));
-        if matches!(from, Install::Binaries(folder) if !there(folder)) {
+        let there = |dir: &String| self.hosts[host].files.contains_key(&format!("{dir}/etcd-{version}"));
+        if matches!(from, Install::Binaries(dir) if !there(dir)) {
             return Err((Fault::Missing, format!("etcd {version} was not sent")));
         }
         let Some(new) = AT_HAND.into_iter().rfind(|version| wanted.is(*version)) else {

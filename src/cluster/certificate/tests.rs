@@ -87,11 +87,11 @@ fn no_certificate_outlives_its_authority() {
 /// The tests' own `openssl` makes the forms that older programs wrote.
 #[test]
 fn keys_are_read_in_the_three_forms_of_openssl() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let run = |words: &str| {
         #[expect(clippy::disallowed_methods, reason = "tests start processes of their own")]
         let ended =
-            std::process::Command::new("openssl").args(words.split(' ')).current_dir(folder.path()).output().unwrap();
+            std::process::Command::new("openssl").args(words.split(' ')).current_dir(dir.path()).output().unwrap();
         assert!(ended.status.success(), "{words}: {}", String::from_utf8_lossy(&ended.stderr));
     };
     run("genrsa -traditional -out rsa.key 2048");
@@ -99,22 +99,22 @@ fn keys_are_read_in_the_three_forms_of_openssl() {
     run("genpkey -algorithm ed25519 -out ed.key");
     for (name, form) in [("rsa", "RSA PRIVATE"), ("ec", "EC PRIVATE"), ("ed", "BEGIN PRIVATE")] {
         run(&format!("req -x509 -new -key {name}.key -subj /CN=ca/OU=a/OU=b -days 9999 -out {name}.crt"));
-        let read = |ending: &str| std::fs::read_to_string(folder.path().join(format!("{name}.{ending}"))).unwrap();
+        let read = |ending: &str| std::fs::read_to_string(dir.path().join(format!("{name}.{ending}"))).unwrap();
         assert!(read("key").contains(form), "{name}");
         let trusted = all(&read("crt"));
         let authority = Authority::of(read("key").as_bytes(), &trusted).unwrap();
         let old = all(&server(&authority_of_tests())).remove(0);
         let new = authority.renew(&old, Terms { now: crate::base::clock::now(), ..terms(&[]) }).unwrap();
-        crate::base::files::write_public(&folder.path().join("new.crt"), pem(&[new]).as_bytes()).unwrap();
+        crate::base::files::write_public(&dir.path().join("new.crt"), pem(&[new]).as_bytes()).unwrap();
         run(&format!("verify -CAfile {name}.crt new.crt"));
     }
     let [other, another] = ["other", "another"].map(|name| authority(name, 2040).pem());
-    let rsa = std::fs::read(folder.path().join("rsa.key")).unwrap();
+    let rsa = std::fs::read(dir.path().join("rsa.key")).unwrap();
     let refused = |among: &str| Authority::of(&rsa, &all(among)).err().unwrap();
     assert_eq!(refused(&other), "it is not the key of other");
     assert!(refused(&format!("{other}{another}")).contains("none of the trusted CAs"));
     run("pkey -in rsa.key -aes128 -passout pass:secret -out closed.key");
-    let closed = std::fs::read(folder.path().join("closed.key")).unwrap();
+    let closed = std::fs::read(dir.path().join("closed.key")).unwrap();
     assert!(Authority::of(&closed, &[]).err().unwrap().contains("passphrase"));
 }
 

@@ -280,8 +280,8 @@ impl<'a> InventoryReader<'a> {
             self.refuse(node, "variables and `~user` are not expanded in paths", Some(hint.into()));
             return None;
         }
-        let folder = Path::new(&self.source.name).parent().unwrap_or(Path::new(""));
-        Some(folder.join(text))
+        let dir = Path::new(&self.source.name).parent().unwrap_or(Path::new(""));
+        Some(dir.join(text))
     }
 
     /// A path on a host: absolute, without dots.

@@ -3,9 +3,9 @@ use std::path::PathBuf;
 use super::*;
 use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ED25519};
 
-struct Folder(tempfile::TempDir);
+struct Dir(tempfile::TempDir);
 
-impl Folder {
+impl Dir {
     fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
     }
@@ -55,11 +55,11 @@ fn base64(bytes: &[u8]) -> String {
 
 #[test]
 fn good_files_are_read() {
-    let folder = Folder::new();
-    let (cert, key) = folder.pair("a");
-    let (other, _) = folder.pair("b");
+    let dir = Dir::new();
+    let (cert, key) = dir.pair("a");
+    let (other, _) = dir.pair("b");
     let both = format!("{}{}", fs::read_to_string(&cert).unwrap(), fs::read_to_string(&other).unwrap());
-    let bundle = folder.write("bundle.pem", &both);
+    let bundle = dir.write("bundle.pem", &both);
     let found = read(&files(Some(&bundle), Some((&cert, &key)))).unwrap();
     assert_eq!(found.authorities.len(), 2);
     assert_eq!(found.identity.as_ref().unwrap().chain.len(), 1);
@@ -70,42 +70,42 @@ fn good_files_are_read() {
 
 #[test]
 fn sec1_keys_are_read() {
-    let folder = Folder::new();
+    let dir = Dir::new();
     let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
     let cert = CertificateParams::new(vec!["x".into()]).unwrap().self_signed(&pair).unwrap();
-    let cert = folder.write("c.pem", &cert.pem());
-    let key = folder.write("c.key", &sec1(&pair));
+    let cert = dir.write("c.pem", &cert.pem());
+    let key = dir.write("c.key", &sec1(&pair));
     let found = read(&files(None, Some((&cert, &key)))).unwrap();
     assert_eq!(found.identity.unwrap().key.algorithm(), rustls::SignatureAlgorithm::ECDSA);
 }
 
 #[test]
 fn a_key_of_another_certificate_is_refused() {
-    let folder = Folder::new();
-    let (cert, _) = folder.pair("a");
-    let (_, key) = folder.pair("b");
+    let dir = Dir::new();
+    let (cert, _) = dir.pair("a");
+    let (_, key) = dir.pair("b");
     let message = error(&files(None, Some((&cert, &key))));
     assert!(message.contains("does not match the certificate"), "{message}");
     let other_kind = KeyPair::generate_for(&PKCS_ED25519).unwrap().serialize_pem();
-    let key = folder.write("ed.key", &other_kind);
+    let key = dir.write("ed.key", &other_kind);
     assert!(error(&files(None, Some((&cert, &key)))).contains("does not match"));
 }
 
 #[test]
 fn each_wrong_file_has_its_error() {
-    let folder = Folder::new();
-    let (cert, key) = folder.pair("a");
-    let missing = folder.0.path().join("none");
-    let empty = folder.write("empty", "");
-    let garbage = folder.write("garbage", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
-    let torn = folder.write("torn", "-----BEGIN CERTIFICATE-----\nAAAA\n");
+    let dir = Dir::new();
+    let (cert, key) = dir.pair("a");
+    let missing = dir.0.path().join("none");
+    let empty = dir.write("empty", "");
+    let garbage = dir.write("garbage", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
+    let torn = dir.write("torn", "-----BEGIN CERTIFICATE-----\nAAAA\n");
     let locked =
-        folder.write("locked", "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n");
-    let old_locked = folder.write(
+        dir.write("locked", "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n");
+    let old_locked = dir.write(
         "old",
         "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n\nAAAA\n-----END RSA PRIVATE KEY-----\n",
     );
-    let bad_key = folder.write("bad", "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n");
+    let bad_key = dir.write("bad", "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n");
     for (files, part) in [
         (files(Some(&missing), None), "cannot read the CA bundle"),
         (files(Some(&empty), None), "contains no certificate"),
@@ -129,8 +129,8 @@ fn each_wrong_file_has_its_error() {
 
 #[test]
 fn a_world_readable_key_gives_a_warning() {
-    let folder = Folder::new();
-    let (cert, key) = folder.pair("a");
+    let dir = Dir::new();
+    let (cert, key) = dir.pair("a");
     for (mode, warnings) in [(0o600, 0), (0o640, 0), (0o644, 1)] {
         fs::set_permissions(&key, fs::Permissions::from_mode(mode)).unwrap();
         let found = read(&files(None, Some((&cert, &key)))).unwrap();
@@ -143,8 +143,8 @@ type Form<'a> = (&'a str, &'a dyn Fn(&str) -> Vec<u8>);
 
 #[test]
 fn text_files_are_read_in_every_encoding() {
-    let folder = Folder::new();
-    let (cert, key) = folder.pair("a");
+    let dir = Dir::new();
+    let (cert, key) = dir.pair("a");
     let [cert, key] = [cert, key].map(|path| fs::read_to_string(path).unwrap());
     let wide = |text: &str| -> Vec<u8> {
         let marked = format!("\u{feff}{text}");
@@ -158,7 +158,7 @@ fn text_files_are_read_in_every_encoding() {
     ];
     for (name, form) in forms {
         let [cert, key] = [("crt", &cert), ("key", &key)].map(|(end, text)| {
-            let path = folder.0.path().join(format!("{name}.{end}"));
+            let path = dir.0.path().join(format!("{name}.{end}"));
             crate::base::files::write_private(&path, &form(text)).unwrap();
             path
         });
@@ -169,19 +169,19 @@ fn text_files_are_read_in_every_encoding() {
 
 #[test]
 fn errors_never_contain_parts_of_a_key() {
-    let folder = Folder::new();
-    let (cert, key) = folder.pair("a");
+    let dir = Dir::new();
+    let (cert, key) = dir.pair("a");
     let key = fs::read_to_string(key).unwrap();
     for (text, part) in [
         (key.replace('\n', " "), "all on one line"),
         (key.replace('\n', "\\n"), "on a line of its own"),
         (key.replace("MIG", "M\u{2013}G"), "not base64"),
     ] {
-        let path = folder.write("damaged.key", &text);
+        let path = dir.write("damaged.key", &text);
         let told = error(&files(None, Some((&cert, &path))));
         assert!(told.contains(part) && !told.contains("65,") && !told.contains("MIG"), "{told}");
     }
-    let der = folder.0.path().join("a.der");
+    let der = dir.0.path().join("a.der");
     let bytes = CertificateDer::from_pem_slice(&fs::read(&cert).unwrap()).unwrap();
     crate::base::files::write_private(&der, &bytes).unwrap();
     assert!(error(&files(Some(&der), None)).contains("DER"));

@@ -19,7 +19,7 @@ impl BackupCommands<'_> {
         let add = Add {
             name: args.name.clone().unwrap_or_else(|| own_name(&args.file)),
             from: args.file.display().to_string(),
-            wal_dir: args.wal_dir.as_ref().map(|folder| folder.display().to_string()),
+            wal_dir: args.wal_dir.as_ref().map(|dir| dir.display().to_string()),
             v2_backup: args.v2_backup,
             reuse: false,
         };

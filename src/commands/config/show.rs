@@ -151,7 +151,7 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
     }
     if let Some(install) = &cluster.install {
         let (key, value) = match install {
-            Install::Binaries(folder) => ("install.binaries", folder),
+            Install::Binaries(dir) => ("install.binaries", dir),
             Install::Package(name) => ("install.package", name),
             Install::Command(command) => ("install.command", command),
         };

@@ -86,9 +86,9 @@ async fn write(
     let contents = generate(context, settings, args)?;
     // The CA comes last: once it is there, the rest is too.
     for (path, (secret, content)) in places.iter().zip(&contents).rev() {
-        if let Some(folder) = path.parent() {
-            let made = std::fs::create_dir_all(folder);
-            made.map_err(|error| Failure::new(Exit::Refused, format!("{}: {error}", folder.display())))?;
+        if let Some(dir) = path.parent() {
+            let made = std::fs::create_dir_all(dir);
+            made.map_err(|error| Failure::new(Exit::Refused, format!("{}: {error}", dir.display())))?;
         }
         let written = if *secret { write_private } else { write_public }(path, content.as_bytes());
         written.map_err(|error| Failure::of(Exit::Refused, &error))?;

@@ -31,13 +31,13 @@ pub(super) struct BackupStoreReading {
 impl BackupStoreReading {
     pub(super) fn query(&mut self, settings: &Settings) {
         let by_default = settings.origins.of("backups.store") == Origin::Default;
-        if let (None, Some(folder)) = (&self.reading, settings.cluster.backup_store_dir()) {
+        if let (None, Some(dir)) = (&self.reading, settings.cluster.backup_store_dir()) {
             // The records next to this directory are read in any case. Starting a thread takes longer than finding out
             // that the directory does not exist.
-            if by_default && !folder.exists() {
+            if by_default && !dir.exists() {
                 return;
             }
-            self.reading = Some(tokio::task::spawn_blocking(move || Ok((store::list(&folder)?, store::sent(&folder)))));
+            self.reading = Some(tokio::task::spawn_blocking(move || Ok((store::list(&dir)?, store::sent(&dir)))));
         }
     }
 
@@ -49,7 +49,7 @@ impl BackupStoreReading {
         observed: &Observed,
         remaining: Duration,
     ) -> Vec<Problem> {
-        let (Some(reading), Some(folder)) = (&mut self.reading, settings.cluster.backup_store_dir()) else {
+        let (Some(reading), Some(dir)) = (&mut self.reading, settings.cluster.backup_store_dir()) else {
             self.found = Some(BackupList::default());
             return Vec::new();
         };
@@ -60,7 +60,7 @@ impl BackupStoreReading {
         let Ok(answer) = answer else {
             return vec![warning(
                 Code::BackupStoreUnavailable,
-                format!("The backup store {} does not respond.", folder.display()),
+                format!("The backup store {} does not respond.", dir.display()),
                 store::CHECK_FILE_SERVER,
             )];
         };

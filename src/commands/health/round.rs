@@ -24,7 +24,7 @@ use crate::session::accepted::Intended;
 use crate::session::remembered::{self, last_record};
 use crate::session::settings::Settings;
 use crate::session::shared_runs::OwnRuns;
-use crate::session::{Context, failed_starts, folders, marked_runs, stopped_run};
+use crate::session::{Context, dirs, failed_starts, marked_runs, stopped_run};
 use crate::transport::Transport;
 
 /// `--watch` inspects the hosts of a healthy cluster at most this often, because each inspection runs a script as root.
@@ -166,7 +166,7 @@ fn unread_runs(hosts: &[HostAnswer], left: &[LeftOnHost]) -> Vec<(String, Gap)> 
 
 /// Why there is no last known state to compare with. The next record replaces one that cannot be read.
 fn why_no_record(cluster: &str) -> Gap {
-    if LastKnown::is_stored(&folders::records(), cluster) {
+    if LastKnown::is_stored(&dirs::records(), cluster) {
         Gap::Failed("the last known state is unreadable".to_owned())
     } else {
         Gap::NotRequested("no earlier state is known".to_owned())
@@ -213,12 +213,12 @@ async fn add_backups(
         health.add_backup_hints(evidence, found);
         health.newest_backup = backup_store.newest;
     }
-    health.rehearsed = Rehearsal::read(&folders::rehearsals(), &settings.cluster.name);
+    health.rehearsed = Rehearsal::read(&dirs::rehearsals(), &settings.cluster.name);
     if let Some(rehearsed) = &health.rehearsed {
         let problems = rehearsed.problems(context.now());
         health.add(problems);
     }
-    let gap = if health.rehearsed.is_none() && Rehearsal::is_stored(&folders::rehearsals(), &settings.cluster.name) {
+    let gap = if health.rehearsed.is_none() && Rehearsal::is_stored(&dirs::rehearsals(), &settings.cluster.name) {
         Some(Gap::Failed("the record of the last rehearsal is unreadable".to_owned()))
     } else {
         let is_empty = backup_store.found.as_ref().is_some_and(|found| found.regular().next().is_none());

@@ -7,7 +7,7 @@ use crate::procedures::health::examine::HostAnswer;
 use crate::procedures::health::notes::Note;
 use crate::procedures::health::trends::{Checkpoint, Reading, compare};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
-use crate::session::{Context, folders};
+use crate::session::{Context, dirs};
 
 /// Adds problems to `health` and fsync times to `evidence`, and returns the notes. `is_known`: the cluster was seen before.
 pub(super) fn add(
@@ -17,8 +17,8 @@ pub(super) fn add(
     evidence: &mut Evidence,
     health: &mut Health,
 ) -> Vec<Note> {
-    let folder = folders::cache().join("checks-v1");
-    let path = folder.join(format!("{}.json", safe_name(cluster)));
+    let dir = dirs::cache().join("checks-v1");
+    let path = dir.join(format!("{}.json", safe_name(cluster)));
     let stored = std::fs::read(&path).ok().filter(|_| is_known);
     let before: Option<Checkpoint> = stored.and_then(|text| serde_json::from_slice(&text).ok());
     let reading = Reading {
@@ -32,7 +32,7 @@ pub(super) fn add(
     let trends = compare(&reading, before.as_ref());
     if trends.next.cluster_id.is_some()
         && let Ok(text) = serde_json::to_vec(&trends.next)
-        && let Err(error) = create_private_dir(&folder).and_then(|()| write_cache(&path, &text))
+        && let Err(error) = create_private_dir(&dir).and_then(|()| write_cache(&path, &text))
     {
         context.ui.detail(&format!("failed to save the counters of this check: {error}"));
     }

@@ -9,7 +9,7 @@ use crate::cluster::inventory::Inventory;
 use crate::cluster::inventory::address::parse_url;
 use crate::procedures::discovery::draft::ClusterDraft;
 use crate::session::settings::load;
-use crate::session::{Context, Exit, Failure, folders};
+use crate::session::{Context, Exit, Failure, dirs};
 
 /// The file, and what it has already.
 pub(super) struct InventoryFile {
@@ -29,9 +29,7 @@ impl InventoryFile {
         let is_named = named.is_some();
         let file = match named {
             Some(file) => file,
-            None => {
-                load(&context.global, &surroundings)?.file.unwrap_or_else(|| folders::config().join("etcdops.yaml"))
-            }
+            None => load(&context.global, &surroundings)?.file.unwrap_or_else(|| dirs::config().join("etcdops.yaml")),
         };
         let name = file.display().to_string();
         let text = match std::fs::read_to_string(&file) {
@@ -103,8 +101,8 @@ impl InventoryFile {
             return replace(&self.file, text.as_bytes())
                 .map_err(|error| failed(error).hint("to write another file: etcdops --config FILE init"));
         }
-        if let Some(folder) = self.file.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-            create_private_dir(folder).map_err(failed)?;
+        if let Some(dir) = self.file.parent().filter(|dir| !dir.as_os_str().is_empty()) {
+            create_private_dir(dir).map_err(failed)?;
         }
         if self.file.exists() {
             return Err(Failure::refused(format!(

@@ -101,8 +101,8 @@ mod tests {
     fn a_url_names_its_own_backup_and_not_one_that_is_called_like_the_cluster() {
         let backups = ["prod", "nightly"].map(|name| sample(name, jiff::Timestamp::UNIX_EPOCH));
         let backup_list = BackupList { backups: backups.into(), broken: Vec::new() };
-        let folder = "s3://bucket/etcd/prod/nightly";
-        for url in [folder.to_owned(), format!("{folder}/"), format!("{folder}/snapshot.db.zst.age")] {
+        let dir = "s3://bucket/etcd/prod/nightly";
+        for url in [dir.to_owned(), format!("{dir}/"), format!("{dir}/snapshot.db.zst.age")] {
             assert_eq!(by_url(&backup_list, &url).unwrap().manifest.name, "nightly", "{url}");
         }
         let unknown = by_url(&backup_list, "s3://bucket/etcd/other/b").unwrap_err();

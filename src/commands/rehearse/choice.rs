@@ -115,8 +115,8 @@ mod tests {
 
     #[test]
     fn a_full_disk_is_refused_with_a_hint() {
-        let folder = tempfile::tempdir().unwrap();
-        let new = folder.path().join("not/there/yet");
+        let dir = tempfile::tempdir().unwrap();
+        let new = dir.path().join("not/there/yet");
         assert!(check_free_space(&new, 1, 1).is_ok());
         let refused = check_free_space(&new, 1 << 60, 1).unwrap_err();
         assert!(refused.hint.unwrap().contains("--folder") && refused.causes[0].contains("are free"));

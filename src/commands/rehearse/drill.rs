@@ -72,7 +72,7 @@ async fn lost_cluster(context: &Context, chosen: &Rehearsed, root: &Path) -> Res
 
 /// The recovery sees this one backup, in a backup store of its own: it can neither take another one nor change any.
 fn link_backup(chosen: &Rehearsed, place: &Workspace) -> std::io::Result<()> {
-    let cluster_dir = place.folder_for("state").join("etcdops/backups").join(layout::CLUSTER);
+    let cluster_dir = place.dir_for("state").join("etcdops/backups").join(layout::CLUSTER);
     create_private_dir(&cluster_dir).map_err(std::io::Error::other)?;
     link_or_copy(&chosen.kept, &cluster_dir.join(&chosen.kept.manifest.name)).map(drop)
 }
@@ -117,11 +117,11 @@ fn environment(own: &Environment, programs: &Programs, place: &Workspace) -> Vec
         all.retain(|(known, _)| known != name);
         all.push((name.to_owned(), value));
     };
-    for (name, folder) in [("XDG_STATE_HOME", "state"), ("XDG_CACHE_HOME", "cache"), ("XDG_DATA_HOME", "data")] {
-        set(name, place.folder_for(folder).display().to_string());
+    for (name, dir) in [("XDG_STATE_HOME", "state"), ("XDG_CACHE_HOME", "cache"), ("XDG_DATA_HOME", "data")] {
+        set(name, place.dir_for(dir).display().to_string());
     }
-    let folder = programs.etcd.parent().map_or_else(String::new, |folder| folder.display().to_string());
-    set("PATH", format!("{folder}:{}", own.get("PATH").unwrap_or("/usr/bin:/bin")));
+    let dir = programs.etcd.parent().map_or_else(String::new, |dir| dir.display().to_string());
+    set("PATH", format!("{dir}:{}", own.get("PATH").unwrap_or("/usr/bin:/bin")));
     // Not as a flag: what the recovery advises is then as short as in a real one.
     set("ETCDOPS_CONFIG", layout::inventory_path(&place.root()).display().to_string());
     set(drill::VARIABLE, place.root().display().to_string());
@@ -129,8 +129,8 @@ fn environment(own: &Environment, programs: &Programs, place: &Workspace) -> Vec
 }
 
 fn record(place: &Workspace) -> Option<Stored> {
-    let folder: PathBuf = place.folder_for("state").join("etcdops/runs");
-    let store = Store::new(folder);
+    let dir: PathBuf = place.dir_for("state").join("etcdops/runs");
+    let store = Store::new(dir);
     let newest = store.list().ok()?.into_iter().next()?;
     store.load(&newest).ok()
 }

@@ -8,7 +8,7 @@ use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::base::clock::now;
-use crate::base::draft::{self, FolderDraft};
+use crate::base::draft::{self, DirDraft};
 use crate::base::id::RunId;
 use crate::base::machine;
 use crate::playground::drill;
@@ -17,13 +17,13 @@ use crate::transport::process;
 
 /// A temporary directory, with the process that watches over it.
 pub(super) struct Workspace {
-    draft: FolderDraft,
+    draft: DirDraft,
     watcher: Child,
 }
 
 /// The playground in the directory.
-fn root(folder: &Path) -> PathBuf {
-    folder.join("cluster")
+fn root(dir: &Path) -> PathBuf {
+    dir.join("cluster")
 }
 
 /// Others may share the directory: the name says which machine works in it.
@@ -53,19 +53,19 @@ impl Workspace {
         let name = name();
         sweep(&parent, &name);
         let draft =
-            FolderDraft::begin(&parent, &format!("{name}-{}", RunId::new(now()))).map_err(|error| failed(&error))?;
-        let folder = draft.folder().display().to_string();
-        let watcher = process::watcher(&["rehearse", "--watch", &folder]).map_err(|error| failed(&error))?;
+            DirDraft::begin(&parent, &format!("{name}-{}", RunId::new(now()))).map_err(|error| failed(&error))?;
+        let dir = draft.dir().display().to_string();
+        let watcher = process::watcher(&["rehearse", "--watch", &dir]).map_err(|error| failed(&error))?;
         Ok(Self { draft, watcher })
     }
 
     pub(super) fn root(&self) -> PathBuf {
-        root(self.draft.folder())
+        root(self.draft.dir())
     }
 
     /// The directory for what the recovery records.
-    pub(super) fn folder_for(&self, name: &str) -> PathBuf {
-        self.draft.folder().join("own").join(name)
+    pub(super) fn dir_for(&self, name: &str) -> PathBuf {
+        self.draft.dir().join("own").join(name)
     }
 
     /// Returns when all processes have ended and the directory is gone.
@@ -77,8 +77,8 @@ impl Workspace {
             Ok(ended) => String::from_utf8_lossy(&ended.stderr).trim().to_owned(),
             Err(error) => error.to_string(),
         };
-        let folder = self.draft.folder().display();
-        Err(Failure::new(Exit::Failed, format!("failed to delete the temporary cluster in {folder}"))
+        let dir = self.draft.dir().display();
+        Err(Failure::new(Exit::Failed, format!("failed to delete the temporary cluster in {dir}"))
             .cause(why)
             .cause("it contains all data of the backup, including secrets")
             .hint("the next `etcdops rehearse` removes it"))
@@ -86,12 +86,12 @@ impl Workspace {
 }
 
 /// The second process: waits until its input ends, then cleans up. It ignores the signals that end a whole session.
-pub(super) async fn watch(folder: &Path) -> Result<Exit, Failure> {
+pub(super) async fn watch(dir: &Path) -> Result<Exit, Failure> {
     let kinds = [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()];
     let _unheeded: Vec<_> = kinds.into_iter().map(signal).collect();
     let _: io::Result<usize> = tokio::io::stdin().read_to_end(&mut Vec::new()).await;
     let failed = |error: &dyn std::error::Error| Failure::of(Exit::Failed, error);
-    drill::end(&root(folder)).await.map_err(|error| failed(&error))?;
-    draft::discard(folder).map_err(|error| failed(&error))?;
+    drill::end(&root(dir)).await.map_err(|error| failed(&error))?;
+    draft::discard(dir).map_err(|error| failed(&error))?;
     Ok(Exit::Done)
 }

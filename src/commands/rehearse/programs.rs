@@ -24,7 +24,7 @@ pub(super) async fn find(settings: &Settings, args: &RehearseArgs, manifest: &Ma
         return named.map_err(|error| Failure::usage(error.to_string()).hint(how_to_get(&settings.cluster, wanted)));
     }
     let mut others = Vec::new();
-    let tools = settings.cluster.tools.as_deref().filter(|folder| folder.join("etcd").exists());
+    let tools = settings.cluster.tools.as_deref().filter(|dir| dir.join("etcd").exists());
     for place in tools.map(Some).into_iter().chain([None]) {
         match find_in(place).await {
             Ok(found) if wanted.is_none_or(|wanted| found.version.series() == wanted.series()) => return Ok(found),
@@ -54,7 +54,7 @@ async fn find_in(place: Option<&Path>) -> Result<Programs, crate::playground::Pl
 
 /// Suggests to copy the binaries from a host.
 fn how_to_get(cluster: &ClusterConfig, wanted: Option<Version>) -> String {
-    let folder = wanted.map_or_else(|| "etcd-programs".to_owned(), |wanted| format!("etcd-{wanted}"));
+    let dir = wanted.map_or_else(|| "etcd-programs".to_owned(), |wanted| format!("etcd-{wanted}"));
     let destination = cluster.hosts.iter().find_map(|host| match &host.shell {
         Shell::Ssh { destination, user, .. } => Some(match user {
             Some(user) => format!("{user}@{destination}"),
@@ -64,8 +64,8 @@ fn how_to_get(cluster: &ClusterConfig, wanted: Option<Version>) -> String {
     });
     match destination {
         Some(host) => format!(
-            "copy the etcd binaries from a host (adjust /usr/bin if needed):\nmkdir -p ~/{folder} && scp '{host}:/usr/bin/etcd*' ~/{folder}/\netcdops rehearse --etcd ~/{folder}"
+            "copy the etcd binaries from a host (adjust /usr/bin if needed):\nmkdir -p ~/{dir} && scp '{host}:/usr/bin/etcd*' ~/{dir}/\netcdops rehearse --etcd ~/{dir}"
         ),
-        None => format!("unpack an etcd release into ~/{folder}, then run: etcdops rehearse --etcd ~/{folder}"),
+        None => format!("unpack an etcd release into ~/{dir}, then run: etcdops rehearse --etcd ~/{dir}"),
     }
 }

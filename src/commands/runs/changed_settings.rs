@@ -79,17 +79,17 @@ mod tests {
     fn an_old_manifest_is_put_where_the_next_restart_finds_it() {
         let old = "kind: Pod\nspec:\n  containers:\n  - command:\n    - etcd\n    - --name=cp-1\n";
         let text = format!("{old}    - --snapshot-count=4321\n");
-        let folder = "/etc/kubernetes/manifests";
+        let dir = "/etc/kubernetes/manifests";
         let of = |path: &str, later: Option<&str>| ConfigState {
             files: vec![ConfigText::new(path, ConfigKind::Manifest, Some(text.clone()))],
             later: later.map(|path| Later { path: path.to_owned(), there: true }),
             ..ConfigState::default()
         };
-        let later = format!("{folder}.etcdops/.etcd.yaml.later");
-        let runs = of(&format!("{folder}/etcd.yaml"), Some(&later));
+        let later = format!("{dir}.etcdops/.etcd.yaml.later");
+        let runs = of(&format!("{dir}/etcd.yaml"), Some(&later));
         assert_eq!(manifest(&runs, old), Some((later.as_str(), text.as_str())));
         assert_eq!(manifest(&runs, "snapshot-count: 1\n"), None, "a config file of etcd");
-        let moved = format!("{folder}.etcdops/etcd.yaml");
+        let moved = format!("{dir}.etcdops/etcd.yaml");
         assert_eq!(manifest(&of(&moved, None), old), Some((moved.as_str(), text.as_str())));
     }
 

@@ -37,7 +37,7 @@ pub(super) async fn until_its_end(context: &Context, mut stored: Stored, plan: b
         if runs_view::standing(&stored.state) != RunStanding::Running || ui.data_closed() {
             break;
         }
-        for event in present::read(&store.folder_of(&stored.id)) {
+        for event in present::read(&store.run_dir(&stored.id)) {
             if !now.contains(&event) {
                 renderer.show(&event);
                 now.push(event);

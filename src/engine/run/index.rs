@@ -44,8 +44,8 @@ pub(super) struct Index {
 
 impl Index {
     /// Returns an empty index if the directory has none, or if another build wrote it.
-    pub(super) fn open(folder: &Path) -> Self {
-        let text = std::fs::read(path(folder)).unwrap_or_default();
+    pub(super) fn open(dir: &Path) -> Self {
+        let text = std::fs::read(path(dir)).unwrap_or_default();
         let found: Option<Self> = serde_json::from_slice(&text).ok();
         let made_by = program();
         found.filter(|found| found.made_by == made_by).unwrap_or(Self { made_by, ..Self::default() })
@@ -62,19 +62,19 @@ impl Index {
     }
 
     /// Saves the index without deleted runs. If that fails, only the next list is slower.
-    pub(super) fn close(mut self, folder: &Path, there: impl Fn(&RunId) -> bool) {
+    pub(super) fn close(mut self, dir: &Path, there: impl Fn(&RunId) -> bool) {
         let before = self.runs.len();
         self.runs.retain(|run, _| there(run));
         if (self.changed || self.runs.len() != before)
             && let Ok(text) = serde_json::to_vec(&self)
         {
-            let _unkept = files::write_cache(&path(folder), &text);
+            let _unkept = files::write_cache(&path(dir), &text);
         }
     }
 }
 
-fn path(folder: &Path) -> PathBuf {
-    folder.join(FILE)
+fn path(dir: &Path) -> PathBuf {
+    dir.join(FILE)
 }
 
 /// Includes the size and modification time of the executable, because development builds share a version number.

@@ -24,8 +24,8 @@ pub struct Present<'a> {
 }
 
 impl<'a> Present<'a> {
-    pub fn new(inner: Box<dyn Renderer + 'a>, folder: &Path) -> Self {
-        Self { inner, file: folder.join(FILE), now: BTreeMap::new(), written: Timestamp::MIN }
+    pub fn new(inner: Box<dyn Renderer + 'a>, dir: &Path) -> Self {
+        Self { inner, file: dir.join(FILE), now: BTreeMap::new(), written: Timestamp::MIN }
     }
 
     fn write(&mut self, at: Timestamp) {
@@ -64,8 +64,8 @@ impl Drop for Present<'_> {
 }
 
 /// The current waits and transfers of a run.
-pub fn read(folder: &Path) -> Vec<Event> {
-    let text = std::fs::read(folder.join(FILE)).unwrap_or_default();
+pub fn read(dir: &Path) -> Vec<Event> {
+    let text = std::fs::read(dir.join(FILE)).unwrap_or_default();
     serde_json::from_slice(&text).unwrap_or_default()
 }
 
@@ -86,21 +86,21 @@ mod tests {
 
     #[test]
     fn the_file_has_the_last_progress_of_each_host_until_its_call_ends() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("journal.jsonl"), r#"{"schema":"etcdops/journal/v1"}"#).unwrap();
-        let mut present = Present::new(Box::new(Silent), folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("journal.jsonl"), r#"{"schema":"etcdops/journal/v1"}"#).unwrap();
+        let mut present = Present::new(Box::new(Silent), dir.path());
         let sent = |host: &str, done| EventKind::Progress {
             step: "upload".to_owned(),
             host: Some(host.to_owned()),
             done,
             total: Some(9),
         };
-        assert_eq!(read(folder.path()), []);
+        assert_eq!(read(dir.path()), []);
         present.show(&at(0, sent("a", 1)));
         present.show(&at(100, sent("b", 1)));
-        assert_eq!(read(folder.path()).len(), 1, "not at each byte");
+        assert_eq!(read(dir.path()).len(), 1, "not at each byte");
         present.show(&at(400, sent("a", 5)));
-        let kinds: Vec<EventKind> = read(folder.path()).into_iter().map(|event| event.kind).collect();
+        let kinds: Vec<EventKind> = read(dir.path()).into_iter().map(|event| event.kind).collect();
         assert_eq!(kinds, [sent("a", 5), sent("b", 1)]);
         let ended = EventKind::CallEnded {
             step: "upload".to_owned(),
@@ -108,8 +108,8 @@ mod tests {
             end: crate::engine::event::CallEnd::Done { output: serde_json::Value::Null, already: false },
         };
         present.show(&at(500, ended));
-        assert_eq!(read(folder.path()).len(), 1);
+        assert_eq!(read(dir.path()).len(), 1);
         drop(present);
-        assert!(!folder.path().join(FILE).exists());
+        assert!(!dir.path().join(FILE).exists());
     }
 }

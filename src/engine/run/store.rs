@@ -44,7 +44,7 @@ pub enum StoreError {
 /// `$XDG_STATE_HOME/etcdops/runs`.
 #[derive(Clone, Debug)]
 pub struct Store {
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 /// A run that was loaded from its journal.
@@ -68,12 +68,12 @@ impl Stored {
 pub type Listed = (RunId, Result<RunSummary, StoreError>);
 
 impl Store {
-    pub fn new(folder: PathBuf) -> Self {
-        Self { folder }
+    pub fn new(dir: PathBuf) -> Self {
+        Self { dir }
     }
 
-    pub fn folder_of(&self, run: &RunId) -> PathBuf {
-        self.folder.join(run.as_str())
+    pub fn run_dir(&self, run: &RunId) -> PathBuf {
+        self.dir.join(run.as_str())
     }
 
     /// Locks a run's journal and opens it for appending. Creates the directory of a new run.
@@ -84,9 +84,9 @@ impl Store {
     /// # Errors
     /// [`StoreError::Busy`] and [`StoreError::JournalChanged`]: nothing was written.
     pub fn open(&self, run: &RunId, known: u64, copy: Option<&str>) -> Result<FileJournal, StoreError> {
-        let (folder, path) = (self.folder_of(run), self.journal_of(run));
-        files::create_private_dir(&folder)?;
-        let lock = std::fs::File::open(&folder).map_err(|source| JournalError::Read { path: folder, source })?;
+        let (dir, path) = (self.run_dir(run), self.journal_of(run));
+        files::create_private_dir(&dir)?;
+        let lock = std::fs::File::open(&dir).map_err(|source| JournalError::Read { path: dir, source })?;
         // On a file system without locks only the markers on the hosts protect the run.
         let mut tries = 0;
         while let Err(TryLockError::WouldBlock) = lock.try_lock() {
@@ -107,12 +107,12 @@ impl Store {
 
     /// All runs, newest first, without those that have no record yet.
     pub fn list(&self) -> Result<Vec<RunId>, StoreError> {
-        self.listed(&Index::open(&self.folder))
+        self.listed(&Index::open(&self.dir))
     }
 
     fn listed(&self, index: &Index) -> Result<Vec<RunId>, StoreError> {
-        let failed = |source| StoreError::List { path: self.folder.clone(), source };
-        let entries = match std::fs::read_dir(&self.folder) {
+        let failed = |source| StoreError::List { path: self.dir.clone(), source };
+        let entries = match std::fs::read_dir(&self.dir) {
             Ok(entries) => entries,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
             Err(error) => return Err(failed(error)),
@@ -141,7 +141,7 @@ impl Store {
 
     /// The summary of each run, newest first, or why its journal cannot be read. Summaries of runs that have ended are cached.
     pub fn summaries(&self) -> Result<Vec<Listed>, StoreError> {
-        let mut index = Index::open(&self.folder);
+        let mut index = Index::open(&self.dir);
         let mut listed = Vec::new();
         for run in self.listed(&index)? {
             let stamp = Stamp::of(&self.journal_of(&run));
@@ -159,20 +159,20 @@ impl Store {
             listed.push((run, stored.map(|stored| stored.summary())));
         }
         let there: BTreeSet<&RunId> = listed.iter().map(|(run, _)| run).collect();
-        index.close(&self.folder, |run| there.contains(run));
+        index.close(&self.dir, |run| there.contains(run));
         Ok(listed)
     }
 
     /// Deletes a finished run. Returns false if a process has it open, or if its directory contains other files.
     pub fn forget(&self, run: &RunId) -> bool {
-        let folder = self.folder_of(run);
-        let Ok(lock) = std::fs::File::open(&folder) else {
+        let dir = self.run_dir(run);
+        let Ok(lock) = std::fs::File::open(&dir) else {
             return false;
         };
         let is_free = !matches!(lock.try_lock(), Err(TryLockError::WouldBlock));
         is_free
             && ownership::delete(&self.journal_of(run), Kind::RunFile).is_ok()
-            && ownership::delete_empty_directory(&folder).is_ok()
+            && ownership::delete_empty_directory(&dir).is_ok()
     }
 
     /// Finds a run by its ID or a unique prefix.
@@ -187,7 +187,7 @@ impl Store {
     }
 
     pub fn journal_of(&self, run: &RunId) -> PathBuf {
-        self.folder_of(run).join(JOURNAL)
+        self.run_dir(run).join(JOURNAL)
     }
 
     /// Returns `None` if this machine has no journal of the run.
@@ -228,8 +228,8 @@ mod tests {
 
     #[test]
     fn only_one_process_opens_the_journal_and_only_if_it_is_unchanged() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::new(folder.path().to_owned());
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::new(dir.path().to_owned());
         let run: RunId = "2026-11-20-1304-k3f9".parse().unwrap();
         let first = store.open(&run, 0, None).unwrap();
         assert!(matches!(store.open(&run, 0, None), Err(StoreError::Busy(_))));
@@ -243,8 +243,8 @@ mod tests {
 
     #[test]
     fn runs_are_listed_by_start_time() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::new(folder.path().to_owned());
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::new(dir.path().to_owned());
         for (run, at) in [
             ("2026-11-20-1304-zzzz", "2026-11-20T13:04:01Z"),
             ("2026-11-20-1304-aaaa", "2026-11-20T13:04:57Z"),
@@ -254,7 +254,7 @@ mod tests {
             // Planned early, but confirmed late.
             ("2026-11-20-1200-pppp", "2026-11-20T13:04:45Z"),
         ] {
-            let run = store.folder_of(&run.parse().unwrap());
+            let run = store.run_dir(&run.parse().unwrap());
             files::create_private_dir(&run).unwrap();
             let first = format!(
                 "{{\"seq\":1,\"at\":\"{at}\",\"kind\":{{\"created\":{{\"schema\":\"etcdops/journal/v1\"}}}}}}\n{{\"at\":\"2027-01-01T00:00:00Z\"}}\n"
@@ -262,7 +262,7 @@ mod tests {
             files::write_private(&run.join(JOURNAL), first.as_bytes()).unwrap();
         }
         // A run whose first record was cut off by a full disk.
-        let never = store.folder_of(&"2026-11-20-1306-nnnn".parse().unwrap());
+        let never = store.run_dir(&"2026-11-20-1306-nnnn".parse().unwrap());
         files::create_private_dir(&never).unwrap();
         files::write_private(&never.join(JOURNAL), b"{\"at\":\"2026-11-20T").unwrap();
         let listed: Vec<String> = store.list().unwrap().iter().map(|run| run.as_str()[11..].to_owned()).collect();

@@ -90,17 +90,17 @@ impl Catalogue {
 
     /// Loads the built-in runbooks and those in the user's directory, which need not exist. An invalid file becomes an
     /// entry with errors.
-    pub fn open(folder: &Path) -> Result<Self, CatalogueError> {
+    pub fn open(dir: &Path) -> Result<Self, CatalogueError> {
         // A command may plan several runs, and parsing takes much longer than cloning.
         static BUILT_IN: LazyLock<Catalogue> = LazyLock::new(Catalogue::embedded);
         let mut catalogue = BUILT_IN.clone();
-        let files = match std::fs::read_dir(folder) {
+        let files = match std::fs::read_dir(dir) {
             Ok(files) => files,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(catalogue),
-            Err(error) => return Err(unreadable(folder, &error)),
+            Err(error) => return Err(unreadable(dir, &error)),
         };
         for file in files {
-            let path = file.map_err(|error| unreadable(folder, &error))?.path();
+            let path = file.map_err(|error| unreadable(dir, &error))?.path();
             if is_yaml(&path) {
                 catalogue.add(&path, RunbookOrigin::User(path.clone()))?;
             }

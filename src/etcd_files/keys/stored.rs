@@ -60,14 +60,14 @@ impl DatabasePart {
     }
 
     /// Like `open`, for the data directory in a directory of an archive. `None`: it has no database.
-    pub fn within(path: &Path, folder: &str) -> Result<Option<Self>, Damage> {
+    pub fn within(path: &Path, dir: &str) -> Result<Option<Self>, Damage> {
         let file = FileSource::new(directory::open(path)?)?;
         if !is_archive(&file) {
             let size = file.size();
             return Ok(Some(Self::of(file, 0, size)));
         }
         let mut entries = entries(&file)?.into_iter();
-        let database = entries.find(|entry| entry.path.strip_prefix(folder) == Some(DATABASE));
+        let database = entries.find(|entry| entry.path.strip_prefix(dir) == Some(DATABASE));
         Ok(database.map(|entry| Self::of(file, entry.offset, entry.size)))
     }
 }

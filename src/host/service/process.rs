@@ -12,12 +12,12 @@ use crate::host::settings::{ConfigKind, ConfigState, ConfigText, reader};
 
 pub(super) struct Process;
 
-fn folder(host: &Host) -> &Path {
+fn dir(host: &Host) -> &Path {
     host.service.process_dir.as_deref().unwrap_or(Path::new(""))
 }
 
 fn file(host: &Host, name: &str) -> String {
-    folder(host).join(name).display().to_string()
+    dir(host).join(name).display().to_string()
 }
 
 impl ServiceManager for Process {

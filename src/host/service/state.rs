@@ -307,6 +307,6 @@ pub fn override_conflict(in_place: &BTreeMap<String, BTreeMap<String, String>>, 
 }
 
 /// Returns `path` relative to `dir`, if it is inside `dir`.
-pub fn inside<'a>(path: &'a str, folder: &str) -> Option<&'a str> {
-    path.strip_prefix(folder)?.strip_prefix('/')
+pub fn inside<'a>(path: &'a str, dir: &str) -> Option<&'a str> {
+    path.strip_prefix(dir)?.strip_prefix('/')
 }

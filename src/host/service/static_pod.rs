@@ -28,13 +28,13 @@ impl ServiceManager for StaticPod {
         let manifests: Vec<ConfigText> = files.all(ConfigKind::Manifest).cloned().collect();
         let aside = records.text("aside").unwrap_or_default();
         let file = |path: &str, kind| files.get(path, kind);
-        let folder = KubeletState {
+        let dir = KubeletState {
             aside: &aside,
             linked: records.yes("linked"),
             changed: records.yes("changed"),
             kubelet: records.yes("kubelet"),
         };
-        let mut config = config(&manifests, folder, service.version, &file);
+        let mut config = config(&manifests, dir, service.version, &file);
         if let Some(manifest) = config.manifest() {
             service.exists = true;
             service.unit_file = Some(home(&manifest.path, &aside));
@@ -79,8 +79,8 @@ impl ServiceManager for StaticPod {
 
 /// The manifest's path while etcd runs, also if it is moved aside.
 pub fn home(path: &str, aside: &str) -> String {
-    let folder = aside.trim_end_matches(".etcdops").trim_end_matches('/');
-    let moved = path.strip_prefix(aside).map(|name| format!("{folder}{name}"));
+    let dir = aside.trim_end_matches(".etcdops").trim_end_matches('/');
+    let moved = path.strip_prefix(aside).map(|name| format!("{dir}{name}"));
     moved.unwrap_or_else(|| path.to_owned())
 }
 
@@ -114,26 +114,26 @@ pub struct KubeletState<'a> {
 /// The settings for etcd's next start, from the manifests in kubelet's directory and those that were moved away.
 pub fn config(
     manifests: &[ConfigText],
-    folder: KubeletState<'_>,
+    dir: KubeletState<'_>,
     version: Option<Version>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
 ) -> ConfigState {
     let with_etcd = manifests.iter().filter(|file| file.text.as_deref().is_some_and(manifest::runs_etcd));
-    let aside = format!("{}/", folder.aside);
+    let aside = format!("{}/", dir.aside);
     let (moved, mut live): (Vec<_>, Vec<_>) = with_etcd.partition(|file| file.path.starts_with(&aside));
-    if folder.linked {
+    if dir.linked {
         live.splice(..0, moved.first().copied());
     }
     let Some(one) = live.first().or(moved.first()) else {
         return ConfigState::default();
     };
     let version = version.or_else(|| manifest::version(one.text.as_deref()?));
-    let later = |file: &&ConfigText| Later { path: later(&file.path, folder.aside), there: folder.changed };
+    let later = |file: &&ConfigText| Later { path: later(&file.path, dir.aside), there: dir.changed };
     let read = manifest::read((*one).clone(), version, file);
     ConfigState {
-        later: live.first().filter(|_| !folder.linked).map(later),
+        later: live.first().filter(|_| !dir.linked).map(later),
         live: !live.is_empty(),
-        blocked: blocked(&live, folder.kubelet).or(read.blocked),
+        blocked: blocked(&live, dir.kubelet).or(read.blocked),
         ..read
     }
 }
@@ -190,8 +190,8 @@ fn sed(script: &str, path: &str, aside: &str) -> String {
 
 /// The commands to type.
 fn typed(fence: &str, intent: Intent<'_>, path: &str, logs: &str) -> Vec<String> {
-    let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
-    let aside = format!("{folder}.etcdops");
+    let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
+    let aside = format!("{dir}.etcdops");
     let out = || {
         vec![
             join(["mkdir", "-p", &aside]),
@@ -199,7 +199,7 @@ fn typed(fence: &str, intent: Intent<'_>, path: &str, logs: &str) -> Vec<String>
             "while pgrep -x etcd; do sleep 1; done".to_owned(),
         ]
     };
-    let back = join(["mv", &format!("{aside}/{name}"), &format!("{folder}/")]);
+    let back = join(["mv", &format!("{aside}/{name}"), &format!("{dir}/")]);
     match intent {
         Intent::Inspect => vec!["pgrep -ax etcd".to_owned()],
         Intent::ReadConfig => vec![join(["cat", path])],

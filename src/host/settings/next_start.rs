@@ -25,9 +25,9 @@ use crate::findings::problem::Code;
 /// The host's state at the next start, besides the settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ground {
-    pub data: Option<ResolvedFolder>,
+    pub data: Option<ResolvedDir>,
     /// The directory of the write-ahead log, if it is not in the data directory.
-    pub log: Option<ResolvedFolder>,
+    pub log: Option<ResolvedDir>,
     /// The data directory of the running etcd, and the directory of its write-ahead log.
     pub runs_on: Option<String>,
     pub logs_to: Option<String>,
@@ -46,7 +46,7 @@ pub struct Ground {
 
 /// A directory, with symbolic links resolved.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ResolvedFolder {
+pub struct ResolvedDir {
     pub path: String,
     /// It is not empty.
     pub filled: bool,

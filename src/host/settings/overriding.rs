@@ -36,31 +36,31 @@ pub struct Override {
 }
 
 impl OverridePath<'_> {
-    pub fn folder(&self) -> String {
+    pub fn dir(&self) -> String {
         format!("/run/etcdops/{}", self.unit)
     }
 
     pub fn env_file(&self) -> String {
-        format!("{}/{}.env", self.folder(), self.name)
+        format!("{}/{}.env", self.dir(), self.name)
     }
 
     /// The changed copy of etcd's config file.
     pub fn config_file(&self) -> String {
-        format!("{}/{}.yaml", self.folder(), self.name)
+        format!("{}/{}.yaml", self.dir(), self.name)
     }
 
     /// The changed copy of the script that starts etcd's container.
     pub fn wrapper_file(&self) -> String {
-        format!("{}/{}.wrapper", self.folder(), self.name)
+        format!("{}/{}.wrapper", self.dir(), self.name)
     }
 
-    pub fn drop_in_folder(&self) -> String {
+    pub fn drop_in_dir(&self) -> String {
         format!("/run/systemd/system/{}.service.d", self.unit)
     }
 
     /// Its name makes systemd read it after all others.
     pub fn drop_in(&self) -> String {
-        format!("{}/zz-etcdops-{}.conf", self.drop_in_folder(), self.name)
+        format!("{}/zz-etcdops-{}.conf", self.drop_in_dir(), self.name)
     }
 }
 

@@ -133,14 +133,14 @@ fn all_keys_gone_is_a_loss_and_a_few_are_not() {
 fn a_record_of_the_first_version_is_read() {
     let text = r#"{"schema":"etcdops/record/v1","cluster":"c","cluster_id":"7","at":"2026-11-20T12:00:00Z","revision":101,
         "members":[{"id":"1","name":"etcd-1","peer_urls":["http://etcd-1:2380"],"client_urls":[],"learner":false}],"hosts":["etcd-1"]}"#;
-    let folder = tempfile::tempdir().unwrap();
-    crate::base::files::write_private(&folder.path().join("c.json"), text.as_bytes()).unwrap();
-    let record = LastKnown::read(folder.path(), "c").unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    crate::base::files::write_private(&dir.path().join("c.json"), text.as_bytes()).unwrap();
+    let record = LastKnown::read(dir.path(), "c").unwrap();
     assert_eq!((record.revision, record.keys, record.findings.len()), (Some(101), None, 0));
     let missed = after(Some(&record), &observed(7, &[1], 5), 0, false);
     assert_eq!(lost(&missed), [&Lost::Revision { to: 5 }]);
-    missed.write(folder.path()).unwrap();
-    assert_eq!(LastKnown::read(folder.path(), "c"), Some(missed));
+    missed.write(dir.path()).unwrap();
+    assert_eq!(LastKnown::read(dir.path(), "c"), Some(missed));
 }
 
 #[test]
@@ -190,10 +190,10 @@ fn the_ids_from_before_each_restore_are_kept() {
 
 #[test]
 fn a_recorded_proxy_is_ignored() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let whole = after(None, &observed(7, &[1, 2, 3], 101), 100, false);
-    after(Some(&whole), &observed(0, &[0], 0), 100, false).write(folder.path()).unwrap();
-    assert_eq!(LastKnown::read(folder.path(), "c"), Some(whole));
-    after(None, &observed(0, &[0], 0), 100, false).write(folder.path()).unwrap();
-    assert_eq!(LastKnown::read(folder.path(), "c"), None);
+    after(Some(&whole), &observed(0, &[0], 0), 100, false).write(dir.path()).unwrap();
+    assert_eq!(LastKnown::read(dir.path(), "c"), Some(whole));
+    after(None, &observed(0, &[0], 0), 100, false).write(dir.path()).unwrap();
+    assert_eq!(LastKnown::read(dir.path(), "c"), None);
 }

@@ -116,12 +116,12 @@ const MADE: [(&str, &str, &str); 2] =
 pub fn of(service: &ServiceState) -> Vec<NamedFile> {
     let settings = &service.config.settings;
     let mut found = named(settings);
-    for (flag, instead, folder) in MADE {
+    for (flag, instead, dir) in MADE {
         let is_on = settings.get(flag).is_some_and(|set| set.value == "true");
         if let Some(data) = service.data_dir.as_ref().filter(|_| is_on)
             && !found.iter().any(|(setting, _)| *setting == instead)
         {
-            found.push((flag, format!("{data}/{folder}/cert.pem")));
+            found.push((flag, format!("{data}/{dir}/cert.pem")));
         }
     }
     found
@@ -140,7 +140,7 @@ pub type NamedFile = (&'static str, String);
 /// The file with the private key of the certificate in this setting.
 fn key_of(setting: &str, path: &str, settings: &BTreeMap<String, Setting>) -> Option<String> {
     if setting.ends_with("auto-tls") {
-        return path.strip_suffix("cert.pem").map(|folder| format!("{folder}key.pem"));
+        return path.strip_suffix("cert.pem").map(|dir| format!("{dir}key.pem"));
     }
     let (_, key) = SETTINGS.iter().find(|(flag, _)| *flag == setting)?;
     let names = [setting, key].map(|name| name.replace("cert-file", "key-file"));

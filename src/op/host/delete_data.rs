@@ -31,8 +31,8 @@ impl Op for DeleteData {
     }
 
     fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        let delete = std::iter::once(&self.data_dir).chain(&self.wal_dir).map(|folder| {
-            let within = ["find", folder, "-xdev", "-mindepth", "1"];
+        let delete = std::iter::once(&self.data_dir).chain(&self.wal_dir).map(|dir| {
+            let within = ["find", dir, "-xdev", "-mindepth", "1"];
             let stays = ["-not", "-path", "*.etcdops-*", "-not", "-path", "*/lost+found*"];
             join([&within[..], &stays, &["-delete"]].concat())
         });

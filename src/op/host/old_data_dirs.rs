@@ -28,7 +28,7 @@ impl Op for ListOldDataDirs {
     }
 
     fn values(&self, _host: &Host, service: &ServiceState) -> Result<Values, String> {
-        Ok(folders(service))
+        Ok(search_variables(service))
     }
 }
 
@@ -100,7 +100,7 @@ pub(super) fn old_data_script(host: &Host, functions: &'static str, call: &'stat
 }
 
 /// The script variables for etcd's user and directories. Old data is searched for next to these directories.
-pub(super) fn folders(service: &ServiceState) -> Values {
+pub(super) fn search_variables(service: &ServiceState) -> Values {
     vec![
         ("data", service.data_dir.clone().unwrap_or_default()),
         ("log", service.wal_dir.clone().unwrap_or_default()),

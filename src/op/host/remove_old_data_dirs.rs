@@ -1,6 +1,6 @@
 //! Deletes old data directories. Only paths that `ListOldDataDirs` reports can be deleted.
 
-use super::old_data_dirs::{folders, old_data_script};
+use super::old_data_dirs::{old_data_script, search_variables};
 use super::script::{Script, Values};
 use super::{Inspection, Op};
 use crate::cluster::host::Host;
@@ -26,6 +26,6 @@ impl Op for RemoveOldDataDirs {
     }
 
     fn values(&self, _host: &Host, service: &ServiceState) -> Result<Values, String> {
-        Ok(folders(service))
+        Ok(search_variables(service))
     }
 }

@@ -71,7 +71,7 @@ impl Op for Upgrade {
             FUNCTIONS,
         ];
         let (way, what) = match &self.from {
-            Install::Binaries(folder) => ("programs", folder),
+            Install::Binaries(dir) => ("programs", dir),
             Install::Package(name) => ("package", name),
             Install::Command(command) => ("command", command),
         };
@@ -90,7 +90,7 @@ impl Op for Upgrade {
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
         let version = &self.version;
         let install = match &self.from {
-            Install::Binaries(folder) => join(["install", &format!("{folder}/etcd-{version}"), "/usr/bin/etcd"]),
+            Install::Binaries(dir) => join(["install", &format!("{dir}/etcd-{version}"), "/usr/bin/etcd"]),
             Install::Package(name) => join(["apt-get", "install", &format!("{name}={version}*")]),
             Install::Command(command) => format!("VERSION={} sh -c {}", quote(version), quote(command)),
         };

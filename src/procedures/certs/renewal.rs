@@ -258,14 +258,10 @@ fn ports(service: &ServiceState) -> Vec<(&'static str, String)> {
 fn key_candidates<'a>(certificates: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     for certificate in certificates {
-        let folder = certificate.rsplit_once('/').map_or("", |(folder, _)| folder);
+        let dir = certificate.rsplit_once('/').map_or("", |(dir, _)| dir);
         let stem = certificate.rsplit_once('.').map_or(certificate, |(stem, _)| stem);
-        let usual = [
-            format!("{stem}.key"),
-            format!("{stem}-key.pem"),
-            format!("{folder}/ca.key"),
-            format!("{folder}/ca-key.pem"),
-        ];
+        let usual =
+            [format!("{stem}.key"), format!("{stem}-key.pem"), format!("{dir}/ca.key"), format!("{dir}/ca-key.pem")];
         for path in usual {
             if !found.contains(&path) {
                 found.push(path);

@@ -80,22 +80,22 @@ impl Rehearsal {
     }
 
     /// `None`: none was ever rehearsed here, or the file is unreadable.
-    pub fn read(folder: &Path, cluster: &str) -> Option<Self> {
-        let text = std::fs::read(folder.join(file_name(cluster))).ok()?;
+    pub fn read(dir: &Path, cluster: &str) -> Option<Self> {
+        let text = std::fs::read(dir.join(file_name(cluster))).ok()?;
         let found: Self = serde_json::from_slice(&text).ok()?;
         (found.schema == SCHEMA).then_some(found)
     }
 
     /// Whether the file exists, readable or not.
-    pub fn is_stored(folder: &Path, cluster: &str) -> bool {
-        folder.join(file_name(cluster)).exists()
+    pub fn is_stored(dir: &Path, cluster: &str) -> bool {
+        dir.join(file_name(cluster)).exists()
     }
 
     /// Writes the file, and replaces an earlier one.
-    pub fn write(&self, folder: &Path) -> Result<(), FileError> {
-        create_private_dir(folder)?;
+    pub fn write(&self, dir: &Path) -> Result<(), FileError> {
+        create_private_dir(dir)?;
         let text = serde_json::to_vec_pretty(self).expect("a rehearsal has text keys");
-        write_private(&folder.join(file_name(&self.cluster)), &text)
+        write_private(&dir.join(file_name(&self.cluster)), &text)
     }
 }
 
@@ -145,13 +145,13 @@ pub mod tests {
 
     #[test]
     fn what_is_written_is_read_and_other_formats_are_not() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let one = sample(Timestamp::UNIX_EPOCH);
-        assert_eq!(Rehearsal::read(folder.path(), "prod"), None);
-        one.write(folder.path()).unwrap();
-        assert_eq!(Rehearsal::read(folder.path(), "prod"), Some(one.clone()));
+        assert_eq!(Rehearsal::read(dir.path(), "prod"), None);
+        one.write(dir.path()).unwrap();
+        assert_eq!(Rehearsal::read(dir.path(), "prod"), Some(one.clone()));
         let newer = Rehearsal { schema: "etcdops/rehearsal/v9".to_owned(), ..one };
-        newer.write(folder.path()).unwrap();
-        assert_eq!(Rehearsal::read(folder.path(), "prod"), None);
+        newer.write(dir.path()).unwrap();
+        assert_eq!(Rehearsal::read(dir.path(), "prod"), None);
     }
 }

@@ -33,9 +33,9 @@ impl Trusted {
 
     /// Why another user may have written this file, or put it there. `None`: only trusted users can.
     pub(super) fn reason_for_distrust(&self, file: &Path) -> Option<String> {
-        let folder = file.parent()?;
-        let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
-        self.writable_by_others(&folder).or_else(|| self.writable_by_others(file))
+        let dir = file.parent()?;
+        let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+        self.writable_by_others(&dir).or_else(|| self.writable_by_others(file))
     }
 
     fn writable_by_others(&self, place: &Path) -> Option<String> {
@@ -62,8 +62,8 @@ mod tests {
 
     #[test]
     fn an_inventory_that_others_can_write_must_be_named() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("etcdops.yaml");
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("etcdops.yaml");
         let own = Trusted::of_process(&Environment::default());
         assert_eq!(own.reason_for_distrust(&file), None, "it is not there");
         write_private(&file, b"clusters: {}\n").unwrap();
@@ -71,7 +71,7 @@ mod tests {
         let doubt = |who: &Trusted| who.reason_for_distrust(&file).unwrap_or_default();
 
         // As git leaves it with umask 002.
-        mode(folder.path(), 0o775);
+        mode(dir.path(), 0o775);
         mode(&file, 0o664);
         assert_eq!(doubt(&own), "");
         let no_groups = Trusted { users: own.users.clone(), groups: Vec::new() };
@@ -82,7 +82,7 @@ mod tests {
         assert!(doubt(&own).contains("world-writable"), "{}", doubt(&own));
         // As /tmp.
         mode(&file, 0o600);
-        mode(folder.path(), 0o1777);
+        mode(dir.path(), 0o1777);
         assert!(doubt(&own).contains("world-writable"), "{}", doubt(&own));
     }
 }

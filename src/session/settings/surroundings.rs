@@ -9,7 +9,7 @@ use etcetera::BaseStrategy;
 use super::{ClusterEntry, control_plane};
 use crate::observe::record::LastKnown;
 use crate::playground::{layout, root_in};
-use crate::session::{Failure, folders};
+use crate::session::{Failure, dirs};
 
 /// The environment variables. An empty one counts as not set.
 #[derive(Clone, Debug, Default)]
@@ -69,17 +69,17 @@ pub struct Surroundings {
 impl Surroundings {
     /// Reads the environment of this process.
     pub fn detect(colour: bool, columns: Option<usize>) -> Self {
-        let folders = etcetera::choose_base_strategy().ok();
-        let user = folders.as_ref().map(|folders| folders.config_dir().join("etcdops").join("etcdops.yaml"));
+        let dirs = etcetera::choose_base_strategy().ok();
+        let user = dirs.as_ref().map(|dirs| dirs.config_dir().join("etcdops").join("etcdops.yaml"));
         let places = [Some("./etcdops.yaml".into()), user, Some("/etc/etcdops/etcdops.yaml".into())];
         Self {
             environment: Environment::of_process(),
-            home: folders.as_ref().map(|folders| folders.home_dir().to_owned()),
+            home: dirs.as_ref().map(|dirs| dirs.home_dir().to_owned()),
             places: places.into_iter().flatten().collect(),
-            playground: folders.map(|folders| layout::inventory_path(&root_in(&folders.data_dir()))),
+            playground: dirs.map(|dirs| layout::inventory_path(&root_in(&dirs.data_dir()))),
             root: "/".into(),
-            records: folders::records(),
-            backups: folders::backups(),
+            records: dirs::records(),
+            backups: dirs::backups(),
             colour,
             columns,
         }

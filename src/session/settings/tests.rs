@@ -15,25 +15,25 @@ struct Words {
 
 /// A temporary directory and environment, isolated from the user's files.
 pub(super) struct World {
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     pub(super) surroundings: Surroundings,
 }
 
 impl World {
     pub(super) fn new(inventory: &str) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let surroundings = Surroundings {
             environment: Environment::default(),
-            home: Some(folder.path().to_owned()),
-            places: vec![folder.path().join("none.yaml"), folder.path().join("etcdops.yaml")],
-            playground: Some(folder.path().join("playground/inventory.yaml")),
-            root: folder.path().to_owned(),
-            records: folder.path().join("records"),
-            backups: folder.path().join("backups"),
+            home: Some(dir.path().to_owned()),
+            places: vec![dir.path().join("none.yaml"), dir.path().join("etcdops.yaml")],
+            playground: Some(dir.path().join("playground/inventory.yaml")),
+            root: dir.path().to_owned(),
+            records: dir.path().join("records"),
+            backups: dir.path().join("backups"),
             colour: false,
             columns: None,
         };
-        let world = Self { folder, surroundings };
+        let world = Self { dir, surroundings };
         if !inventory.is_empty() {
             world.write("etcdops.yaml", inventory);
         }
@@ -41,7 +41,7 @@ impl World {
     }
 
     pub(super) fn write(&self, name: &str, text: &str) -> PathBuf {
-        let path = self.folder.path().join(name);
+        let path = self.dir.path().join(name);
         crate::base::files::create_private_dir(path.parent().unwrap()).unwrap();
         write_private(&path, text.as_bytes()).unwrap();
         path
@@ -322,10 +322,10 @@ fn the_playgrounds_inventory_describes_its_cluster() {
 
 #[test]
 fn a_run_is_resumed_with_the_connections_of_the_present_inventory() {
-    let inventory = |folder: &str, host: &str| {
+    let inventory = |dir: &str, host: &str| {
         let text = format!(
-            "clusters:\n  c:\n    endpoints: [https://{host}:2379]\n    tls: {{ca: {folder}/ca, cert: {folder}/c, key: {folder}/k}}\n    ssh: {{config: {folder}/ssh}}\n    backups: {{store: {folder}/backups}}\n    hosts: {{{host}: {{ssh: 'root@{host}{}'}}}}\n",
-            folder.replace('/', "-")
+            "clusters:\n  c:\n    endpoints: [https://{host}:2379]\n    tls: {{ca: {dir}/ca, cert: {dir}/c, key: {dir}/k}}\n    ssh: {{config: {dir}/ssh}}\n    backups: {{store: {dir}/backups}}\n    hosts: {{{host}: {{ssh: 'root@{host}{}'}}}}\n",
+            dir.replace('/', "-")
         );
         let source = crate::base::yaml::SourceFile::new("inventory", text);
         let inventory = crate::cluster::inventory::Inventory::load(&source).unwrap();

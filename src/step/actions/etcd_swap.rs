@@ -83,8 +83,8 @@ impl EtcdSwap {
 
 /// Shortens `other` to its file name if it is in the same directory as `path`.
 fn relative_to<'a>(path: &str, other: &'a str) -> &'a str {
-    let folder = |path: &str| path.rfind('/');
-    match (folder(path), folder(other)) {
+    let dir = |path: &str| path.rfind('/');
+    match (dir(path), dir(other)) {
         (Some(own), Some(its)) if path[..own] == other[..its] => &other[its + 1..],
         _ => other,
     }

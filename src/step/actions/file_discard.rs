@@ -74,8 +74,8 @@ mod tests {
             assert!(probe(&own, None).is_ok());
             assert!(matches!(probe(&own, Some("dir")), Err(Undone::Conflict(_))));
             let up = context.own_file("../../x").unwrap();
-            let folder = context.own_file("").unwrap();
-            for other in ["/var/lib/etcd/default", "/etc/passwd", &up, &folder] {
+            let dir = context.own_file("").unwrap();
+            for other in ["/var/lib/etcd/default", "/etc/passwd", &up, &dir] {
                 assert!(matches!(probe(other, Some("file")), Err(Undone::Conflict(_))), "{other}");
             }
         });

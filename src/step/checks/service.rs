@@ -226,8 +226,8 @@ fn not_installed(host: &str, observations: &Observations) -> Option<Verdict> {
 /// Adds the kubeadm commands to a refusal. Only `exists` does this, because other conditions refuse the same host as well.
 fn with_kubeadm(verdict: Verdict, host: &str, config: &ConfigState) -> Verdict {
     match (verdict, config.lacks.first().and_then(|manifest| manifest.rsplit_once('/'))) {
-        (Err(Unmet::No { saw, .. }), Some((folder, _))) => {
-            refuse(saw, KUBEADM.replace("HOST", host).replace("FOLDER", folder))
+        (Err(Unmet::No { saw, .. }), Some((dir, _))) => {
+            refuse(saw, KUBEADM.replace("HOST", host).replace("FOLDER", dir))
         }
         (verdict, _) => verdict,
     }

@@ -80,8 +80,8 @@ mod tests {
         let endpoint = format!("http://{}", silent.local_addr().unwrap());
         let dialer = Dialer::new(Tls::load(&TlsFiles::default()).unwrap(), Route::Direct, None);
         let etcd = Etcd { stall: LIMIT, ..Etcd::new(Arc::new(dialer), None) };
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("snapshot.db");
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("snapshot.db");
         let op = EtcdOp::Snapshot { path: file.display().to_string() };
         let error = etcd.perform(&endpoint, &op, LIMIT, &Unwatched).await.unwrap_err();
         assert_eq!(error.fault, Fault::Silent, "{error:?}");

@@ -2,7 +2,7 @@
 
 mod boot;
 mod directories;
-mod folders;
+mod dirs;
 mod identity;
 mod needs;
 mod process;
@@ -31,7 +31,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
     service.at_next_start = settings::changes(&service.settings, &config.settings);
     service.unreadable = config.unreadable();
     service.config = Arc::new(config);
-    folders::read(host, &mut service, frame);
+    dirs::read(host, &mut service, frame);
     service.ground.needs = needs::read(&host.service.unit, &service, frame);
     boot::read(&mut service, frame);
     service.ports_open = open_ports(host, &service, frame);
@@ -75,7 +75,7 @@ pub(super) fn find_uninspected_paths(
 ) -> Vec<String> {
     let inspected: BTreeSet<String> = frame.all("dir").into_iter().chain(asked.iter().cloned()).collect();
     let ground = &service.ground;
-    let next = [&ground.data, &ground.log].into_iter().flatten().map(|folder| &folder.path);
+    let next = [&ground.data, &ground.log].into_iter().flatten().map(|dir| &dir.path);
     let now = [&service.data_dir, &service.wal_dir].into_iter().flatten();
     let missed = now.chain(next).filter(|path| path.starts_with('/') && !inspected.contains(*path));
     let files = [needs::not_tested(service, frame), directories::not_tested(host, service, frame)].concat();

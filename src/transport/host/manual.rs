@@ -35,7 +35,7 @@ fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, service: Option<&S
         let put = as_root(host, &join(["tee", path]));
         let ssh = ssh_words(host).unwrap_or_else(|| quote(destination));
         let put = quote(&put);
-        let in_backup_store = cluster.backup_store_dir().is_some_and(|folder| Path::new(local).starts_with(folder));
+        let in_backup_store = cluster.backup_store_dir().is_some_and(|dir| Path::new(local).starts_with(dir));
         if in_backup_store && Path::new(local).extension().is_some_and(|ending| ending == "age") {
             let key = cluster.backups.encrypt.identity.as_ref();
             let key = key.map_or("KEY_FILE".to_owned(), |path| quote(&path.display().to_string()));

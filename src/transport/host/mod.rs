@@ -55,7 +55,7 @@ const FIRST_CONTACT: Duration = Duration::from_secs(20);
 pub struct Hosts {
     cluster: Arc<ClusterConfig>,
     sudo_password: Option<Secret<String>>,
-    control: Arc<ssh::ControlFolder>,
+    control: Arc<ssh::ControlDir>,
     states: PlainMutex<HashMap<String, Arc<HostState>>>,
     /// Ports that the dialer found unresponsive. ssh times out sooner for a host whose etcd port is among them.
     pub silent_ports: Arc<Silent>,

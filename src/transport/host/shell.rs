@@ -124,7 +124,7 @@ impl Scripts<'_> {
 
     fn preamble(&self, run: Option<&RunId>) -> Result<String, String> {
         let service = &self.host.service;
-        let folder = service.process_dir.as_ref().map(|path| path.display().to_string());
+        let dir = service.process_dir.as_ref().map(|path| path.display().to_string());
         let init = if service::manager(self.host).has_systemd() { "systemd" } else { "" };
         let root = self.host.state_root();
         let keep = run.map(|run| format!("{root}/{run}/replaced")).unwrap_or_default();
@@ -132,7 +132,7 @@ impl Scripts<'_> {
         for (name, value) in [
             ("init", init),
             ("unit", service.unit.trim_end_matches(".service")),
-            ("folder", folder.as_deref().unwrap_or_default()),
+            ("folder", dir.as_deref().unwrap_or_default()),
             ("root", &root),
             ("cluster", &cluster_word(self.cluster)),
             ("run", run.map_or("", RunId::as_str)),

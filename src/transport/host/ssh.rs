@@ -21,7 +21,7 @@ use openssh::Session;
 use tokio::sync::{Mutex, OnceCell};
 
 pub use self::aliases::SshAliases;
-pub(super) use self::control::ControlFolder;
+pub(super) use self::control::ControlDir;
 use self::effective::SshSettings;
 pub use self::forwards::Forward;
 use self::forwards::Forwards;
@@ -94,7 +94,7 @@ pub(super) struct EtcdPort {
 pub(super) struct Connection {
     place: String,
     target: SshTarget,
-    control: Arc<ControlFolder>,
+    control: Arc<ControlDir>,
     etcd: Option<EtcdPort>,
     cached: Mutex<CachedSession>,
     forwards: Mutex<Forwards<Session>>,
@@ -110,7 +110,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(place: &str, target: SshTarget, control: Arc<ControlFolder>, etcd: Option<EtcdPort>) -> Self {
+    pub(super) fn new(place: &str, target: SshTarget, control: Arc<ControlDir>, etcd: Option<EtcdPort>) -> Self {
         Self {
             place: place.to_owned(),
             target,
@@ -185,8 +185,8 @@ impl Connection {
     ) -> impl Future<Output = Result<Session, String>> + use<> {
         let (target, control, settings) = (self.target.clone(), self.control.clone(), settings.cloned());
         async move {
-            let folder = control.path().map_err(|error| error.to_string())?;
-            let login = tokio::time::timeout(limit, master::start(&target, settings.as_ref(), &folder, limit));
+            let dir = control.path().map_err(|error| error.to_string())?;
+            let login = tokio::time::timeout(limit, master::start(&target, settings.as_ref(), &dir, limit));
             login.await.unwrap_or_else(|_| Err("Connection timed out".to_owned()))
         }
     }
@@ -353,7 +353,7 @@ mod tests {
     async fn a_name_that_is_an_option_is_refused() {
         let target =
             SshTarget { destination: "-oProxyCommand=touch /tmp/x".to_owned(), user: None, port: None, config: None };
-        let connection = Connection::new("x", target, Arc::new(ControlFolder::default()), None);
+        let connection = Connection::new("x", target, Arc::new(ControlDir::default()), None);
         let error = connection.open("look", "true", Duration::from_secs(5)).await.err().unwrap();
         assert_eq!((error.fault, error.maybe_done), (Fault::Unsupported, false));
         assert!(error.message.contains("not a host name"), "{error}");

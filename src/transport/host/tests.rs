@@ -3,7 +3,7 @@
 mod carry;
 mod certificates;
 mod cold;
-mod folders;
+mod dirs;
 mod foreign_data;
 mod foreign_processes;
 mod holders;
@@ -40,7 +40,7 @@ fn write(path: impl AsRef<Path>, content: impl AsRef<[u8]>) {
     std::fs::File::create(path).and_then(|mut file| std::io::Write::write_all(&mut file, content.as_ref())).unwrap();
 }
 
-fn cluster(folder: &Path) -> Arc<ClusterConfig> {
+fn cluster(dir: &Path) -> Arc<ClusterConfig> {
     let host = Host {
         shell: Shell::Local,
         elevate: Become::None,
@@ -49,19 +49,19 @@ fn cluster(folder: &Path) -> Arc<ClusterConfig> {
             assumed: false,
             unit: "etcd".to_owned(),
             env_file: None,
-            process_dir: Some(folder.to_owned()),
+            process_dir: Some(dir.to_owned()),
             engine: None,
         },
         freeze: Some(FreezeCommands {
-            on: format!("touch {}/frozen", folder.display()),
-            off: format!("test -e {0}/stuck || rm {0}/frozen", folder.display()),
-            check: Some(format!("test -e {}/frozen", folder.display())),
+            on: format!("touch {}/frozen", dir.display()),
+            off: format!("test -e {0}/stuck || rm {0}/frozen", dir.display()),
+            check: Some(format!("test -e {}/frozen", dir.display())),
             busy: None,
         }),
         ..Host::named("h")
     };
     let other = Host {
-        service: Service { process_dir: Some(folder.join("other")), ..host.service.clone() },
+        service: Service { process_dir: Some(dir.join("other")), ..host.service.clone() },
         name: "other".to_owned(),
         ..host.clone()
     };
@@ -69,19 +69,19 @@ fn cluster(folder: &Path) -> Arc<ClusterConfig> {
 }
 
 struct World {
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     hosts: Hosts,
 }
 
 impl World {
     fn new() -> Self {
-        let folder = tempfile::Builder::new().prefix("it's a $(x) ").tempdir().unwrap();
-        let hosts = Hosts::new(cluster(folder.path()), None);
-        Self { folder, hosts }
+        let dir = tempfile::Builder::new().prefix("it's a $(x) ").tempdir().unwrap();
+        let hosts = Hosts::new(cluster(dir.path()), None);
+        Self { dir, hosts }
     }
 
     fn path(&self, name: &str) -> String {
-        self.folder.path().join(name).display().to_string()
+        self.dir.path().join(name).display().to_string()
     }
 
     async fn ask(&self, op: HostOp) -> Result<HostAnswer, CallError> {
@@ -138,7 +138,7 @@ async fn files_are_replaced_as_a_whole_and_the_old_one_is_kept() {
         assert_eq!(state.content.as_deref(), Some(content));
         assert_eq!((state.kind.as_deref(), state.mode.as_str()), (Some("file"), "640"));
     }
-    let kept = std::fs::read_dir(world.folder.path().join("state/2026-11-20-1304-k3f9/replaced")).unwrap();
+    let kept = std::fs::read_dir(world.dir.path().join("state/2026-11-20-1304-k3f9/replaced")).unwrap();
     let kept: Vec<_> = kept.map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap()).collect();
     assert_eq!(kept, ["first\n"]);
     // Without a tag the change is made in place.
@@ -169,7 +169,7 @@ async fn a_file_that_another_program_has_changed_is_not_overwritten() {
         assert_eq!(error.fault, Fault::Refused, "{error}");
         assert!(error.message.contains("changed by another program"), "{error}");
     }
-    let names = std::fs::read_dir(world.folder.path()).unwrap().flatten();
+    let names = std::fs::read_dir(world.dir.path()).unwrap().flatten();
     let left: Vec<_> = names.map(|entry| entry.file_name()).collect();
     assert!(!left.iter().any(|name| name.to_string_lossy().contains("etcdops-new")), "{left:?}");
     assert_eq!(world.stat(&path).await.content.as_deref(), Some("b\n"));
@@ -227,12 +227,12 @@ async fn a_link_to_a_file_stays_and_the_file_is_replaced() {
 async fn a_rename_never_overwrites() {
     let world = World::new();
     let rename = |from: &str, to: &str| op::Rename { from: world.path(from), to: world.path(to) };
-    std::fs::create_dir(world.folder.path().join("a")).unwrap();
+    std::fs::create_dir(world.dir.path().join("a")).unwrap();
     assert_eq!(world.change(rename("a", "b").into(), "1").await.unwrap(), HostAnswer::Done);
-    std::fs::create_dir(world.folder.path().join("a")).unwrap();
+    std::fs::create_dir(world.dir.path().join("a")).unwrap();
     assert_eq!(world.change(rename("a", "b").into(), "2").await.unwrap_err().fault, Fault::Refused);
     assert_eq!(world.change(rename("none", "c").into(), "3").await.unwrap_err().fault, Fault::Missing);
-    assert!(world.folder.path().join("a").exists() && world.folder.path().join("b").exists());
+    assert!(world.dir.path().join("a").exists() && world.dir.path().join("b").exists());
 }
 
 #[tokio::test]
@@ -340,9 +340,9 @@ fn write_marker(marker: &Marker, adopt: bool) -> HostOp {
 #[tokio::test]
 async fn at_most_8_calls_run_at_a_time_and_waiting_does_not_use_up_their_limit() {
     let world = World::new();
-    let folder = crate::base::quote::quote(&world.path("turns"));
+    let dir = crate::base::quote::quote(&world.path("turns"));
     std::fs::create_dir(world.path("turns")).unwrap();
-    let script = format!("cd {folder}; : >in.$$; set -- in.*; echo $#; sleep 4; rm in.$$");
+    let script = format!("cd {dir}; : >in.$$; set -- in.*; echo $#; sleep 4; rm in.$$");
     let slow = op::RunQuery { command: Command::Script(script), become_root: false }.into();
     let ask = || world.hosts.perform("h", &slow, None, Duration::from_secs(12), &Unwatched);
     let answers = futures_util::future::join_all((0..=3 * super::AT_ONCE).map(|_| ask())).await;

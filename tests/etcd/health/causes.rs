@@ -69,15 +69,15 @@ async fn what_is_no_etcd_has_a_cause() {
 
 #[tokio::test]
 async fn each_tls_check_that_fails_has_its_own_words() {
-    let folder = tempfile::tempdir().unwrap();
-    let authority = Authority::new(folder.path(), "the right authority");
+    let dir = tempfile::tempdir().unwrap();
+    let authority = Authority::new(dir.path(), "the right authority");
     let other = tempfile::tempdir().unwrap();
     let stranger = Authority::new(other.path(), "another authority");
     let trusting = |authority: &Authority| TlsFiles { ca: Some(authority.certificate.clone()), ..TlsFiles::default() };
-    authority.issue(folder.path(), "good", &["127.0.0.1"]);
-    authority.issue_as(folder.path(), "cn-only", &[], "127.0.0.1");
-    authority.issue(folder.path(), "elsewhere", &["elsewhere.example"]);
-    authority.issue_until(folder.path(), "old", &["127.0.0.1"], "old", (2021, 1, 1));
+    authority.issue(dir.path(), "good", &["127.0.0.1"]);
+    authority.issue_as(dir.path(), "cn-only", &[], "127.0.0.1");
+    authority.issue(dir.path(), "elsewhere", &["elsewhere.example"]);
+    authority.issue_until(dir.path(), "old", &["127.0.0.1"], "old", (2021, 1, 1));
     let mut cases = Vec::new();
     for (file, tls, words, symptom) in [
         ("good", trusting(&stranger), "unknown authority", Some(Symptom::UnknownCa)),
@@ -85,7 +85,7 @@ async fn each_tls_check_that_fails_has_its_own_words() {
         ("elsewhere", trusting(&authority), "not valid for 127.0.0.1, only for", Some(Symptom::NameMismatch)),
         ("old", trusting(&authority), "has expired (2021-01-01", Some(Symptom::CertificateExpired)),
     ] {
-        let server = Fake::secure(folder.path(), file).await;
+        let server = Fake::secure(dir.path(), file).await;
         cases.push((only_cause(server.url("https"), tls, symptom).await, words));
     }
     let plain = Fake::web().await;

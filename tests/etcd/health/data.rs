@@ -54,7 +54,7 @@ fn diverge(etcds: &mut Etcds) {
 }
 
 fn database(etcds: &Etcds, index: usize) -> std::path::PathBuf {
-    etcds.nodes[index].folder.join("data/member/snap/db")
+    etcds.nodes[index].dir.join("data/member/snap/db")
 }
 
 #[tokio::test]

@@ -63,7 +63,7 @@ fn a_grpc_proxy_is_neither_a_member_nor_a_cluster() {
         let proxy = Front::start(&etcds, "grpc-proxy", flags);
         let (verdict, _, codes) = health(&cli, &[proxy.url()]);
         assert_eq!((verdict, codes), ("unknown".into(), vec!["grpc-proxy".into()]), "{version}");
-        assert!(!cli.folder("state").join("etcdops/clusters/lb.json").exists());
+        assert!(!cli.dir("state").join("etcdops/clusters/lb.json").exists());
 
         let run = |words: &[&str]| cli.run([&["--config", "etcdops.yaml"], words].concat());
         let _ = run(&["members", "--no-ssh"]).code(12).says(&["is a grpc-proxy"]);

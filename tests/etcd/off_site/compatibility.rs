@@ -57,7 +57,7 @@ fn the_endpoint_can_come_from_a_services_section() {
         "[default]\nservices = own\nendpoint_url = http://{}\n[services own]\ns3 =\n  endpoint_url = http://{service}\n",
         general.address
     );
-    fs::write(world.cli.folder("home").join(".aws/config"), config).unwrap();
+    fs::write(world.cli.dir("home").join(".aws/config"), config).unwrap();
     world.inventory(&format!("s3://{BUCKET}/etcd"));
     world.backup();
     assert_eq!((world.copies().len(), general.requests().len()), (1, 0));

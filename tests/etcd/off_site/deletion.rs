@@ -29,7 +29,7 @@ fn put_old(path: &Path, content: &str) {
 
 /// The `deleted` outputs of all steps in all run records.
 fn recorded_deletions(world: &World) -> Vec<Value> {
-    let runs = world.cli.folder("state").join("etcdops/runs");
+    let runs = world.cli.dir("state").join("etcdops/runs");
     let journals =
         entries(&runs).into_iter().filter_map(|run| fs::read_to_string(runs.join(run).join("journal.jsonl")).ok());
     let journals: String = journals.collect();

@@ -71,8 +71,8 @@ impl Cluster {
     /// Moves the data of these members to `data.NAME`, and bootstraps them again as a unit that ignores an empty disk would.
     fn start_empty(&self, hosts: &[&str], name: &str) {
         for host in hosts {
-            let folder = self.play.folder().join("hosts").join(host);
-            fs::rename(folder.join("data"), folder.join(format!("data.{name}"))).unwrap();
+            let dir = self.play.dir().join("hosts").join(host);
+            fs::rename(dir.join("data"), dir.join(format!("data.{name}"))).unwrap();
         }
         self.good(&[&["start", "--accept", "bootstrap", "--yes"], hosts].concat());
     }
@@ -185,9 +185,9 @@ fn only_a_stored_hash_proves_that_lost_data_is_back() {
     cluster.problem("revision-recovered");
 
     cluster.stop(&HOSTS);
-    for folder in (1..=3).map(|number| cluster.play.host(number)) {
-        fs::rename(folder.join("data"), folder.join("data.new")).unwrap();
-        fs::rename(folder.join("data.old"), folder.join("data")).unwrap();
+    for dir in (1..=3).map(|number| cluster.play.host(number)) {
+        fs::rename(dir.join("data"), dir.join("data.new")).unwrap();
+        fs::rename(dir.join("data.old"), dir.join("data")).unwrap();
     }
     cluster.good(&["start", "etcd-1", "etcd-2", "etcd-3", "--yes"]);
     cluster.good(&["health"]);

@@ -70,7 +70,7 @@ impl Cluster {
         self.run("backup --yes");
         let list: Value = serde_json::from_str(&self.play.run(&["backups", "list", "-o", "json"]).stdout).unwrap();
         let name = list["backups"][0]["name"].as_str().unwrap();
-        let path = self.play.cli.folder("state").join("etcdops/backups/playground").join(name).join("manifest.json");
+        let path = self.play.cli.dir("state").join("etcdops/backups/playground").join(name).join("manifest.json");
         let mut manifest: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
         assert_eq!(manifest.as_object_mut().unwrap().remove("clients").unwrap()["kubernetes"], true);
         etcdops::base::files::replace(&path, manifest.to_string().as_bytes()).unwrap();

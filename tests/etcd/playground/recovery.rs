@@ -11,7 +11,7 @@ use crate::support::etcd::etcdctl;
 impl Play {
     /// Clients that a marker file stops; on their start they write down the present member list. Returns its path.
     fn with_clients(&self, etcd: &Path, endpoint: &str) -> PathBuf {
-        let (mark, observed) = (self.folder().join("clients-stopped"), self.folder().join("clients-saw"));
+        let (mark, observed) = (self.dir().join("clients-stopped"), self.dir().join("clients-saw"));
         let etcdctl = etcd.join("etcdctl");
         let (mark_path, seen_path, etcdctl) = (mark.display(), observed.display(), etcdctl.display());
         let list = format!("ETCDCTL_API=3 {etcdctl} --endpoints {endpoint} member list");
@@ -19,7 +19,7 @@ impl Play {
             "    clients:\n      stop: \"touch {mark_path}\"\n      start: \"{list} >> {seen_path} && rm {mark_path}\"\n      \
              check: \"test -e {mark_path}\"\n"
         );
-        let path = self.folder().join("inventory.yaml");
+        let path = self.dir().join("inventory.yaml");
         let text = fs::read_to_string(&path).unwrap();
         let place = text.find("    hosts:\n").unwrap();
         let text = format!("{}{clients}{}", &text[..place], &text[place..]);
@@ -29,7 +29,7 @@ impl Play {
 
     /// The steps of the newest run, as they began.
     fn steps(&self) -> Vec<String> {
-        let runs = fs::read_dir(self.cli.folder("state").join("etcdops/runs")).unwrap();
+        let runs = fs::read_dir(self.cli.dir("state").join("etcdops/runs")).unwrap();
         let journals = runs.map(|run| run.unwrap().path().join("journal.jsonl"));
         let newest =
             journals.filter(|path| path.exists()).max_by_key(|path| fs::metadata(path).unwrap().modified().unwrap());
@@ -100,13 +100,13 @@ fn a_cluster_that_never_had_a_key_is_started_again() {
 fn who_joins_a_survivor_that_was_killed_gets_all_that_it_has() {
     let all = ["3.4.23", "3.7.3", "3.3.25", "3.5.16", "3.5.35", "3.6.16"];
     for version in &all[..if crate::support::soak() { all.len() } else { 1 }] {
-        let folder = programs(version);
+        let dir = programs(version);
         let play = Play::new();
         let _ = play.up(version).code(0);
         let status = play.status();
         let urls: Vec<&str> = (0..3).map(|host| status["hosts"][host]["endpoint"].as_str().unwrap()).collect();
         for number in 0..10 {
-            let _ = etcdctl(&folder, urls[0], &["put", &format!("key{number}"), "value"]);
+            let _ = etcdctl(&dir, urls[0], &["put", &format!("key{number}"), "value"]);
         }
         let copy = || {
             let looked = play.run(&["recover", "-o", "json"]).stdout;
@@ -129,7 +129,7 @@ fn who_joins_a_survivor_that_was_killed_gets_all_that_it_has() {
         for number in 2..=3 {
             fs::remove_dir_all(play.host(number).join("data")).unwrap();
         }
-        let saw = play.with_clients(&folder, urls[0]);
+        let saw = play.with_clients(&dir, urls[0]);
         let _ = play.run(&["recover", "--from-survivor", "--yes"]).code(0);
         let around = ["clients/hold", "clients/old/stop", "alone/prove", "clients/give-back", "grow[etcd-2]/fetch"];
         assert_in_order(&play.steps(), &around);
@@ -137,7 +137,7 @@ fn who_joins_a_survivor_that_was_killed_gets_all_that_it_has() {
         let _ = play.run(&["health"]).code(0).shows(&["3 of 3 members up"]);
         for url in urls {
             let own = ["get", "key", "--prefix", "--keys-only", "--consistency=s"];
-            let keys = etcdctl(&folder, url, &own);
+            let keys = etcdctl(&dir, url, &own);
             assert_eq!(keys.matches("key").count(), 10, "etcd {version}, {url}: {keys}");
         }
     }

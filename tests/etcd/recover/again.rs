@@ -21,7 +21,7 @@ fn keys(play: &Play) -> String {
 
 pub(super) fn wiped(play: &Play, hosts: &[&str]) {
     for host in hosts {
-        fs::remove_dir_all(play.folder(host).join("data")).unwrap();
+        fs::remove_dir_all(play.dir(host).join("data")).unwrap();
     }
 }
 
@@ -93,7 +93,7 @@ fn a_second_loss_finds_the_backup_from_before_the_first_one() {
     for time in 0..3 {
         if time == 2 {
             // Another machine has the backup store, but no record of the earlier cluster IDs.
-            fs::rename(play.0.folder("state").join("etcdops/clusters"), play.0.work().join("records")).unwrap();
+            fs::rename(play.0.dir("state").join("etcdops/clusters"), play.0.work().join("records")).unwrap();
             assert!(!play.json(&["health"]).to_string().contains("backup-missing"));
         }
         play.crash();
@@ -112,7 +112,7 @@ fn the_newest_backup_is_restored_after_the_cluster_was_rebuilt_under_its_name() 
     play.control(&["put", "old", "1"]);
     let _ = play.run(&["backup", "--yes"]).code(0);
     // The record stays that of a cluster with another ID.
-    let path = play.0.folder("state").join("etcdops/clusters/playground.json");
+    let path = play.0.dir("state").join("etcdops/clusters/playground.json");
     let mut record: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
     record["cluster_id"] = "f00d".into();
     etcdops::base::files::replace(&path, record.to_string().as_bytes()).unwrap();
@@ -178,20 +178,20 @@ fn a_cold_copy_of_a_stopped_member_starts_nothing() {
     wait_until("the quorum is lost", || play.run(&["health"]).code == 11);
     let _ = play.run(&["backup", "--offline", "etcd-1", "--yes"]).code(0);
     assert_eq!(play.backups().len(), 2);
-    let large = |folder: std::path::PathBuf| -> usize {
-        let mut folders = vec![folder];
+    let large = |dir: std::path::PathBuf| -> usize {
+        let mut dirs = vec![dir];
         let mut count = 0;
-        while let Some(folder) = folders.pop() {
-            for entry in fs::read_dir(folder).unwrap().flatten() {
+        while let Some(dir) = dirs.pop() {
+            for entry in fs::read_dir(dir).unwrap().flatten() {
                 let size = entry.metadata().unwrap();
-                folders.extend(size.is_dir().then(|| entry.path()));
+                dirs.extend(size.is_dir().then(|| entry.path()));
                 count += usize::from(size.is_file() && size.len() > 1 << 20);
             }
         }
         count
     };
     for host in ["etcd-1", "etcd-2"] {
-        assert_eq!(large(play.folder(host).join("state")), 0, "the copy is in the library alone");
+        assert_eq!(large(play.dir(host).join("state")), 0, "the copy is in the library alone");
     }
 
     // Without data there is nothing to copy, and a start would found a cluster.

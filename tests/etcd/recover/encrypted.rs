@@ -8,7 +8,7 @@ const SECRET: &str = "the-password-of-the-payments-database";
 
 /// The playground's inventory with encrypted backups.
 fn encrypts(play: &Play, to: &str, identity: &str) {
-    let own = play.0.folder("data").join("etcdops/playground/inventory.yaml");
+    let own = play.0.dir("data").join("etcdops/playground/inventory.yaml");
     let text = fs::read_to_string(own).unwrap();
     let backups = format!("  playground:\n    backups: {{store: library, encrypt: {{to: [{to}]{identity}}}}}\n");
     play.0.write("etcdops.yaml", &text.replace("  playground:\n", &backups));
@@ -19,8 +19,8 @@ fn keys(play: &Play) -> String {
 }
 
 /// Files of this folder in which the secret can be read.
-fn readable(folder: &std::path::Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+fn readable(dir: &std::path::Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     entries
         .flat_map(|path| {
             if path.is_dir() {
@@ -48,7 +48,7 @@ fn an_encrypted_backup_brings_the_cluster_back() {
     // Refused in the plan: nothing was stopped, restored or sent.
     let _ =
         play.run(&["recover", "--from-backup", "--yes"]).code(3).says(&["cannot be decrypted here", "--identity FILE"]);
-    assert!(!play.folder("etcd-1").join("data").exists());
+    assert!(!play.dir("etcd-1").join("data").exists());
 
     encrypts(&play, &to, &format!(", identity: {}", identity.display()));
     let _ = play.run(&["recover", "--from-backup", "--yes"]).code(0);
@@ -57,7 +57,7 @@ fn an_encrypted_backup_brings_the_cluster_back() {
     assert_eq!(readable(&backup_store), [] as [PathBuf; 0]);
     // The hosts' files are gone, except for etcd's own data.
     for host in MEMBERS {
-        assert_eq!(readable(&play.folder(host).join("state")), [] as [PathBuf; 0], "{host}");
+        assert_eq!(readable(&play.dir(host).join("state")), [] as [PathBuf; 0], "{host}");
     }
 
     // --then-restore takes a backup in the middle, and restores it: it must be readable before anything begins.

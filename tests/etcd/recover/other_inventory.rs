@@ -57,7 +57,7 @@ fn a_newer_backup_is_found_in_a_bucket_under_another_name_and_in_the_default_sto
 
     play.0.write(TEAM, &play.inventory_with(&format!("store: team, {}", play.copies_in(&storage))));
     let off_site = play.backup_with(TEAM);
-    fs::remove_dir_all(play.0.folder("config").join("etcdops/team")).unwrap();
+    fs::remove_dir_all(play.0.dir("config").join("etcdops/team")).unwrap();
     let _ = restore().code(3).says(&[&off_site]);
 
     play.0.write(TEAM, &play.inventory_with("store: team").replace("  playground:", "  prod:"));

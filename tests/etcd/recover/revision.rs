@@ -27,7 +27,7 @@ impl Cluster {
     fn encrypt(&self) {
         let identity = self.play.0.work().join("key");
         let encrypt = format!("{{to: [{}], identity: {}}}", key(&identity), identity.display());
-        let text = fs::read_to_string(self.play.0.folder("data").join("etcdops/playground/inventory.yaml")).unwrap();
+        let text = fs::read_to_string(self.play.0.dir("data").join("etcdops/playground/inventory.yaml")).unwrap();
         let backups =
             format!("  playground:\n    backups: {{store: library, keep: {{last: 1}}, encrypt: {encrypt}}}\n");
         self.play.0.write("etcdops.yaml", &text.replace("  playground:\n", &backups));

@@ -24,7 +24,7 @@ fn copy(from: &Path, to: &Path) {
 fn the_backup_of_an_upgrade_is_restored_from_its_host() {
     let play = Play::up();
     play.control(&["put", "before-upgrade", "1"]);
-    let data = play.folder("etcd-1").join("data");
+    let data = play.dir("etcd-1").join("data");
     wait_until("the key is in the database", || {
         fs::read(data.join("member/snap/db")).unwrap().windows(14).any(|bytes| bytes == b"before-upgrade")
     });

@@ -50,7 +50,7 @@ impl StepContext {
         let mut arguments = [&["--settled", "--layout", words[0]], options].concat();
         arguments.extend(words[1..].iter().flat_map(|condition| ["--condition", *condition]));
         let lab = Lab::up(&arguments);
-        let layout = serde_json::from_str(&fs::read_to_string(lab.folder().join("layout.json")).unwrap()).unwrap();
+        let layout = serde_json::from_str(&fs::read_to_string(lab.dir().join("layout.json")).unwrap()).unwrap();
         let conditions = words[1..].iter().map(ToString::to_string).collect();
         let mut context = Self { lab, layout, conditions, keys: 5, invariants: Vec::new() };
         for key in 0..context.keys {

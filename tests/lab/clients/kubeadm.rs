@@ -203,7 +203,7 @@ fn has_problem(health: &Finished, code: &str) -> bool {
 
 fn init_needs_only_the_name_of_a_node(lab: &Lab) {
     let bastion = lab.other_bastion("without-inventory");
-    let ssh = lab.folder().join("ssh/config").display().to_string();
+    let ssh = lab.dir().join("ssh/config").display().to_string();
     for command in [&["init", NODE, "--ssh-config", &ssh, "--yes"][..], &["health"], &["backup", "--yes"]] {
         let words = [&["--unset=ETCDOPS_CONFIG", env!("CARGO_BIN_EXE_etcdops")], command].concat();
         Finished::from(bastion.command("env", &words).output().unwrap()).good();

@@ -70,7 +70,7 @@ fn a_runbook_can_still_borrow_the_tool_of_another_machine() {
     lab.etcdctl(&["put", "borrowed-key", "value"]);
     lab.etcdops(&["backup", "--yes"]).good();
     take(&lab, &["etcd-1"]);
-    let inventory = lab.folder().join("etcdops.yaml");
+    let inventory = lab.dir().join("etcdops.yaml");
     let text = std::fs::read_to_string(&inventory).unwrap();
     std::fs::write(&inventory, format!("{text}    tools: {}\n", programs("3.6.16").display())).unwrap();
     let backup = format!("backup={}", lab.newest_backup());

@@ -54,7 +54,7 @@ fn too_little_disk_where_the_data_lies_and_a_wrong_clock_are_told_at_once() {
 fn a_data_directory_that_the_inventory_does_not_know_is_the_one_that_counts() {
     let (world, cluster) = world();
     world.write_file("etcd-4", ENV, "ETCD_DATA_DIR=/srv/etcd\n");
-    world.give_folder("etcd-4", "/srv", "etcd:etcd");
+    world.give_dir("etcd-4", "/srv", "etcd:etcd");
     world.give_disk("etcd-4", "/srv", 1 << 20);
     let prepared = planned(&world, &cluster, "add-member", &adding());
     refused(&world, prepared, &["etcd-4 has only 1 MiB free for /srv/etcd"]);

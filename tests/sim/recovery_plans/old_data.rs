@@ -11,17 +11,15 @@ use super::{Asked, V35, afterwards, backed_up, loss, saw};
 #[test]
 fn old_data_leaves_full_disks_before_anything_is_restored_and_the_plan_says_so() {
     let (world, cluster) = backed_up(V35);
-    world.make_folder("etcd-2", "/srv/old");
+    world.make_dir("etcd-2", "/srv/old");
     // Enough for new data, once the old is gone.
     for host in ["etcd-1", "etcd-3"] {
         world.give_disk(host, "/var/lib/etcd/", 120 << 20);
     }
     let refusal = Asked::default().refused(&world, &cluster, "etcd-1 has only 120 MiB free");
     assert!(refusal.hint.unwrap().contains("--old-data-to HOST:PATH"));
-    let asked = |folder: &str| Asked {
-        parameters: json!({"old_data_on": "etcd-2", "old_data_path": folder}),
-        ..Asked::default()
-    };
+    let asked =
+        |dir: &str| Asked { parameters: json!({"old_data_on": "etcd-2", "old_data_path": dir}), ..Asked::default() };
     let plan = asked("/srv/old/").planned(&world, &cluster);
     let told = loss(&plan);
     let words = "The old data of etcd-1 and etcd-3 is copied to etcd-2:/srv/old/ and then deleted";

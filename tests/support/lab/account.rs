@@ -49,9 +49,9 @@ fn as_root_in(lab: &std::path::Path) -> Command {
 impl Lab {
     /// Runs a shell script as root with the umask of the packaged timer, and with the inventory of this account.
     pub fn as_root_beside(&self, account: &Account, script: &str) -> Finished {
-        let team = self.folder().join("team");
+        let team = self.dir().join("team");
         let prepare = format!("mkdir -p root; cp {}/etcdops.yaml root; cd root; umask 077", account.name);
-        let mut command = as_root_in(self.folder());
+        let mut command = as_root_in(self.dir());
         command.args(["env", "--ignore-environment", &format!("HOME={}/root", team.display())]);
         command.arg(format!("PATH={}/bin:/usr/bin:/bin", team.display()));
         command.args(["timeout", COMMAND_BOUND, "sh", "-c", &format!("cd $HOME/..; {prepare}\n{script}")]);
@@ -60,10 +60,10 @@ impl Lab {
 
     /// Creates the accounts. A lab can have one set of them.
     pub fn accounts<const N: usize>(&self, names: [&'static str; N]) -> [Account; N] {
-        let mut create = as_root_in(self.folder());
-        create.args(["sh", "-c", CREATE, "sh"]).arg(self.folder()).arg(ETCDOPS).args(names);
+        let mut create = as_root_in(self.dir());
+        create.args(["sh", "-c", CREATE, "sh"]).arg(self.dir()).arg(ETCDOPS).args(names);
         Finished::from(create.output().unwrap()).good();
-        names.map(|name| Account { lab: self.folder().to_owned(), name })
+        names.map(|name| Account { lab: self.dir().to_owned(), name })
     }
 }
 

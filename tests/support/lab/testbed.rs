@@ -56,7 +56,7 @@ impl RealHosts {
             "--etcd",
             &format!("3.{}", setup.minor),
         ]);
-        let written = fs::read_to_string(lab.folder().join("etcdops.yaml")).unwrap();
+        let written = fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap();
         let store = lab.bastion().home().join("store");
         let inventory =
             format!("{}    backups: {{store: {}}}\n", written.split_once("    hosts:").unwrap().0, store.display());
@@ -174,7 +174,7 @@ impl Testbed for RealHosts {
                 "for wal in {DATA}/member/wal/*.wal; do printf %016d 0 | dd of=$wal bs=1 seek=200 conv=notrunc; done"
             )),
             Change::RollBack => run(&format!("rm -r {DATA}/member && cp -a /root/image/member {DATA}")),
-            Change::Restore => restore(&format!("lab-{}", lab.folder().file_name().unwrap().display())),
+            Change::Restore => restore(&format!("lab-{}", lab.dir().file_name().unwrap().display())),
             Change::RestoreWithNewToken => restore("by-hand"),
             Change::ForceNewCluster => run(&format!(
                 "[ -d {DATA}/member ] || exit; echo ETCD_FORCE_NEW_CLUSTER=true >>/etc/default/etcd
@@ -223,7 +223,7 @@ impl Testbed for RealHosts {
 
     fn mistype(&mut self, mistyped: Option<usize>) {
         let text = format!("{}{}", self.inventory, self.setup.inventory_hosts(mistyped));
-        fs::write(self.lab.folder().join("etcdops.yaml"), text).unwrap();
+        fs::write(self.lab.dir().join("etcdops.yaml"), text).unwrap();
     }
 
     fn truth(&mut self) -> Truth {

@@ -8,7 +8,7 @@ use crate::support::wait_until;
 impl Lab {
     /// Runs etcdctl against the members on these hosts.
     pub fn etcdctl_at(&self, hosts: &[impl AsRef<str>], arguments: &[&str]) -> Finished {
-        let inventory = std::fs::read_to_string(self.folder().join("etcdops.yaml")).unwrap();
+        let inventory = std::fs::read_to_string(self.dir().join("etcdops.yaml")).unwrap();
         let scheme = if inventory.contains("https://") { "https" } else { "http" };
         let urls: Vec<String> = hosts.iter().map(|host| format!("{scheme}://{}:2379", host.as_ref())).collect();
         self.try_etcdctl(&[&["--endpoints", &urls.join(",")], arguments].concat())

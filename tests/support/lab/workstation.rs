@@ -13,7 +13,7 @@ pub struct Workstation<'a> {
 impl Lab {
     pub fn workstation(&self, host: &'static str) -> Workstation<'_> {
         for file in ["id", "known_hosts"] {
-            self.put(&self.folder().join("ssh").join(file), host, &format!("/root/ssh/{file}"), "600");
+            self.put(&self.dir().join("ssh").join(file), host, &format!("/root/ssh/{file}"), "600");
         }
         Workstation { lab: self, host }
     }

@@ -3,7 +3,7 @@ use super::*;
 const ETCD: &str =
     "kind: Pod\nspec:\n  containers:\n  - command:\n    - etcd\n    - --name=cp-1\n    image: etcd:3.5.21-0\n";
 
-const FOLDER: &str = "/etc/kubernetes/manifests";
+const DIR: &str = "/etc/kubernetes/manifests";
 
 fn record(name: &str, text: &str) -> String {
     format!("{name}:{}\n{text}\n", text.len())
@@ -11,7 +11,7 @@ fn record(name: &str, text: &str) -> String {
 
 /// The findings on a host: these manifests, with etcd's process or without, and kubelet.
 fn found(manifests: &[&str], process: Option<&str>, kubelet: bool) -> (ServiceState, ConfigState) {
-    let mut records = record("kind", "static-pod") + &record("aside", &format!("{FOLDER}.etcdops"));
+    let mut records = record("kind", "static-pod") + &record("aside", &format!("{DIR}.etcdops"));
     for path in manifests {
         records += &record("source", &format!("manifest\nyes\n{path}\n{path}\n{ETCD}"));
     }
@@ -25,8 +25,8 @@ fn found(manifests: &[&str], process: Option<&str>, kubelet: bool) -> (ServiceSt
 
 #[test]
 fn the_state_follows_from_manifest_and_process() {
-    let live = format!("{FOLDER}/etcd.yaml");
-    let moved = format!("{FOLDER}.etcdops/etcd.yaml");
+    let live = format!("{DIR}/etcd.yaml");
+    let moved = format!("{DIR}.etcdops/etcd.yaml");
     for (path, process, kubelet, active, enabled) in [
         (&live, Some("41 1234"), true, "active", true),
         (&live, None, true, "activating", true),
@@ -48,8 +48,8 @@ fn the_state_follows_from_manifest_and_process() {
 
 #[test]
 fn a_changed_manifest_names_the_one_that_it_replaces() {
-    for aside in [format!("{FOLDER}.etcdops"), format!("{FOLDER}/.etcdops")] {
-        let manifest = format!("{FOLDER}/etcd.yaml");
+    for aside in [format!("{DIR}.etcdops"), format!("{DIR}/.etcdops")] {
+        let manifest = format!("{DIR}/etcd.yaml");
         assert_eq!(replaced_by(&later(&manifest, &aside)), Some(manifest));
     }
     for other in ["/etc/kubernetes/manifests/etcd.yaml", "/etc/default/.etcd.later"] {
@@ -59,8 +59,8 @@ fn a_changed_manifest_names_the_one_that_it_replaces() {
 
 #[test]
 fn with_temporary_settings_kubelet_runs_a_copy_of_the_manifest() {
-    let moved = format!("{FOLDER}.etcdops/etcd.yaml");
-    let records = record("aside", &format!("{FOLDER}.etcdops"))
+    let moved = format!("{DIR}.etcdops/etcd.yaml");
+    let records = record("aside", &format!("{DIR}.etcdops"))
         + &record("source", &format!("manifest\nyes\n{moved}\n{moved}\n{ETCD}"))
         + &record("process", "41 1234")
         + &record("linked", "yes")
@@ -74,7 +74,7 @@ fn with_temporary_settings_kubelet_runs_a_copy_of_the_manifest() {
 
 #[test]
 fn a_second_manifest_is_reported_with_the_command_that_moves_it_away() {
-    let names = ["etcd.yaml", "etcd.yaml.bak"].map(|name| format!("{FOLDER}/{name}"));
+    let names = ["etcd.yaml", "etcd.yaml.bak"].map(|name| format!("{DIR}/{name}"));
     let paths = names.each_ref().map(String::as_str);
     let (_, config) = found(&paths, Some("41 1234"), true);
     let blocked = config.blocked.clone().unwrap();

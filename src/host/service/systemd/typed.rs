@@ -78,7 +78,7 @@ fn override_of(host: &Host, name: &str, settings: &BTreeMap<String, String>, ser
         let words: Vec<String> = text.lines().map(quote).collect();
         format!("printf '%s\\n' {} >{}", words.join(" "), quote(path))
     };
-    let mut lines = vec![join(["mkdir", "-p", &to.folder(), &to.drop_in_folder()])];
+    let mut lines = vec![join(["mkdir", "-p", &to.dir(), &to.drop_in_dir()])];
     if let Some((original, text)) = &draft.config {
         // The copy keeps owner and mode.
         lines.push(join(["cp", "-p", original, &to.config_file()]));

@@ -101,9 +101,9 @@ pub(super) fn data(start: &Start<'_>) -> Option<StartTrouble> {
     let links = start.unusable(Purpose::Enter).filter(is_link).filter(|one| one.fault == PathFault::Closed);
     let inside = || start.unusable(Purpose::DataDirectory).chain(start.unusable(Purpose::DataFile));
     // etcd deletes old WAL files at any time.
-    let found = ground.data.iter().chain(&ground.log).find_map(|folder| {
-        let is_own = |one: &&Unusable| is_within(&one.path, &folder.path) && one.fault != PathFault::Missing;
-        Some((folder.path.as_str(), inside().find(is_own)?))
+    let found = ground.data.iter().chain(&ground.log).find_map(|dir| {
+        let is_own = |one: &&Unusable| is_within(&one.path, &dir.path) && one.fault != PathFault::Missing;
+        Some((dir.path.as_str(), inside().find(is_own)?))
     });
     let Some((directory, one)) = found else {
         return links.map(|link| start.cannot_use("the data directory", link).of(Check::DataFiles)).next();

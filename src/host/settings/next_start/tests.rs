@@ -32,14 +32,14 @@ pub(super) fn config(version: Version, files: &[(&str, &str)]) -> ConfigState {
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "the grounds below have it in this form")]
-fn folder(path: &str, filled: bool) -> Option<ResolvedFolder> {
+fn dir(path: &str, filled: bool) -> Option<ResolvedDir> {
     let path = path.to_owned();
-    Some(ResolvedFolder { path, filled })
+    Some(ResolvedDir { path, filled })
 }
 
 /// A member that runs as it is configured.
 pub(super) fn running(version: Version) -> Ground {
-    Ground { data: folder(DATA, true), runs_on: Some(DATA.to_owned()), version: Some(version), ..Ground::default() }
+    Ground { data: dir(DATA, true), runs_on: Some(DATA.to_owned()), version: Some(version), ..Ground::default() }
 }
 
 fn around() -> KnownCluster {
@@ -123,20 +123,20 @@ fn a_changed_data_or_wal_dir_is_reported() {
         (next.outcome, next.troubles.first().map(StartTrouble::to_string))
     };
     for (filled, holds) in [(false, "holds nothing"), (true, "holds other data")] {
-        let ground = Ground { data: folder("/srv/etcd", filled), ..running(NEW) };
+        let ground = Ground { data: dir("/srv/etcd", filled), ..running(NEW) };
         let (_, says) = found(&ground);
         let says = says.unwrap();
         assert!(says.starts_with("/etc/default/etcd line 1 has ETCD_DATA_DIR=/srv/etcd: etcd runs on"), "{says}");
         assert!(says.ends_with(holds), "{says}");
     }
     let stopped =
-        Ground { data: folder("/srv/etcd", false), runs_on: None, elsewhere: vec![DATA.to_owned()], ..running(NEW) };
+        Ground { data: dir("/srv/etcd", false), runs_on: None, elsewhere: vec![DATA.to_owned()], ..running(NEW) };
     let (outcome, says) = found(&stopped);
     assert_eq!(outcome, StartOutcome::Founds);
     assert!(says.unwrap().contains(&format!("{DATA} holds a member's data")));
     // The log alone.
     let config = super::tests::config(NEW, &[(UNIT, &plain), (ENV, "ETCD_WAL_DIR=/wal\n")]);
-    let ground = Ground { log: folder("/wal", false), ..running(NEW) };
+    let ground = Ground { log: dir("/wal", false), ..running(NEW) };
     let says = judge(&config, &ground, &around()).troubles[0].to_string();
     assert!(says.contains(&format!("etcd writes its log to {DATA}/member/wal")), "{says}");
 }
@@ -223,7 +223,7 @@ fn a_new_member_joins_or_founds() {
     let plain = unit("", "");
     for (state, outcome) in [("existing", StartOutcome::Joins), ("new", StartOutcome::Founds)] {
         let env = format!("ETCD_INITIAL_CLUSTER_STATE={state}\n");
-        let ground = Ground { data: folder(DATA, false), version: Some(NEW), ..Ground::default() };
+        let ground = Ground { data: dir(DATA, false), version: Some(NEW), ..Ground::default() };
         let next = judge(&config(NEW, &[(UNIT, &plain), (ENV, &env)]), &ground, &around());
         assert_eq!((next.outcome, next.troubles), (outcome, Vec::new()));
     }

@@ -32,18 +32,18 @@ pub(super) fn not_a_name(name: &str) -> String {
 }
 
 /// Whether this can be the name of a directory in the backup store, even if another program made it.
-pub(super) fn is_folder(name: &str) -> bool {
+pub(super) fn is_dir(name: &str) -> bool {
     !name.is_empty() && !name.starts_with('.') && !name.contains('/')
 }
 
 /// All backups, the newest first. A missing directory has none.
-pub fn list(folder: &Path) -> Result<BackupList, CallError> {
+pub fn list(dir: &Path) -> Result<BackupList, CallError> {
     let failed = |error: &io::Error| {
         let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
         let why = if is_denied { format!("permission denied; {HOW_TO_SHARE}") } else { error.to_string() };
-        CallError::new(Fault::Refused, "list the backups", place(folder), why)
+        CallError::new(Fault::Refused, "list the backups", place(dir), why)
     };
-    let names = match Directory::open(folder).and_then(|directory| directory.names()) {
+    let names = match Directory::open(dir).and_then(|directory| directory.names()) {
         Ok(names) => names,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BackupList::default()),
         Err(error) => return Err(failed(&error)),
@@ -51,10 +51,10 @@ pub fn list(folder: &Path) -> Result<BackupList, CallError> {
     let mut backup_list = BackupList::default();
     for name in names {
         let name = name.to_string_lossy();
-        if !is_folder(&name) {
+        if !is_dir(&name) {
             continue;
         }
-        match read(folder, &name) {
+        match read(dir, &name) {
             Ok(Some(kept)) => backup_list.backups.push(kept),
             Ok(None) => {}
             Err(why) => backup_list.broken.push((name.into_owned(), why)),
@@ -66,42 +66,42 @@ pub fn list(folder: &Path) -> Result<BackupList, CallError> {
 }
 
 /// One backup; a directory without a manifest is not one.
-pub(super) fn find(folder: &Path, name: &str) -> Result<Option<StoredBackup>, CallError> {
+pub(super) fn find(dir: &Path, name: &str) -> Result<Option<StoredBackup>, CallError> {
     if !is_name(name) {
         return Ok(None);
     }
-    read(folder, name).map_err(|why| unreadable(folder, name, why))
+    read(dir, name).map_err(|why| unreadable(dir, name, why))
 }
 
 /// The manifest of a backup as its file has it.
-pub(super) fn stored_manifest(folder: &Path, name: &str) -> Result<Option<Manifest>, CallError> {
+pub(super) fn stored_manifest(dir: &Path, name: &str) -> Result<Option<Manifest>, CallError> {
     if !is_name(name) {
         return Ok(None);
     }
-    read_manifest(folder, name).map_err(|why| unreadable(folder, name, why))
+    read_manifest(dir, name).map_err(|why| unreadable(dir, name, why))
 }
 
-fn unreadable(folder: &Path, name: &str, why: String) -> CallError {
-    CallError::new(Fault::Garbage, format!("read the manifest of backup {name}"), place(folder), why)
+fn unreadable(dir: &Path, name: &str, why: String) -> CallError {
+    CallError::new(Fault::Garbage, format!("read the manifest of backup {name}"), place(dir), why)
 }
 
 /// A backup that etcdops has made, outside of the backup store; `path`: its directory, or the file in it.
 pub(super) fn outside(path: &Path) -> Result<Option<StoredBackup>, String> {
     let path = std::path::absolute(path).map_err(|error| error.to_string())?;
-    let is_folder = path.is_dir();
-    let own = if is_folder { Some(path.as_path()) } else { path.parent() };
+    let is_dir = path.is_dir();
+    let own = if is_dir { Some(path.as_path()) } else { path.parent() };
     let place = own.and_then(|own| Some((own.parent()?, own.file_name()?.to_str()?)));
-    let Some((folder, name)) = place else { return Ok(None) };
-    match read(folder, name) {
-        Ok(found) => Ok(found.filter(|kept| is_folder || Path::new(&kept.path) == path)),
-        Err(why) if is_folder => Err(why),
+    let Some((dir, name)) = place else { return Ok(None) };
+    match read(dir, name) {
+        Ok(found) => Ok(found.filter(|kept| is_dir || Path::new(&kept.path) == path)),
+        Err(why) if is_dir => Err(why),
         // The file of another program may lie next to anything.
         Err(_) => Ok(None),
     }
 }
 
-fn read_manifest(folder: &Path, name: &str) -> Result<Option<Manifest>, String> {
-    let path = folder.join(name).join(MANIFEST);
+fn read_manifest(dir: &Path, name: &str) -> Result<Option<Manifest>, String> {
+    let path = dir.join(name).join(MANIFEST);
     match read_limited(&path, LONGEST) {
         Ok(text) => parse(&text, name, &path.display().to_string()).map(Some),
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
@@ -110,9 +110,9 @@ fn read_manifest(folder: &Path, name: &str) -> Result<Option<Manifest>, String> 
     }
 }
 
-fn read(folder: &Path, name: &str) -> Result<Option<StoredBackup>, String> {
-    let Some(mut manifest) = read_manifest(folder, name)? else { return Ok(None) };
-    let path = folder.join(name).join(&manifest.file);
+fn read(dir: &Path, name: &str) -> Result<Option<StoredBackup>, String> {
+    let Some(mut manifest) = read_manifest(dir, name)? else { return Ok(None) };
+    let path = dir.join(name).join(&manifest.file);
     let size = manifest.stored_size();
     manifest.damage = manifest.damage.or_else(|| incomplete(&path, size));
     let path = path.display().to_string();
@@ -162,8 +162,8 @@ mod tests {
     use crate::etcd_files::manifest::tests::sample;
 
     /// Makes a directory with the manifest of backup `name`, and its file with this size.
-    fn put(backup_store: &Path, folder: &str, name: &str, size: Option<u64>) {
-        let own = backup_store.join(folder);
+    fn put(backup_store: &Path, dir: &str, name: &str, size: Option<u64>) {
+        let own = backup_store.join(dir);
         std::fs::create_dir(&own).unwrap();
         let manifest = serde_json::to_vec(&sample(name, Timestamp::UNIX_EPOCH).manifest).unwrap();
         write_private(&own.join(MANIFEST), &manifest).unwrap();
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renamed_folder_is_reported_and_not_skipped() {
+    fn renamed_directory_is_reported() {
         let root = tempfile::tempdir().unwrap();
         put(root.path(), "before the upgrade", "b", None);
         put(root.path(), ".hidden", "c", None);

@@ -16,7 +16,7 @@ use tools::Tools;
 
 use super::{BackupStore, disk_error, link_or_copy, on_disk, unreadable, workspace};
 use crate::base::clock;
-use crate::base::draft::{self, FolderDraft};
+use crate::base::draft::{self, DirDraft};
 use crate::base::id::RunId;
 use crate::etcd_files::hash_kv::hash_kv;
 use crate::etcd_files::keys::DatabasePart;
@@ -65,32 +65,27 @@ impl BackupStore {
         let tools = tools::find(kept, self.tools.as_deref()).await.map_err(BootFailure::NotTried)?;
         // etcd's binaries can open the file by its path as long as `plain` exists.
         let plain = self.plain(kept).map_err(BootFailure::Failed)?;
-        let parent = workspace(&self.folder);
+        let parent = workspace(&self.dir);
         draft::sweep(&parent);
-        let draft = FolderDraft::begin(&parent, &format!("boot-{}", RunId::new(clock::now())))
+        let draft = DirDraft::begin(&parent, &format!("boot-{}", RunId::new(clock::now())))
             .map_err(|error| BootFailure::Failed(on_disk(WHAT, &error)))?;
         let mut file = plain.path().to_owned();
-        if parent != self.folder && file.starts_with(&self.folder) {
-            file = tokio::task::block_in_place(|| link_or_copy(kept, &draft.folder().join("backup")))
-                .map_err(|error| BootFailure::Failed(disk_error(WHAT, draft.folder(), &error)))?;
+        if parent != self.dir && file.starts_with(&self.dir) {
+            file = tokio::task::block_in_place(|| link_or_copy(kept, &draft.dir().join("backup")))
+                .map_err(|error| BootFailure::Failed(disk_error(WHAT, draft.dir(), &error)))?;
         }
         let kept = &StoredBackup::new(kept.manifest.clone(), file.display().to_string());
         watch.line("restoring the backup into a temporary directory");
-        process::restore(kept, draft.folder(), &tools).await?;
+        process::restore(kept, draft.dir(), &tools).await?;
         watch.line("starts etcd from it");
-        let mut etcd = process::BootedEtcd::from(draft.folder(), &tools)?;
+        let mut etcd = process::BootedEtcd::from(draft.dir(), &tools)?;
         let served = etcd.serves().await?;
-        compare(kept, &tools, served, draft.folder()).await
+        compare(kept, &tools, served, draft.dir()).await
     }
 }
 
 /// Compares what etcd serves with the manifest, and with our own hash of the file.
-async fn compare(
-    kept: &StoredBackup,
-    tools: &Tools,
-    served: ServedContent,
-    folder: &Path,
-) -> Result<Proof, BootFailure> {
+async fn compare(kept: &StoredBackup, tools: &Tools, served: ServedContent, dir: &Path) -> Result<Proof, BootFailure> {
     let content = &kept.manifest.content;
     let revision = content.store_revision();
     // The log may have more than the database next to it, and leases may end in the meantime.
@@ -100,7 +95,7 @@ async fn compare(
             tools.version, served.revision, served.keys, content.keys
         )));
     }
-    let theirs = client::hashed(folder, revision)
+    let theirs = client::hashed(dir, revision)
         .await
         .map_err(|why| BootFailure::failed(format!("etcd {} was asked for its hash: {why}", tools.version)))?;
     if let Some(theirs) = theirs
@@ -113,7 +108,7 @@ async fn compare(
         )));
     }
     let version = tools.version;
-    let v2_keys = if tools.v2_data { client::v2_keys(folder).await } else { None };
+    let v2_keys = if tools.v2_data { client::v2_keys(dir).await } else { None };
     if v2_keys == Some(0) {
         return Err(BootFailure::NotTried(format!(
             "etcd {version} started from it has no key of the v2 API, although its log mentions some: they may all have been deleted"
@@ -128,8 +123,8 @@ async fn own_hash(kept: &StoredBackup, revision: u64, theirs: Hashed) -> Result<
     let form = kept.manifest.form;
     let empty = kept.manifest.content.revision == 0;
     let reading = tokio::task::spawn_blocking(move || {
-        let folder = if form == Form::V2Backup { data_dir::V2_FOLDER } else { "" };
-        match DatabasePart::within(Path::new(&path), folder)? {
+        let dir = if form == Form::V2Backup { data_dir::V2_DIR } else { "" };
+        match DatabasePart::within(Path::new(&path), dir)? {
             Some(database) if !(empty && form == Form::V2Backup) => hash_kv(&database, revision, theirs.compacted),
             // It has only data of the v2 API.
             _ => Ok(None),

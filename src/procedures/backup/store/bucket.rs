@@ -43,7 +43,7 @@ const RETRIES: usize = 3;
 pub(super) struct ObjectBucket {
     store: Arc<AmazonS3>,
     /// `PREFIX/CLUSTER`.
-    folder: String,
+    dir: String,
     /// The URL of `dir`, for messages.
     shown: String,
     access: Access,
@@ -90,8 +90,8 @@ impl ObjectBucket {
             }
         }
         let store = builder.build().map_err(|error| failed(Fault::Refused, error.to_string()))?;
-        let folder = [place.prefix(), cluster].join("/");
-        Ok(Self { store: Arc::new(store), folder: folder.trim_start_matches('/').to_owned(), shown, access })
+        let dir = [place.prefix(), cluster].join("/");
+        Ok(Self { store: Arc::new(store), dir: dir.trim_start_matches('/').to_owned(), shown, access })
     }
 
     /// The URL of the cluster's directory, for messages.
@@ -243,7 +243,7 @@ impl ObjectBucket {
     }
 
     fn path(&self, below: &[&str]) -> Result<Path, CallError> {
-        let whole = [&[self.folder.as_str()], below].concat().join("/");
+        let whole = [&[self.dir.as_str()], below].concat().join("/");
         Path::parse(&whole).map_err(|error| self.failed("name a copy", &error.into()))
     }
 

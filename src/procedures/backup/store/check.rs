@@ -33,7 +33,7 @@ impl BackupStore {
         let manifest = self.examine(&kept, boot, run, watch).await?;
         let failed = manifest.damage.clone();
         // Damage is reported even if it cannot be recorded: this disk may be full or read-only.
-        let recorded = update_manifest(&self.folder, name, |stored| {
+        let recorded = update_manifest(&self.dir, name, |stored| {
             // Other processes may have changed these meanwhile.
             let (source, restored_as) = (stored.source.clone(), stored.restored_as.clone());
             *stored = Manifest { source, restored_as, ..manifest };
@@ -110,7 +110,7 @@ impl BackupStore {
 
     /// One backup whose file was compared with its digest. Damage is recorded if this disk can be written.
     pub(super) async fn find_checked(&self, name: &str) -> Result<Option<StoredBackup>, CallError> {
-        let Some(mut kept) = backup_list::find(&self.folder, name)? else {
+        let Some(mut kept) = backup_list::find(&self.dir, name)? else {
             return Ok(None);
         };
         if kept.manifest.damage.is_some() {
@@ -123,7 +123,7 @@ impl BackupStore {
         };
         if kept.manifest.damage.is_some() {
             // The caller learns of the damage in any case.
-            let _ = update_manifest(&self.folder, name, |stored| stored.damage.clone_from(&kept.manifest.damage));
+            let _ = update_manifest(&self.dir, name, |stored| stored.damage.clone_from(&kept.manifest.damage));
         } else if kept.manifest.content.clients.is_none() && kept.manifest.is_restorable() {
             kept.manifest.content.clients = self.client_data(&kept).await;
         }
@@ -164,15 +164,15 @@ impl BackupStore {
     /// Clears the suspect mark of each backup for which `is_cleared` holds, and returns their names.
     pub fn clear_suspect_marks(&self, is_cleared: impl Fn(&Manifest) -> bool) -> Result<Vec<String>, CallError> {
         let mut names = Vec::new();
-        for kept in backup_list::list(&self.folder)?.backups.into_iter().filter(|kept| is_cleared(&kept.manifest)) {
-            let cleared = update_manifest(&self.folder, &kept.manifest.name, |stored| stored.source.agreement = None)?;
+        for kept in backup_list::list(&self.dir)?.backups.into_iter().filter(|kept| is_cleared(&kept.manifest)) {
+            let cleared = update_manifest(&self.dir, &kept.manifest.name, |stored| stored.source.agreement = None)?;
             names.extend(cleared.filter(|manifest| !manifest.is_suspect()).map(|manifest| manifest.name));
         }
         Ok(names)
     }
 
     pub(super) fn kept(&self, name: &str, what: &str) -> Result<StoredBackup, CallError> {
-        let found = backup_list::find(&self.folder, name)?;
+        let found = backup_list::find(&self.dir, name)?;
         found.ok_or_else(|| CallError::new(Fault::Missing, what, self.place(), "there is no such backup"))
     }
 }
@@ -192,10 +192,10 @@ async fn changed(path: &Path, encrypted: &Encrypted) -> Result<Option<String>, C
 const MOST_RESTORES: usize = 32;
 
 /// Records in a backup's manifest that its restore created this cluster, so that every machine with the backup store knows the lineage.
-pub fn note_restore(folder: &Path, name: &str, cluster: Id) -> Result<Option<Manifest>, CallError> {
-    update_manifest(folder, name, |manifest| {
+pub fn note_restore(dir: &Path, name: &str, cluster: Id) -> Result<Option<Manifest>, CallError> {
+    update_manifest(dir, name, |manifest| {
         // A rehearsal links the backup into a store of its own, and must not change it.
-        if !manifest.restored_as.contains(&cluster) && !folder.join(name).is_symlink() {
+        if !manifest.restored_as.contains(&cluster) && !dir.join(name).is_symlink() {
             manifest.restored_as.push(cluster);
             manifest.restored_as.drain(..manifest.restored_as.len().saturating_sub(MOST_RESTORES));
         }

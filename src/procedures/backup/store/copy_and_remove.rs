@@ -7,7 +7,7 @@ use std::path::Path;
 use super::intake::{check_digest, copy_into};
 use super::{BackupStore, backup_list, in_use, on_disk, publish, refused, unnamed_file};
 use crate::base::directory;
-use crate::base::draft::{self, FolderDraft};
+use crate::base::draft::{self, DirDraft};
 use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
 use crate::etcd_files::StoredBackup;
@@ -15,11 +15,11 @@ use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 
 impl BackupStore {
     /// The directory for a new backup; no other backup may have its name.
-    pub(super) fn begin(&self, name: &str, what: &str) -> Result<FolderDraft, CallError> {
+    pub(super) fn begin(&self, name: &str, what: &str) -> Result<DirDraft, CallError> {
         if !backup_list::is_name(name) {
             return Err(refused(what, backup_list::not_a_name(name)));
         }
-        if backup_list::find(&self.folder, name)?.is_some() {
+        if backup_list::find(&self.dir, name)?.is_some() {
             let why = format!("there is a backup {name} already");
             return Err(CallError::new(Fault::Refused, what, self.place(), why));
         }
@@ -34,7 +34,7 @@ impl BackupStore {
         if goal.exists() {
             return Err(refused(&what, format!("{} already exists", goal.display())));
         }
-        let draft = FolderDraft::begin(Path::new(to), name).map_err(|error| on_disk(&what, &error))?;
+        let draft = DirDraft::begin(Path::new(to), name).map_err(|error| on_disk(&what, &error))?;
         self.duplicate(kept, draft, &what, watch).map(drop)
     }
 
@@ -43,24 +43,24 @@ impl BackupStore {
     pub(super) fn duplicate(
         &self,
         kept: StoredBackup,
-        draft: FolderDraft,
+        draft: DirDraft,
         what: &str,
         watch: &dyn Watch,
     ) -> Result<StoredBackup, CallError> {
-        let (from, folder) = (Path::new(&kept.path), draft.folder());
+        let (from, dir) = (Path::new(&kept.path), draft.dir());
         let copy = || -> io::Result<(File, String)> {
             let source = directory::open(from)?;
             let total = source.metadata()?.len();
-            copy_into(source, total, folder, watch)
+            copy_into(source, total, dir, watch)
         };
-        let (file, digest) = copy().map_err(|error| not_copied(what, (from, folder), &error))?;
+        let (file, digest) = copy().map_err(|error| not_copied(what, (from, dir), &error))?;
         check_digest(&kept, &digest, what)?;
         let mut manifest = kept.manifest;
         if manifest.encrypted.is_some() {
-            let path = folder.join(&manifest.file);
+            let path = dir.join(&manifest.file);
             unnamed_file::link(&file, &path).map_err(|error| not_copied(what, (from, &path), &error))?;
         } else {
-            self.store((&file, folder, &[]), &mut manifest, what, watch)?;
+            self.store((&file, dir, &[]), &mut manifest, what, watch)?;
         }
         publish(draft, manifest, what)
     }
@@ -80,13 +80,13 @@ impl BackupStore {
             CallError::new(Fault::Refused, format!("remove backup {name}"), self.place(), error.to_string())
         };
         let mut backups = Vec::new();
-        for name in names.iter().filter(|name| backup_list::is_folder(name)) {
-            match ownership::claim(&self.folder.join(name), Kind::Backup) {
+        for name in names.iter().filter(|name| backup_list::is_dir(name)) {
+            match ownership::claim(&self.dir.join(name), Kind::Backup) {
                 Ok(owned) => backups.push((name, owned)),
                 // Another process may have removed it while its manifest was read.
                 Err(_)
                     if self
-                        .folder
+                        .dir
                         .join(name)
                         .symlink_metadata()
                         .is_err_and(|error| error.kind() == io::ErrorKind::NotFound) => {}

@@ -3,7 +3,7 @@
 use std::fs::File;
 
 use super::{BackupStore, SNAPSHOT, publish};
-use crate::base::draft::FolderDraft;
+use crate::base::draft::DirDraft;
 use crate::etcd_files::{BackupSource, Extracted, Inspected, Manifest, StoredBackup};
 use crate::op::{CallError, Watch};
 
@@ -22,7 +22,7 @@ impl BackupStore {
     pub(super) fn store_derived(
         &self,
         made: Derived<'_>,
-        draft: FolderDraft,
+        draft: DirDraft,
         what: &str,
         watch: &dyn Watch,
     ) -> Result<StoredBackup, CallError> {
@@ -38,7 +38,7 @@ impl BackupStore {
             salvaged: from.salvaged,
             ..self.new_manifest(made.name, from.how, None, (SNAPSHOT, made.found))
         };
-        self.store((made.file, draft.folder(), &keys), &mut manifest, what, watch)?;
+        self.store((made.file, draft.dir(), &keys), &mut manifest, what, watch)?;
         publish(draft, manifest, what)
     }
 }

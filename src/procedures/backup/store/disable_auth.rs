@@ -16,11 +16,11 @@ impl BackupStore {
         let plain = self.plain(&kept)?;
         watch.line("copying the database");
         let source = DatabasePart::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
-        let folder = draft.folder();
-        let to = unnamed_file::create(folder).map_err(|error| disk_error(&what, folder, &error))?;
+        let dir = draft.dir();
+        let to = unnamed_file::create(dir).map_err(|error| disk_error(&what, dir, &error))?;
         let file = disable_auth(&source, to).map_err(|damage| refused(&what, damage))?;
         let read = file.try_clone().map_err(|error| refused(&what, error))?;
-        let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&folder.join(SNAPSHOT), damage))?;
+        let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;
         let counts = |content: &BackupContent| (content.revision, content.keys, content.entries, content.users);
         if found.content.auth || counts(&found.content) != counts(&kept.manifest.content) {
             return Err(refused(&what, "the copy does not match the backup"));

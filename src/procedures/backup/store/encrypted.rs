@@ -11,7 +11,7 @@ use super::take::check_written;
 use super::{BackupStore, backup_list, disk_error, refused, unnamed_file};
 use crate::base::directory;
 use crate::base::encryption::{NotDecrypted, PrivateKeys, Recipients, decrypt, encrypt, given};
-use crate::base::files::existing_folder;
+use crate::base::files::nearest_existing_dir;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::etcd_files::kubernetes::has_kubernetes;
 use crate::etcd_files::manifest::{ENCRYPTED_SCHEMA, Encrypted};
@@ -60,11 +60,11 @@ impl BackupStore {
 
     /// Where a new backup is written: to a file in `dir`; if it will be encrypted, to a file without a name, which the
     /// caller must keep open.
-    pub(super) fn new_file(&self, folder: &Path, name: &str, what: &str) -> Result<(PathBuf, Option<File>), CallError> {
+    pub(super) fn new_file(&self, dir: &Path, name: &str, what: &str) -> Result<(PathBuf, Option<File>), CallError> {
         if self.encryption.to.is_empty() {
-            return Ok((folder.join(name), None));
+            return Ok((dir.join(name), None));
         }
-        let file = unnamed_file::create(folder).map_err(|error| disk_error(what, folder, &error))?;
+        let file = unnamed_file::create(dir).map_err(|error| disk_error(what, dir, &error))?;
         Ok((unnamed_file::path(&file).map_err(|error| refused(what, error))?, Some(file)))
     }
 
@@ -72,20 +72,20 @@ impl BackupStore {
     /// recipients in the inventory; if there are none, to `before`, the keys to which it was encrypted until now.
     pub(super) fn store(
         &self,
-        (file, folder, before): (&File, &Path, &[String]),
+        (file, dir, before): (&File, &Path, &[String]),
         manifest: &mut Manifest,
         what: &str,
         watch: &dyn Watch,
     ) -> Result<(), CallError> {
         let to = if self.encryption.to.is_empty() { before } else { &self.encryption.to };
         if to.is_empty() {
-            let path = folder.join(&manifest.file);
+            let path = dir.join(&manifest.file);
             return unnamed_file::link(file, &path).map_err(|error| disk_error(what, &path, &error));
         }
         let recipients = Recipients::read(to).map_err(|why| refused(what, format!("cannot encrypt it: {why}")))?;
         watch.line("compresses and encrypts it");
         manifest.file += ENDING;
-        let path = folder.join(&manifest.file);
+        let path = dir.join(&manifest.file);
         let mut encrypted =
             write_encrypted(file, &path, &recipients).map_err(|error| disk_error(what, &path, &error))?;
         encrypted.content_read = manifest.verified.as_ref().map(|verified| verified.at);
@@ -121,11 +121,11 @@ impl BackupStore {
 
     /// The content of the encrypted backup whose file has this path; `None`: there is no such backup.
     pub(crate) fn plain_at(&self, path: &str) -> Result<Option<Plain>, CallError> {
-        let folder = Path::new(path).parent();
-        let folder = folder.filter(|folder| folder.parent() == Some(&self.folder));
-        let name = folder.and_then(Path::file_name).and_then(|name| name.to_str());
+        let dir = Path::new(path).parent();
+        let dir = dir.filter(|dir| dir.parent() == Some(&self.dir));
+        let name = dir.and_then(Path::file_name).and_then(|name| name.to_str());
         let Some(name) = name else { return Ok(None) };
-        match backup_list::find(&self.folder, name)? {
+        match backup_list::find(&self.dir, name)? {
             Some(kept) if kept.path == path && kept.manifest.encrypted.is_some() => self.plain(&kept).map(Some),
             _ => Ok(None),
         }
@@ -159,7 +159,7 @@ impl BackupStore {
         if kept.manifest.encrypted.as_ref().is_some_and(|encrypted| encrypted.compressed) {
             content = Box::new(zstd::Decoder::new(content).map_err(|error| on_disk(&error))?);
         }
-        let file = unnamed_file::create(&existing_folder(&self.folder)).map_err(|error| on_disk(&error))?;
+        let file = unnamed_file::create(&nearest_existing_dir(&self.dir)).map_err(|error| on_disk(&error))?;
         io::copy(&mut content, &mut &file).map_err(|error| match error.kind() {
             // age reports a changed or missing part with these kinds.
             io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {

@@ -44,11 +44,11 @@ impl BackupStore {
             Some(_) if only_v2(&whole) => return Err(refused(v2_way(&kept, "it holds data of the v2 API alone"))),
             Some(entry) => entry,
         };
-        let path = draft.folder().join(SNAPSHOT);
-        let copied = with_log(archive, &whole, draft.folder()).and_then(|complete| match complete {
+        let path = draft.dir().join(SNAPSHOT);
+        let copied = with_log(archive, &whole, draft.dir()).and_then(|complete| match complete {
             Some(file) => Ok((file, None)),
             None => {
-                let (file, digest) = copy_into(part(archive, entry)?, entry.size, draft.folder(), watch)?;
+                let (file, digest) = copy_into(part(archive, entry)?, entry.size, draft.dir(), watch)?;
                 Ok((file, Some(digest)))
             }
         });
@@ -72,12 +72,12 @@ impl BackupStore {
 }
 
 /// A new database with the entries that only the log has. `None`: there are none, or their results are not certain.
-fn with_log(archive: &Path, whole: &Inspected, folder: &Path) -> io::Result<Option<File>> {
+fn with_log(archive: &Path, whole: &Inspected, dir: &Path) -> io::Result<Option<File>> {
     // An alarm may have made etcd refuse them.
     if whole.unapplied == Unapplied::default() || !whole.content.alarms.is_empty() {
         return Ok(None);
     }
-    let made = salvage(&[DamagedReplica::of_file("", directory::open(archive)?)?], unnamed_file::create(folder)?)?;
+    let made = salvage(&[DamagedReplica::of_file("", directory::open(archive)?)?], unnamed_file::create(dir)?)?;
     Ok(made.salvaged.is_complete().then_some(made.file))
 }
 

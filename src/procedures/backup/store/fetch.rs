@@ -23,7 +23,7 @@ impl BackupStore {
     pub(super) async fn fetch(&self, fetch: &Fetch, hosts: &Hosts, watch: &dyn Watch) -> Result<(), CallError> {
         let what = format!("fetch {} from {}", fetch.path, fetch.host);
         let draft = self.draft(&fetch.name, &what)?;
-        let (path, hidden) = self.new_file(draft.folder(), ARCHIVE, &what)?;
+        let (path, hidden) = self.new_file(draft.dir(), ARCHIVE, &what)?;
         let (sha256, blake3) = download(fetch, &path, hosts, watch).await?;
         if sha256 != fetch.sha256 {
             let why = format!("its SHA-256 is {sha256}, on the host it was {}", fetch.sha256);
@@ -53,7 +53,7 @@ impl BackupStore {
             manifest = Manifest { damage, verified: None, reader: None, ..manifest };
         }
         if let Some(file) = &hidden {
-            tokio::task::block_in_place(|| self.store((file, draft.folder(), &[]), &mut manifest, &what, watch))?;
+            tokio::task::block_in_place(|| self.store((file, draft.dir(), &[]), &mut manifest, &what, watch))?;
         }
         publish(draft, manifest, &what).map(drop)
     }

@@ -17,7 +17,7 @@ impl BackupStore {
         limit: Duration,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Result<T, String> {
-        let hung = format!("the backup store {} does not respond", self.folder.display());
+        let hung = format!("the backup store {} does not respond", self.dir.display());
         let (sender, receiver) = std::sync::mpsc::channel();
         std::thread::spawn(move || sender.send(work(&self)).is_ok());
         receiver.recv_timeout(limit).map_err(|_| hung)

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::base::clock;
 use crate::base::directory;
-use crate::base::files::{existing_folder, free_space};
+use crate::base::files::{free_space, nearest_existing_dir};
 use crate::base::hash::{Sha256Writer, sha256_reader};
 use crate::etcd_files::{BackupList, BackupSource, How, Inspected, Manifest, StoredBackup, inspect_any};
 use crate::op::backup_store::Add;
@@ -41,9 +41,9 @@ impl BackupStore {
         if let Some(own) = backup_list::outside(Path::new(&add.from)).map_err(|why| refused(&what, why))? {
             return self.add_own(add, own, &what, watch);
         }
-        let is_free = backup_list::is_name(&add.name) && backup_list::find(&self.folder, &add.name)?.is_none();
+        let is_free = backup_list::is_name(&add.name) && backup_list::find(&self.dir, &add.name)?.is_none();
         let mut content = self.content(add, watch).map_err(|why| refused(&what, why))?;
-        let all = backup_list::list(&self.folder)?;
+        let all = backup_list::list(&self.dir)?;
         let twin = twin(&all, &content.file).map_err(|error| refused(&what, error.to_string()))?;
         if let Some(twin) = twin.filter(|_| add.reuse) {
             return Ok(twin.clone());
@@ -52,17 +52,17 @@ impl BackupStore {
             read(&content.file, &what)?;
             return Err(refused(&what, self.taken(&add.name, twin)));
         }
-        let name = free(&self.folder, &add.name);
+        let name = free(&self.dir, &add.name);
         let draft = self.draft(&name, &what)?;
         if content.is_theirs {
-            content = copy_to(&content, draft.folder(), watch)
+            content = copy_to(&content, draft.dir(), watch)
                 .map_err(|error| disk_error(&what, Path::new(&add.from), &error))?;
         }
         let found = read(&content.file, &what)?;
         let as_written = content.sha256.is_none() || content.sha256 == found.sha256;
         check_written(as_written, &what, Path::new(&add.from))?;
         let mut manifest = self.added_manifest(&name, found, content.taken);
-        self.store((&content.file, draft.folder(), &content.keys), &mut manifest, &what, watch)?;
+        self.store((&content.file, draft.dir(), &content.keys), &mut manifest, &what, watch)?;
         publish(draft, manifest, &what)
     }
 
@@ -74,12 +74,12 @@ impl BackupStore {
         what: &str,
         watch: &dyn Watch,
     ) -> Result<StoredBackup, CallError> {
-        let all = backup_list::list(&self.folder)?;
+        let all = backup_list::list(&self.dir)?;
         let twin = same_content(&all, &own.manifest);
         if let Some(twin) = twin.filter(|_| add.reuse) {
             return Ok(twin.clone());
         }
-        let name = free(&self.folder, &add.name);
+        let name = free(&self.dir, &add.name);
         if !backup_list::is_name(&add.name) || name != add.name && !add.reuse {
             return Err(refused(what, self.taken(&add.name, twin)));
         }
@@ -93,20 +93,20 @@ impl BackupStore {
     pub fn preview(&self, add: &Add) -> Result<(StoredBackup, bool), CallError> {
         let what = format!("read {} as a backup", add.from);
         if let Some(mut own) = self.own_backup(&add.from, &what)? {
-            if let Some(twin) = same_content(&backup_list::list(&self.folder)?, &own.manifest) {
+            if let Some(twin) = same_content(&backup_list::list(&self.dir)?, &own.manifest) {
                 return Ok((twin.clone(), true));
             }
-            own.manifest.name = free(&self.folder, &add.name);
+            own.manifest.name = free(&self.dir, &add.name);
             return Ok((own, false));
         }
         let content = self.content(add, &Unwatched).map_err(|why| refused(&what, why))?;
-        let all = backup_list::list(&self.folder)?;
+        let all = backup_list::list(&self.dir)?;
         let twin = twin(&all, &content.file).map_err(|error| refused(&what, error.to_string()))?;
         if let Some(twin) = twin {
             return Ok((twin.clone(), true));
         }
         let found = read(&content.file, &what)?;
-        let name = free(&self.folder, &add.name);
+        let name = free(&self.dir, &add.name);
         let manifest = self.added_manifest(&name, found, content.taken);
         let path = add.from.clone();
         Ok((StoredBackup::new(manifest, path), false))
@@ -120,7 +120,7 @@ impl BackupStore {
         match twin {
             Some(twin) => format!("it is already in the backup store as {}", twin.manifest.name),
             None => {
-                format!("the backup store has another backup named {name}: add --name {}", free(&self.folder, name))
+                format!("the backup store has another backup named {name}: add --name {}", free(&self.dir, name))
             }
         }
     }
@@ -129,13 +129,13 @@ impl BackupStore {
     pub(super) fn content(&self, add: &Add, watch: &dyn Watch) -> Result<UnpackedFile, String> {
         let from = Path::new(&add.from);
         let metadata = std::fs::metadata(from).map_err(|error| error.to_string())?;
-        let free = free_space(&self.folder).map_err(|error| error.to_string())?;
-        let folder = existing_folder(&self.folder);
+        let free = free_space(&self.dir).map_err(|error| error.to_string())?;
+        let dir = nearest_existing_dir(&self.dir);
         if metadata.is_dir() {
             let data = pack::data_dir(from)
                 .ok_or("it is not a data directory of etcd: it has neither member/snap nor member/wal")?;
             let wrong = |error: io::Error| format!("{}: {error}", data.display());
-            let file = unnamed_file::create(&folder).map_err(wrong)?;
+            let file = unnamed_file::create(&dir).map_err(wrong)?;
             let goal = file.try_clone().map_err(wrong)?;
             let (sha256, taken) = pack::pack(add, &data, goal, watch).map_err(wrong)?;
             return Ok(UnpackedFile {
@@ -156,7 +156,7 @@ impl BackupStore {
         let file = directory::open(from).map_err(|error| error.to_string())?;
         at_rest(&file)?;
         let changed = metadata.modified().ok().and_then(|at| Timestamp::try_from(at).ok());
-        let unpacked = Unpacker::new(&folder, free, self.private_keys(), watch).unpacked(&file)?;
+        let unpacked = Unpacker::new(&dir, free, self.private_keys(), watch).unpacked(&file)?;
         let packed = unpacked.as_ref().and_then(|unpacked| unpacked.modified);
         let was_encrypted = unpacked.as_ref().is_some_and(|unpacked| unpacked.was_encrypted);
         let keys = self.private_keys().ok().filter(|_| was_encrypted);
@@ -181,10 +181,10 @@ impl BackupStore {
 }
 
 /// This name, or the first one with a number that no backup has.
-fn free(folder: &Path, name: &str) -> String {
+fn free(dir: &Path, name: &str) -> String {
     let next = (2..).map(|number| format!("{name}-{number}"));
     let mut names = std::iter::once(name.to_owned()).chain(next);
-    names.find(|name| !folder.join(name).exists()).unwrap_or_default()
+    names.find(|name| !dir.join(name).exists()).unwrap_or_default()
 }
 
 /// The undamaged backup with the same content as this one.
@@ -216,9 +216,9 @@ pub(super) fn read(file: &File, what: &str) -> Result<Inspected, CallError> {
     inspect_any(file).map_err(|damage| damaged_error(what.to_owned(), THIS_MACHINE.to_owned(), damage.to_string()))
 }
 
-fn copy_to(content: &UnpackedFile, folder: &Path, watch: &dyn Watch) -> io::Result<UnpackedFile> {
+fn copy_to(content: &UnpackedFile, dir: &Path, watch: &dyn Watch) -> io::Result<UnpackedFile> {
     let total = content.file.metadata()?.len();
-    let (file, digest) = copy_into(from_start(&content.file)?, total, folder, watch)?;
+    let (file, digest) = copy_into(from_start(&content.file)?, total, dir, watch)?;
     Ok(UnpackedFile { file, sha256: Some(digest), is_theirs: false, taken: content.taken, keys: Vec::new() })
 }
 

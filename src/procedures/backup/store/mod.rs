@@ -53,7 +53,7 @@ use std::time::Duration;
 use tokio::task::block_in_place;
 
 use crate::base::clock;
-use crate::base::draft::{self, FolderDraft};
+use crate::base::draft::{self, DirDraft};
 use crate::base::files::{FileError, free_space, write_private};
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
@@ -74,7 +74,7 @@ const STRIDE: usize = 1 << 20;
 /// The backup store of one cluster.
 #[derive(Clone, Debug)]
 pub struct BackupStore {
-    folder: PathBuf,
+    dir: PathBuf,
     /// The cluster's name in the inventory.
     cluster: String,
     /// The Unix group that shares the store.
@@ -93,7 +93,7 @@ impl BackupStore {
     /// Returns `None` if the inventory configures no store. Nothing is created until the first backup.
     pub fn of(cluster: &ClusterConfig) -> Option<Self> {
         Some(Self {
-            folder: register(cluster)?,
+            dir: register(cluster)?,
             cluster: cluster.name.clone(),
             group: cluster.backups.group.clone(),
             encryption: cluster.backups.encrypt.clone(),
@@ -119,7 +119,7 @@ impl BackupStore {
             self.share_own_entries();
         }
         if let Ok(BackupStoreResponse::Found(Some(kept))) = &answer {
-            in_use::hold(&self.folder.join(&kept.manifest.name));
+            in_use::hold(&self.dir.join(&kept.manifest.name));
         }
         answer
     }
@@ -136,10 +136,10 @@ impl BackupStore {
         let done = |()| BackupStoreResponse::Done;
         match op {
             BackupStoreOp::List => {
-                draft::sweep(&self.folder);
+                draft::sweep(&self.dir);
                 let mut found = self.list_protected()?;
                 for kept in found.backups.iter_mut().filter(|_| self.keep != Keep::default()) {
-                    if kept.protection.is_none() && in_use::by_others(&self.folder.join(&kept.manifest.name)) {
+                    if kept.protection.is_none() && in_use::by_others(&self.dir.join(&kept.manifest.name)) {
                         kept.protection = Some(Protection::InUse);
                     }
                 }
@@ -148,7 +148,7 @@ impl BackupStore {
             BackupStoreOp::Find { name } | BackupStoreOp::Check { name } => {
                 let mut found = match op {
                     BackupStoreOp::Check { .. } => self.find_checked(name).await?,
-                    _ => backup_list::find(&self.folder, name)?,
+                    _ => backup_list::find(&self.dir, name)?,
                 };
                 if let Some(kept) = &mut found {
                     kept.undecryptable = self.can_decrypt(kept).err().map(|error| error.message);
@@ -160,12 +160,12 @@ impl BackupStore {
                 self.leased_keys(kept).await.map(Box::new).map(BackupStoreResponse::Leased)
             }
             BackupStoreOp::Room => {
-                free_space(&self.folder).map(BackupStoreResponse::Room).map_err(|error| on_disk(&op.what(), &error))
+                free_space(&self.dir).map(BackupStoreResponse::Room).map_err(|error| on_disk(&op.what(), &error))
             }
             BackupStoreOp::Tool { name } => {
                 tool::find(name, self.tools.as_deref()).await.map(BackupStoreResponse::Tool)
             }
-            BackupStoreOp::Sent => Ok(BackupStoreResponse::Sent(sent(&self.folder))),
+            BackupStoreOp::Sent => Ok(BackupStoreResponse::Sent(sent(&self.dir))),
             BackupStoreOp::OffSiteCopies => Ok(BackupStoreResponse::OffSiteCopies(self.copies(timeout).await)),
             BackupStoreOp::Send { only } => self.send(only.as_ref(), watch).await.map(done),
             BackupStoreOp::Bring { name } => self.bring(name, watch).await.map(found),
@@ -197,16 +197,14 @@ impl BackupStore {
     }
 
     fn place(&self) -> String {
-        place(&self.folder)
+        place(&self.dir)
     }
 
     /// Creates the hidden directory to which a new backup is written.
-    fn draft(&self, name: &str, what: &str) -> Result<FolderDraft, CallError> {
-        draft::sweep(&self.folder);
+    fn draft(&self, name: &str, what: &str) -> Result<DirDraft, CallError> {
+        draft::sweep(&self.dir);
         let group = self.create(what)?;
-        FolderDraft::begin(&self.folder, name)
-            .map(|draft| draft.shared_with(group))
-            .map_err(|error| on_disk(what, &error))
+        DirDraft::begin(&self.dir, name).map(|draft| draft.shared_with(group)).map_err(|error| on_disk(what, &error))
     }
 
     /// The manifest of a new backup whose file has just been read.
@@ -243,15 +241,15 @@ impl BackupStore {
 }
 
 /// Writes the manifest and renames the draft to its final name.
-fn publish(draft: FolderDraft, mut manifest: Manifest, what: &str) -> Result<StoredBackup, CallError> {
+fn publish(draft: DirDraft, mut manifest: Manifest, what: &str) -> Result<StoredBackup, CallError> {
     if !manifest.is_regular() {
         HISTORY_SCHEMA.clone_into(&mut manifest.schema);
         manifest.made_by = Some(env!("CARGO_PKG_VERSION").to_owned());
     }
-    write_private(&draft.folder().join(backup_list::MANIFEST), &take::to_json(&manifest))
+    write_private(&draft.dir().join(backup_list::MANIFEST), &take::to_json(&manifest))
         .map_err(|error| on_disk("write the manifest", &error))?;
-    let folder = draft.finish().map_err(|error| on_disk(what, &error))?;
-    let path = folder.join(&manifest.file).display().to_string();
+    let dir = draft.finish().map_err(|error| on_disk(what, &error))?;
+    let path = dir.join(&manifest.file).display().to_string();
     Ok(StoredBackup::new(manifest, path))
 }
 
@@ -262,8 +260,8 @@ fn stored_sha256(manifest: &Manifest) -> &str {
 }
 
 /// Names the store in error messages.
-fn place(folder: &Path) -> String {
-    format!("the backup store {}", folder.display())
+fn place(dir: &Path) -> String {
+    format!("the backup store {}", dir.display())
 }
 
 fn on_disk(what: &str, error: &FileError) -> CallError {

@@ -11,7 +11,7 @@ use super::bucket::{Listing, ObjectBucket};
 use super::take::digest;
 use super::{BackupStore, disk_error, on_disk, publish, stored_sha256, unreadable};
 use crate::base::directory::{self, Entry};
-use crate::base::draft::FolderDraft;
+use crate::base::draft::DirDraft;
 use crate::base::files::{LONGEST_TEXT, read_limited, write_private};
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
@@ -47,7 +47,7 @@ impl BackupStore {
         let _lock = self.lock(watch).await?;
         let mut failed = None;
         for place in &self.off_site {
-            let mut sent = sent(&self.folder);
+            let mut sent = sent(&self.dir);
             let known = sent.places.entry(place.to.clone()).or_default();
             let only = only.map(|only| only.get(&place.to).map_or(&[][..], Vec::as_slice));
             if let Err(error) = self.send_to(place, only, known, watch).await {
@@ -65,7 +65,7 @@ impl BackupStore {
         sent.places.retain(|to, _| self.off_site.iter().any(|place| place.to == *to));
         SENT_SCHEMA.clone_into(&mut sent.schema);
         let text = serde_json::to_vec_pretty(&sent).unwrap_or_default();
-        write_private(&self.folder.join(RECORD), &text).map_err(|error| on_disk("record the copies", &error))?;
+        write_private(&self.dir.join(RECORD), &text).map_err(|error| on_disk("record the copies", &error))?;
         self.share_own_entries();
         Ok(())
     }
@@ -73,7 +73,7 @@ impl BackupStore {
     /// Records that a place has this backup. A machine that has lost its backup store knows of no copies otherwise.
     async fn record_fetched(&self, place: &OffSite, manifest: &Manifest, watch: &dyn Watch) -> Result<(), CallError> {
         let _lock = self.lock(watch).await?;
-        let mut sent = sent(&self.folder);
+        let mut sent = sent(&self.dir);
         let known = sent.places.entry(place.to.clone()).or_default();
         if !known.backups.contains(&manifest.name) {
             known.backups.push(manifest.name.clone());
@@ -171,14 +171,14 @@ impl BackupStore {
             return Err(CallError::new(Fault::Refused, what, &kept.path, why));
         }
         let name = format!("{}.copy", manifest.name);
-        let draft = FolderDraft::begin(&self.folder, &name).map_err(|error| on_disk(&what, &error))?;
+        let draft = DirDraft::begin(&self.dir, &name).map_err(|error| on_disk(&what, &error))?;
         let source = directory::open(path).map_err(|error| unreadable(path, error))?;
-        tokio::task::block_in_place(|| self.store((&source, draft.folder(), &[]), &mut manifest, &what, watch))?;
+        tokio::task::block_in_place(|| self.store((&source, draft.dir(), &[]), &mut manifest, &what, watch))?;
         if manifest.encrypted.is_none() {
             let why = "backups are not encrypted, and copies leave this machine: set `backups.encrypt`";
             return Err(CallError::new(Fault::Refused, what, THIS_MACHINE, why));
         }
-        bucket.put(&draft.folder().join(&manifest.file), &manifest, watch).await?;
+        bucket.put(&draft.dir().join(&manifest.file), &manifest, watch).await?;
         Ok(manifest)
     }
 
@@ -221,7 +221,7 @@ impl BackupStore {
             return Ok(None);
         };
         let draft = self.draft(name, &what)?;
-        let path = draft.folder().join(&copy.manifest.file);
+        let path = draft.dir().join(&copy.manifest.file);
         let file = directory::create_new(&path);
         let file = file.map_err(|error| disk_error(&what, &path, &error))?;
         let digest = bucket.get(&copy, file, watch).await?;
@@ -252,13 +252,13 @@ impl BackupStore {
 
     pub(super) async fn bucket(&self, place: &OffSite) -> Result<ObjectBucket, CallError> {
         // The directory has the same name as in the backup store, so that a copy of it can be used as one.
-        let own = self.folder.file_name().unwrap_or_default();
+        let own = self.dir.file_name().unwrap_or_default();
         ObjectBucket::open(place, &own.to_string_lossy()).await
     }
 
     /// Takes the lock: two processes would encrypt a backup twice, and mix the results.
     async fn lock(&self, watch: &dyn Watch) -> Result<File, CallError> {
-        let path = self.folder.join(LOCK);
+        let path = self.dir.join(LOCK);
         let failed = |error: std::io::Error| disk_error("copy the backups", &path, &error);
         let file = Entry::at(&path).and_then(|lock| lock.open(OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW));
         let file = file.map_err(failed)?;
@@ -275,8 +275,8 @@ impl BackupStore {
 }
 
 /// The last known state of the copies. A record that cannot be read counts as empty: the places themselves have the facts.
-pub fn sent(folder: &Path) -> Sent {
-    let text = read_limited(&folder.join(RECORD), LONGEST_TEXT).unwrap_or_default();
+pub fn sent(dir: &Path) -> Sent {
+    let text = read_limited(&dir.join(RECORD), LONGEST_TEXT).unwrap_or_default();
     let found: Sent = serde_json::from_slice(&text).unwrap_or_default();
     match format::known(Some(&found.schema), SENT_FORMAT, None) {
         Ok(_) => found,

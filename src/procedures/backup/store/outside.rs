@@ -31,7 +31,7 @@ impl BackupStore {
     /// A backup store without a cluster, for reading files. It unpacks them in the directory for temporary files.
     pub fn for_files(identity: Option<PathBuf>, tools: Option<PathBuf>) -> Self {
         Self {
-            folder: scratch_dir(),
+            dir: scratch_dir(),
             cluster: String::new(),
             group: None,
             encryption: Encrypt { to: Vec::new(), identity },

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::STRIDE;
 use crate::base::hash::Sha256Writer;
 use crate::etcd_files::archive::{BLOCK, head};
-use crate::etcd_files::data_dir::V2_FOLDER;
+use crate::etcd_files::data_dir::V2_DIR;
 use crate::op::Watch;
 use crate::op::backup_store::Add;
 
@@ -27,7 +27,7 @@ struct PackedFile {
 
 /// Returns the data directory, given its path or that of its `member` subdirectory.
 pub(super) fn data_dir(from: &Path) -> Option<PathBuf> {
-    let is_member = |folder: &Path| folder.join("snap").is_dir() || folder.join("wal").is_dir();
+    let is_member = |dir: &Path| dir.join("snap").is_dir() || dir.join("wal").is_dir();
     if is_member(&from.join("member")) {
         return Some(from.to_owned());
     }
@@ -51,7 +51,7 @@ pub(super) fn pack(add: &Add, data: &Path, to: File, watch: &dyn Watch) -> io::R
         Err(error) => return Err(error),
     };
     let log = add.wal_dir.as_ref().map_or_else(|| member.join("wal"), PathBuf::from);
-    let prefix = if add.v2_backup { V2_FOLDER } else { "" };
+    let prefix = if add.v2_backup { V2_DIR } else { "" };
     let mut files = files_in(&log, "member/wal/")?;
     files.extend(files_in_snap(&member)?);
     let newest = files.iter().map(|file| file.modified).max().unwrap_or_default();
@@ -81,16 +81,16 @@ pub(super) struct Packer<W> {
 
 impl<W: Write> Packer<W> {
     /// `dir`: the path of the data directory in the archive, with a trailing slash.
-    pub(super) fn begin(mut goal: W, folder: &str, modified: u64) -> io::Result<Self> {
-        let mut folders = vec!["./".to_owned()];
-        if !folder.is_empty() {
-            folders.push(format!("./{folder}"));
+    pub(super) fn begin(mut goal: W, dir: &str, modified: u64) -> io::Result<Self> {
+        let mut dirs = vec!["./".to_owned()];
+        if !dir.is_empty() {
+            dirs.push(format!("./{dir}"));
         }
-        folders.extend(["member/", "member/wal/", "member/snap/"].map(|name| format!("./{folder}{name}")));
-        for name in folders {
+        dirs.extend(["member/", "member/wal/", "member/snap/"].map(|name| format!("./{dir}{name}")));
+        for name in dirs {
             goal.write_all(&header(&name, None, modified)?)?;
         }
-        let prefix = format!("./{folder}");
+        let prefix = format!("./{dir}");
         Ok(Self { goal, prefix })
     }
 
@@ -133,10 +133,10 @@ fn files_in_snap(member: &Path) -> io::Result<Vec<PackedFile>> {
 }
 
 /// The regular files of a directory, sorted by name, without the log segments that etcd only keeps ready.
-fn files_in(folder: &Path, folder_name: &str) -> io::Result<Vec<PackedFile>> {
-    let unreadable = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", folder.display()));
+fn files_in(dir: &Path, dir_name: &str) -> io::Result<Vec<PackedFile>> {
+    let unreadable = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", dir.display()));
     let mut found = Vec::new();
-    for entry in std::fs::read_dir(folder).map_err(unreadable)? {
+    for entry in std::fs::read_dir(dir).map_err(unreadable)? {
         let entry = entry.map_err(unreadable)?;
         let metadata = std::fs::metadata(entry.path()).map_err(unreadable)?;
         let name = entry.file_name();
@@ -146,7 +146,7 @@ fn files_in(folder: &Path, folder_name: &str) -> io::Result<Vec<PackedFile>> {
         let modified = metadata.modified().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         found.push(PackedFile {
             from: entry.path(),
-            name: format!("{folder_name}{name}"),
+            name: format!("{dir_name}{name}"),
             size: metadata.len(),
             modified: modified.map_or(0, |since| since.as_secs()),
         });

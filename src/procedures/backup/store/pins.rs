@@ -56,14 +56,13 @@ impl Pin {
 
 impl BackupStore {
     pub fn pins(&self) -> Vec<Pin> {
-        let read =
-            |name: String| Pin::parse(&name, &read_limited(&self.folder.join(&name), backup_list::LONGEST).ok()?);
-        directory::names_in(&self.folder).into_iter().filter(|name| name.starts_with(PREFIX)).filter_map(read).collect()
+        let read = |name: String| Pin::parse(&name, &read_limited(&self.dir.join(&name), backup_list::LONGEST).ok()?);
+        directory::names_in(&self.dir).into_iter().filter(|name| name.starts_with(PREFIX)).filter_map(read).collect()
     }
 
     /// The unfinished run that needs this backup.
     pub fn pinned_by(&self, name: &str) -> Option<RunId> {
-        let manifest = backup_list::stored_manifest(&self.folder, name).ok().flatten();
+        let manifest = backup_list::stored_manifest(&self.dir, name).ok().flatten();
         let covers = |pin: &Pin| manifest.as_ref().map_or(pin.backups.contains(name), |manifest| pin.covers(manifest));
         self.pins().into_iter().find(covers).map(|pin| pin.run)
     }
@@ -74,7 +73,7 @@ impl BackupStore {
             if is_path(reference) {
                 return backup_list::outside(Path::new(reference)).ok()?;
             }
-            [&self.folder, &self.undo_records().folder]
+            [&self.dir, &self.undo_records().dir]
                 .into_iter()
                 .find_map(|store| backup_list::find(store, reference).ok()?)
         };
@@ -87,16 +86,16 @@ impl BackupStore {
         const WHAT: &str = "pin backups";
         // A deletion checks the pins under the exclusive lock, so it cannot miss this one.
         for name in &pin.backups {
-            in_use::hold(&self.folder.join(name));
+            in_use::hold(&self.dir.join(name));
         }
         self.create(WHAT)?;
         // The directory restricts access. Every account that can prune must be able to read the pin.
-        let written = write_with_mode(&self.folder.join(Pin::file_name(&pin.run)), &pin.to_json(), 0o644);
+        let written = write_with_mode(&self.dir.join(Pin::file_name(&pin.run)), &pin.to_json(), 0o644);
         written.map_err(|error| on_disk(WHAT, &error))
     }
 
     pub fn remove_pin(&self, run: &RunId) -> Result<(), CallError> {
-        let path = self.folder.join(Pin::file_name(run));
+        let path = self.dir.join(Pin::file_name(run));
         ownership::delete(&path, Kind::Pin).map_err(|error| disk_error("unpin backups", &path, &error))
     }
 
@@ -126,7 +125,7 @@ impl BackupStore {
 
     /// Lists the store, and marks the backups that are pinned or belong to another cluster.
     pub(super) fn list_protected(&self) -> Result<BackupList, CallError> {
-        let mut found = backup_list::list(&self.folder)?;
+        let mut found = backup_list::list(&self.dir)?;
         self.mark_protected(&mut found.backups, &[]);
         Ok(found)
     }

@@ -24,7 +24,7 @@ impl BackupStore {
         let mut manifest = self.new_manifest(&name, How::Cold, None, (SNAPSHOT, found));
         (manifest.source.cluster_id, manifest.source.member_id) = (data_dir.cluster, data_dir.member);
         (manifest.source.host, manifest.source.version) = (Some(host.to_owned()), data_dir.version);
-        let path = self.folder.join(name).join(SNAPSHOT).display().to_string();
+        let path = self.dir.join(name).join(SNAPSHOT).display().to_string();
         StoredBackup { is_forecast: true, ..StoredBackup::new(manifest, path) }
     }
 }

@@ -29,7 +29,7 @@ impl BackupStore {
         let mut unreadable = None;
         let (cluster, reach) =
             (wal.identity.map(|(_, id)| Id(id)), wal.begins().unwrap_or(u64::MAX).saturating_sub(1)..=wal.last.1);
-        for kept in backup_list::list(&self.folder)?.backups {
+        for kept in backup_list::list(&self.dir)?.backups {
             let manifest = &kept.manifest;
             let may_fit = manifest.source.cluster_id == cluster
                 && manifest.replay_index().is_some_and(|index| reach.contains(&index));

@@ -41,12 +41,11 @@ impl BackupStore {
             let draft = self.begin(name, &what)?;
             let (source, _plain) = self.database(&kept, Some(revision))?;
             watch.line("copying the database");
-            let folder = draft.folder();
-            let to = unnamed_file::create(folder).map_err(|error| disk_error(&what, folder, &error))?;
+            let dir = draft.dir();
+            let to = unnamed_file::create(dir).map_err(|error| disk_error(&what, dir, &error))?;
             let file = write_rewound(&source, to).map_err(|damage| refused(&what, damage))?;
             let read = file.try_clone().map_err(|error| refused(&what, error))?;
-            let found =
-                inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&folder.join(SNAPSHOT), damage))?;
+            let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;
             if found.content.store_revision() > revision {
                 return Err(refused(&what, "the copy has later revisions"));
             }

@@ -8,7 +8,7 @@ use crate::op::{CallError, Watch};
 
 impl BackupStore {
     pub fn holds(&self, name: &str) -> bool {
-        backup_list::find(&self.folder, name).is_ok_and(|found| found.is_some())
+        backup_list::find(&self.dir, name).is_ok_and(|found| found.is_some())
     }
 
     /// The new backup is read again, and must have the same number of keys.
@@ -19,11 +19,11 @@ impl BackupStore {
         let plain = self.plain(&kept)?;
         watch.line("writes its keys into a new database");
         let source = DatabasePart::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
-        let folder = draft.folder();
-        let to = unnamed_file::create(folder).map_err(|error| disk_error(&what, folder, &error))?;
+        let dir = draft.dir();
+        let to = unnamed_file::create(dir).map_err(|error| disk_error(&what, dir, &error))?;
         let file = rewrite(&source, to).map_err(|damage| refused(&what, damage))?;
         let read = file.try_clone().map_err(|error| refused(&what, error))?;
-        let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&folder.join(SNAPSHOT), damage))?;
+        let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;
         let (had, has) = (kept.manifest.content.keys, found.content.keys);
         if had != has {
             return Err(refused(&what, format!("it has {had} keys, and {has} were written")));

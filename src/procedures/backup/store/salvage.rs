@@ -34,14 +34,14 @@ impl BackupStore {
     ) -> Result<StoredBackup, CallError> {
         let what = "salvage damaged data";
         let draft = self.begin(&wanted.name, what)?;
-        let mut wrecks = self.collect(wanted, (hosts, draft.folder()), what, watch).await?;
+        let mut wrecks = self.collect(wanted, (hosts, draft.dir()), what, watch).await?;
         if wanted.replay {
             wrecks = self.pair_wal_with_database(wrecks).await?;
         }
         watch.line("reads every page that can be read");
-        let path = draft.folder().join(SNAPSHOT);
+        let path = draft.dir().join(SNAPSHOT);
         let failed = |error: &io::Error| disk_error(what, &path, error);
-        let made = tokio::task::block_in_place(|| salvage(&wrecks, unnamed_file::create(draft.folder())?));
+        let made = tokio::task::block_in_place(|| salvage(&wrecks, unnamed_file::create(draft.dir())?));
         let mut made = made.map_err(|error| failed(&error))?;
         let copy = made.file.try_clone().map_err(|error| failed(&error))?;
         let found = tokio::task::block_in_place(|| inspect(copy, WantedDigests::Both));
@@ -60,7 +60,7 @@ impl BackupStore {
             salvaged: Some(Box::new(made.salvaged)),
             ..self.new_manifest(&wanted.name, How::Cold, wanted.run.as_ref(), (SNAPSHOT, found))
         };
-        tokio::task::block_in_place(|| self.store((&made.file, draft.folder(), &[]), &mut manifest, what, watch))?;
+        tokio::task::block_in_place(|| self.store((&made.file, draft.dir(), &[]), &mut manifest, what, watch))?;
         publish(draft, manifest, what)
     }
 
@@ -74,7 +74,7 @@ impl BackupStore {
     async fn collect(
         &self,
         wanted: &Salvage,
-        (hosts, folder): (Option<&Hosts>, &Path),
+        (hosts, dir): (Option<&Hosts>, &Path),
         what: &str,
         watch: &dyn Watch,
     ) -> Result<Vec<DamagedReplica>, CallError> {
@@ -89,7 +89,7 @@ impl BackupStore {
                         .map_err(|why| refused(what, why))?,
                 },
                 (Some(host), Some(hosts)) => {
-                    let copier = HostCopier { folder, host, hosts, watch };
+                    let copier = HostCopier { dir, host, hosts, watch };
                     copier.copy(from).await?
                 }
                 (Some(host), None) => return Err(hosts_missing(what, host)),
@@ -112,16 +112,16 @@ fn source(wanted: &Salvage, made: &SalvagedBackup) -> BackupSource {
 fn local(from: &Damaged, path: &str) -> Result<DamagedReplica, String> {
     let given = Path::new(path);
     let metadata = std::fs::metadata(given).map_err(|error| format!("{}: {error}", from.data))?;
-    let (database, folder) = if metadata.is_dir() {
+    let (database, dir) = if metadata.is_dir() {
         let root = if given.ends_with("member") { given.parent().unwrap_or(given) } else { given };
         (root.join(DATABASE), Some(root.join("member/wal")))
     } else {
         // In a data directory the log is next to it.
-        let member = given.parent().filter(|folder| folder.ends_with("member/snap"));
+        let member = given.parent().filter(|dir| dir.ends_with("member/snap"));
         (given.to_owned(), member.and_then(Path::parent).map(|member| member.join("wal")))
     };
-    let log = from.log.as_ref().map(PathBuf::from).or(folder);
-    let names = log.as_ref().and_then(|folder| std::fs::read_dir(folder).ok());
+    let log = from.log.as_ref().map(PathBuf::from).or(dir);
+    let names = log.as_ref().and_then(|dir| std::fs::read_dir(dir).ok());
     let names = names.into_iter().flatten().flatten();
     let names = segments(names.filter_map(|entry| entry.file_name().into_string().ok()));
     let open = |path: &Path| directory::open(path).and_then(FileSource::new).ok();
@@ -142,7 +142,7 @@ fn segments(names: impl Iterator<Item = String>) -> Vec<String> {
 
 /// Copies damaged files from one host.
 struct HostCopier<'a> {
-    folder: &'a Path,
+    dir: &'a Path,
     host: &'a str,
     hosts: &'a Hosts,
     watch: &'a dyn Watch,
@@ -159,8 +159,8 @@ impl HostCopier<'_> {
         Ok(DamagedReplica { name: self.host.to_owned(), database, log: found })
     }
 
-    async fn names(&self, folder: &str) -> Result<Vec<String>, CallError> {
-        let words = ["ls", "-1", "--", folder].map(str::to_owned);
+    async fn names(&self, dir: &str) -> Result<Vec<String>, CallError> {
+        let words = ["ls", "-1", "--", dir].map(str::to_owned);
         let op = op::RunQuery { command: Command::Argv(words.to_vec()), become_root: true };
         let output = self.hosts.ask(self.host, op, PART_TIMEOUT, self.watch).await?;
         Ok(segments(output.stdout.lines().map(str::to_owned)))
@@ -168,8 +168,8 @@ impl HostCopier<'_> {
 
     /// `None`: the file does not exist.
     async fn file(&self, path: &str) -> Result<Option<FileSource>, CallError> {
-        let failed = |error: io::Error| disk_error("copy damaged data", self.folder, &error);
-        let mut copy = unnamed_file::create(self.folder).map_err(failed)?;
+        let failed = |error: io::Error| disk_error("copy damaged data", self.dir, &error);
+        let mut copy = unnamed_file::create(self.dir).map_err(failed)?;
         let size = match self.part(path, 0, 0).await {
             Err(error) if error.fault == Fault::Missing => return Ok(None),
             read => read?.1,

@@ -7,7 +7,7 @@ use rustix::fs::Access;
 use super::backup_list;
 use super::{BackupStore, CHECK_FILE_SERVER, STORE_TIMEOUT, off_site, on_disk, refused, undo_records};
 use crate::base::directory::{self, Directory};
-use crate::base::files::{create_private_dir, existing_folder, read_limited, scratch_dir, write_private};
+use crate::base::files::{create_private_dir, nearest_existing_dir, read_limited, scratch_dir, write_private};
 use crate::base::group::Group;
 use crate::base::machine::NeedsLinux;
 use crate::base::quote::quote;
@@ -60,25 +60,25 @@ impl BackupStore {
                 hint: NeedsLinux::HINT.to_owned(),
             })?;
         }
-        if let Err(error) = Directory::open(&self.folder)
+        if let Err(error) = Directory::open(&self.dir)
             && error.kind() == std::io::ErrorKind::InvalidInput
         {
             return Err(NoAccess {
                 why: format!("cannot use the backup store: {error}"),
                 hint: format!(
                     "check who created the link, then replace it with a directory or a bind mount: ls -ld {}",
-                    quote(&self.folder.to_string_lossy())
+                    quote(&self.dir.to_string_lossy())
                 ),
             });
         }
-        let directory = existing_folder(&self.folder);
+        let directory = nearest_existing_dir(&self.dir);
         if rustix::fs::access(&directory, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)
             != Err(rustix::io::Errno::ACCESS)
         {
             return Ok(());
         }
         let hint = match &self.group {
-            _ if !self.folder.parent().is_some_and(|store| directory.starts_with(store)) => {
+            _ if !self.dir.parent().is_some_and(|store| directory.starts_with(store)) => {
                 "create the directory of `backups.store` for this account or its group".to_owned()
             }
             Some(group) => {
@@ -96,13 +96,13 @@ impl BackupStore {
     /// Creates the store's directory if it is missing, and returns the group that shares it.
     pub(super) fn create(&self, what: &str) -> Result<Option<Group>, CallError> {
         let group = self.group().map_err(|denied| refused(what, denied.why))?;
-        let created = group.map_or_else(|| create_private_dir(&self.folder), |group| group.create_dir(&self.folder));
+        let created = group.map_or_else(|| create_private_dir(&self.dir), |group| group.create_dir(&self.dir));
         created.map(|()| group).map_err(|error| on_disk(what, &error))
     }
 
     /// Opens all that this account has in the store to the group, including backups from before the store was shared.
     pub(crate) fn share_own_entries(&self) {
-        let (Ok(Some(group)), Ok(directory)) = (self.group(), Directory::open(&self.folder)) else { return };
+        let (Ok(Some(group)), Ok(directory)) = (self.group(), Directory::open(&self.dir)) else { return };
         // After an error, the next change tries again. A restore plan names every backup that it cannot read.
         let _ = self.share_entries(group, &directory);
         let undo = directory.entry(undo_records::DIRECTORY);
@@ -127,12 +127,12 @@ impl BackupStore {
 
     /// The text of the accepted state, if there is one.
     pub fn accepted_state(&self) -> Option<Vec<u8>> {
-        read_limited(&self.folder.join(ACCEPTED), backup_list::LONGEST).ok()
+        read_limited(&self.dir.join(ACCEPTED), backup_list::LONGEST).ok()
     }
 
     pub fn set_accepted_state(&self, text: &[u8]) -> Result<(), CallError> {
         const WHAT: &str = "record the accepted state";
-        let (group, path) = (self.create(WHAT)?, self.folder.join(ACCEPTED));
+        let (group, path) = (self.create(WHAT)?, self.dir.join(ACCEPTED));
         let share = |()| group.map_or(Ok(()), |group| group.share(&path, 0));
         write_private(&path, text).and_then(share).map_err(|error| on_disk(WHAT, &error))
     }

@@ -29,7 +29,7 @@ impl BackupStore {
     ) -> Result<(), CallError> {
         let (status, at_least) = current(take, how, etcd, timeout, watch).await?;
         let draft = self.draft(&take.name, WHAT)?;
-        let (path, hidden) = self.new_file(draft.folder(), SNAPSHOT, WHAT)?;
+        let (path, hidden) = self.new_file(draft.dir(), SNAPSHOT, WHAT)?;
         let op = EtcdOp::Snapshot { path: path.display().to_string() };
         let (sha256, blake3) = match etcd.perform(&take.endpoint, &op, timeout, watch).await? {
             EtcdAnswer::Snapshot { sha256, blake3, .. } => (sha256, blake3),
@@ -65,7 +65,7 @@ impl BackupStore {
             ..self.new_manifest(&take.name, how, take.run.as_ref(), (SNAPSHOT, found))
         };
         if let Some(file) = &hidden {
-            tokio::task::block_in_place(|| self.store((file, draft.folder(), &[]), &mut manifest, WHAT, watch))?;
+            tokio::task::block_in_place(|| self.store((file, draft.dir(), &[]), &mut manifest, WHAT, watch))?;
         }
         publish(draft, manifest, WHAT).map(drop)
     }

@@ -9,9 +9,9 @@ use crate::etcd_files::manifest::tests::sample;
 use crate::op::Unwatched;
 use crate::op::backup_store::Add;
 
-fn backup_store(folder: &Path) -> BackupStore {
+fn backup_store(dir: &Path) -> BackupStore {
     BackupStore {
-        folder: folder.to_owned(),
+        dir: dir.to_owned(),
         cluster: "c".to_owned(),
         group: None,
         encryption: Encrypt::default(),
@@ -24,20 +24,20 @@ fn backup_store(folder: &Path) -> BackupStore {
 }
 
 /// A backup with its manifest. The content is not a database, so only its digests can be verified.
-fn put(folder: &Path, name: &str, second: i64) {
+fn put(dir: &Path, name: &str, second: i64) {
     let content = vec![u8::try_from(second).unwrap(); 544];
     let mut manifest = sample(name, Timestamp::from_second(second).unwrap()).manifest;
     manifest.size = 544;
     manifest.sha256 = hex(&Sha256::of(&content));
     manifest.blake3 = Some(blake3::hash(&content).to_hex().to_string());
     manifest.reader = Some(READER);
-    std::fs::create_dir_all(folder.join(name)).unwrap();
-    write_private(&folder.join(name).join(backup_list::MANIFEST), &take::to_json(&manifest)).unwrap();
-    write_private(&folder.join(name).join("snapshot.db"), &content).unwrap();
+    std::fs::create_dir_all(dir.join(name)).unwrap();
+    write_private(&dir.join(name).join(backup_list::MANIFEST), &take::to_json(&manifest)).unwrap();
+    write_private(&dir.join(name).join("snapshot.db"), &content).unwrap();
 }
 
-fn rot(folder: &Path, name: &str) {
-    let file = folder.join(name).join("snapshot.db");
+fn rot(dir: &Path, name: &str) {
+    let file = dir.join(name).join("snapshot.db");
     std::fs::remove_file(&file).unwrap();
     write_private(&file, &[9; 544]).unwrap();
 }
@@ -71,9 +71,9 @@ fn a_backup_of_etcdops_from_elsewhere_keeps_what_is_known_of_it() {
     };
     put(usb.path(), "a", 1);
     put(usb.path(), "b", 2);
-    let folder = add(&usb.path().join("a"), "a", false).unwrap();
+    let dir = add(&usb.path().join("a"), "a", false).unwrap();
     let file = add(&usb.path().join("b/snapshot.db"), "b", false).unwrap();
-    for (kept, second) in [(folder, 1), (file, 2)] {
+    for (kept, second) in [(dir, 1), (file, 2)] {
         let there = list(root.path()).unwrap().find(&kept.manifest.name).cloned().unwrap();
         assert_eq!(there, kept);
         assert_eq!((there.manifest.taken.as_second(), there.manifest.how), (second, How::Live));
@@ -98,7 +98,7 @@ fn an_expired_undo_record_stays_while_an_unfinished_undo_needs_it() {
     let root = tempfile::tempdir().unwrap();
     let store = backup_store(root.path());
     for name in ["needed", "unused"] {
-        put(&store.undo_records().folder, name, 1);
+        put(&store.undo_records().dir, name, 1);
     }
     let [undo, later] = [1, 2].map(|number| RunId::from_parts(Timestamp::UNIX_EPOCH, number));
     let list_after_pruning = || {

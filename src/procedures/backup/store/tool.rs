@@ -11,8 +11,8 @@ use crate::op::CallError;
 use crate::op::backup_store::LocalTool;
 
 /// The binary with this name in `dir`, or else on `$PATH`, if it runs and reports its version.
-pub(super) async fn find(name: &str, folder: Option<&Path>) -> Result<Option<LocalTool>, CallError> {
-    let Some(path) = place(name, folder) else {
+pub(super) async fn find(name: &str, dir: Option<&Path>) -> Result<Option<LocalTool>, CallError> {
+    let Some(path) = place(name, dir) else {
         return Ok(None);
     };
     let shown = path.display().to_string();

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::{BackupStore, SNAPSHOT, backup_list, disk_error, publish, refused, unnamed_file};
 use crate::base::clock;
-use crate::base::draft::FolderDraft;
+use crate::base::draft::DirDraft;
 use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
 use crate::etcd_files::wal::Unapplied;
@@ -25,24 +25,24 @@ pub(crate) const KEY_RECORD_AGE: Duration = Duration::from_hours(14 * 24);
 /// An undo record that is being written.
 pub(crate) struct UndoDraft {
     records: BackupStore,
-    draft: FolderDraft,
+    draft: DirDraft,
     run: RunId,
 }
 
 impl BackupStore {
     /// The directory of this cluster in the backup store.
     pub(crate) fn directory(&self) -> &Path {
-        &self.folder
+        &self.dir
     }
 
     /// The store of undo records. Each record has the name of its run.
     pub(crate) fn undo_records(&self) -> Self {
-        Self { folder: self.folder.join(DIRECTORY), off_site: Vec::new(), ..self.clone() }
+        Self { dir: self.dir.join(DIRECTORY), off_site: Vec::new(), ..self.clone() }
     }
 
     /// The records of the runs that can be undone, newest first.
     pub fn undoable(&self) -> Vec<StoredBackup> {
-        backup_list::list(&self.undo_records().folder).map(|backup_list| backup_list.backups).unwrap_or_default()
+        backup_list::list(&self.undo_records().dir).map(|backup_list| backup_list.backups).unwrap_or_default()
     }
 
     /// Deletes old records, and begins the record of a run. `None`: the run already has one.
@@ -56,7 +56,7 @@ impl BackupStore {
             let age = Duration::try_from(clock::now().duration_since(record.manifest.taken));
             if age.is_ok_and(|age| age > KEY_RECORD_AGE) && !pins.iter().any(|pin| pin.covers(&record.manifest)) {
                 // The next run tries again.
-                let _ = ownership::delete(&records.folder.join(&record.manifest.name), Kind::Backup);
+                let _ = ownership::delete(&records.dir.join(&record.manifest.name), Kind::Backup);
             }
         }
         let draft = records.begin(run.as_str(), SAVE)?;
@@ -67,11 +67,11 @@ impl BackupStore {
 impl UndoDraft {
     /// An empty file for the record's database.
     pub(crate) fn new_file(&self) -> std::io::Result<File> {
-        unnamed_file::create(self.draft.folder())
+        unnamed_file::create(self.draft.dir())
     }
 
     pub(crate) fn error(&self, error: &std::io::Error) -> CallError {
-        disk_error(SAVE, self.draft.folder(), error)
+        disk_error(SAVE, self.draft.dir(), error)
     }
 
     pub(crate) fn finish(self, file: &File, watch: &dyn Watch) -> Result<(), CallError> {
@@ -88,7 +88,7 @@ impl UndoDraft {
             unapplied: Unapplied::default(),
         };
         let mut manifest = self.records.new_manifest(self.run.as_str(), How::Added, Some(&self.run), (SNAPSHOT, found));
-        self.records.store((file, self.draft.folder(), &[]), &mut manifest, SAVE, watch)?;
+        self.records.store((file, self.draft.dir(), &[]), &mut manifest, SAVE, watch)?;
         publish(self.draft, manifest, SAVE).map(drop)
     }
 }

@@ -13,13 +13,13 @@ use crate::base::file_draft::FileDraft;
 use crate::base::machine::{self, NeedsLinux};
 
 /// A new file on the disk of this directory.
-pub(super) fn create(folder: &Path) -> io::Result<File> {
+pub(super) fn create(dir: &Path) -> io::Result<File> {
     #[cfg(target_os = "linux")]
-    if let Ok(file) = Entry::at(folder)?.open(rustix::fs::OFlags::TMPFILE | rustix::fs::OFlags::RDWR) {
+    if let Ok(file) = Entry::at(dir)?.open(rustix::fs::OFlags::TMPFILE | rustix::fs::OFlags::RDWR) {
         return Ok(file);
     }
     // Not every file system supports `O_TMPFILE`. Dropping the draft removes its name.
-    FileDraft::beside(&Directory::open(folder)?.entry("unnamed"))?.file().try_clone()
+    FileDraft::beside(&Directory::open(dir)?.entry("unnamed"))?.file().try_clone()
 }
 
 /// On macOS, all readers of `/dev/fd/N` would share one offset, and a file with a name would leave plaintext after a crash.
@@ -60,12 +60,12 @@ mod tests {
 
     #[test]
     fn a_file_has_no_name_before_it_is_given_one() {
-        let folder = tempfile::tempdir().unwrap();
-        for mut made in [create(folder.path()).unwrap(), tempfile::tempfile_in(folder.path()).unwrap()] {
+        let dir = tempfile::tempdir().unwrap();
+        for mut made in [create(dir.path()).unwrap(), tempfile::tempfile_in(dir.path()).unwrap()] {
             made.write_all(b"secret").unwrap();
-            assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
+            assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
             assert_eq!(std::fs::read(path(&made).unwrap()).unwrap(), b"secret");
-            let named = folder.path().join("x");
+            let named = dir.path().join("x");
             link(&made, &named).unwrap();
             assert_eq!(std::fs::read(&named).unwrap(), b"secret");
             assert_eq!(std::fs::metadata(&named).unwrap().permissions().mode() & 0o777, 0o600);

@@ -48,7 +48,7 @@ impl Unpacked {
 /// Where to unpack, and how much.
 pub(super) struct Unpacker<'a> {
     /// Unpacked files are on the disk of this directory.
-    folder: &'a Path,
+    dir: &'a Path,
     room: u64,
     /// For encrypted files; an error says why there are none.
     keys: Result<Arc<PrivateKeys>, String>,
@@ -56,14 +56,9 @@ pub(super) struct Unpacker<'a> {
 }
 
 impl<'a> Unpacker<'a> {
-    pub(super) fn new(
-        folder: &'a Path,
-        free: u64,
-        keys: Result<Arc<PrivateKeys>, String>,
-        watch: &'a dyn Watch,
-    ) -> Self {
+    pub(super) fn new(dir: &'a Path, free: u64, keys: Result<Arc<PrivateKeys>, String>, watch: &'a dyn Watch) -> Self {
         let room = free.saturating_sub(SPARE).min(LARGEST);
-        Self { folder, room, keys, watch }
+        Self { dir, room, keys, watch }
     }
 
     /// Unpacks the file as often as necessary. `None`: it is not packed, or is an archive that the backup store keeps
@@ -170,15 +165,15 @@ impl<'a> Unpacker<'a> {
     }
 
     fn too_large(&self) -> String {
-        let (room, folder) = (bytes(self.room), self.folder.display());
+        let (room, dir) = (bytes(self.room), self.dir.display());
         format!(
-            "it unpacks to more than {room}: not enough disk space in {folder}, because {} must stay free",
+            "it unpacks to more than {room}: not enough disk space in {dir}, because {} must stay free",
             bytes(SPARE)
         )
     }
 
     fn fresh(&self) -> Result<File, String> {
-        unnamed_file::create(self.folder).map_err(|error| format!("{}: {error}", self.folder.display()))
+        unnamed_file::create(self.dir).map_err(|error| format!("{}: {error}", self.dir.display()))
     }
 
     /// Writes the content to a new file, up to the limit.

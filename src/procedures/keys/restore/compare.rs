@@ -65,15 +65,15 @@ impl KeyRestorer<'_> {
         compare: &CompareKeys,
         member: AskedMember<'_>,
     ) -> Result<KeysCompared, CallError> {
-        let folder = self.list_folder(&compare.run);
+        let dir = self.list_dir(&compare.run);
         let Some(change) = compare.change else {
-            let draft = ListDraft::begin(&folder)?;
+            let draft = ListDraft::begin(&dir)?;
             let found = if compare.undo {
                 Box::pin(undo::compare(stored, member, draft)).await?
             } else {
                 Box::pin(compare_all(stored, compare, member, draft)).await?
             };
-            return Box::pin(objects::prepare(found, &folder, [stored, stored], compare, member)).await;
+            return Box::pin(objects::prepare(found, &dir, [stored, stored], compare, member)).await;
         };
         let damaged = |damage| refused(WHAT, damage);
         let query = HistoryQuery::of(&kept.manifest, stored, &compare.selection).map_err(damaged)?;
@@ -85,8 +85,8 @@ impl KeyRestorer<'_> {
         let (earlier, _plain) = block_in_place(|| self.0.database(kept, revision))?;
         let compare = &CompareKeys { revision, ..compare.clone() };
         let sources = [stored, &earlier];
-        let found = Box::pin(revert::compare(members, sources, compare, member, ListDraft::begin(&folder)?)).await?;
-        Box::pin(objects::prepare(found, &folder, sources, compare, member)).await
+        let found = Box::pin(revert::compare(members, sources, compare, member, ListDraft::begin(&dir)?)).await?;
+        Box::pin(objects::prepare(found, &dir, sources, compare, member)).await
     }
 }
 

@@ -97,33 +97,32 @@ pub(super) struct WrittenKeys {
 
 /// A new list. Its digest becomes its name.
 pub(super) struct ListDraft {
-    folder: PathBuf,
+    dir: PathBuf,
     out: Blake3Writer<BufWriter<FileDraft>>,
 }
 
 impl ListDraft {
-    pub(super) fn begin(folder: &Path) -> Result<Self, CallError> {
-        Self::with_schema(folder, SCHEMA)
+    pub(super) fn begin(dir: &Path) -> Result<Self, CallError> {
+        Self::with_schema(dir, SCHEMA)
     }
 
-    pub(super) fn begin_ordered(folder: &Path) -> Result<Self, CallError> {
-        Self::with_schema(folder, ORDERED_SCHEMA)
+    pub(super) fn begin_ordered(dir: &Path) -> Result<Self, CallError> {
+        Self::with_schema(dir, ORDERED_SCHEMA)
     }
 
-    fn with_schema(folder: &Path, schema: &str) -> Result<Self, CallError> {
-        create_private_dir(folder).map_err(|error| refused("keep a list of keys", error))?;
+    fn with_schema(dir: &Path, schema: &str) -> Result<Self, CallError> {
+        create_private_dir(dir).map_err(|error| refused("keep a list of keys", error))?;
         let begin = || {
-            if ownership::claim(folder, Kind::KeyLists).is_err() {
+            if ownership::claim(dir, Kind::KeyLists).is_err() {
                 // Without the marker, the only consequence is that the directory is not deleted later.
-                let _ = ownership::mark_new_directory(folder, SCHEMA.as_bytes());
+                let _ = ownership::mark_new_directory(dir, SCHEMA.as_bytes());
             }
-            let mut out =
-                Blake3Writer::new(BufWriter::new(FileDraft::beside(&Directory::open(folder)?.entry("list"))?));
+            let mut out = Blake3Writer::new(BufWriter::new(FileDraft::beside(&Directory::open(dir)?.entry("list"))?));
             writeln!(out, "{schema}")?;
             Ok(out)
         };
         let out = begin().map_err(|error| failed(&error))?;
-        Ok(Self { folder: folder.to_owned(), out })
+        Ok(Self { dir: dir.to_owned(), out })
     }
 
     pub(super) fn add(&mut self, difference: &Difference) -> Result<(), CallError> {
@@ -139,7 +138,7 @@ impl ListDraft {
         let (out, digest) = self.out.finish();
         let finish = || {
             let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
-            file.commit(&Entry::at(&self.folder.join(&digest))?)
+            file.commit(&Entry::at(&self.dir.join(&digest))?)
         };
         finish().map_err(|error| failed(&error))?;
         Ok(digest)
@@ -187,16 +186,16 @@ impl KeyChangeList {
         read().map_err(|error| failed(&error))
     }
 
-    pub(super) fn progress(folder: &Path) -> WrittenKeys {
-        let text = read_start(&folder.join(PROGRESS), u64::MAX).unwrap_or_default();
+    pub(super) fn progress(dir: &Path) -> WrittenKeys {
+        let text = read_start(&dir.join(PROGRESS), u64::MAX).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()
     }
 
     /// Stores the progress without waiting for the disk: after a power cut some keys are compared again.
-    pub(super) fn keep(folder: &Path, progress: &WrittenKeys) -> Result<(), CallError> {
+    pub(super) fn keep(dir: &Path, progress: &WrittenKeys) -> Result<(), CallError> {
         let progress = WrittenKeys { schema: SCHEMA.to_owned(), ..progress.clone() };
         let text = serde_json::to_vec(&progress).unwrap_or_default();
-        write_cache(&folder.join(PROGRESS), &text).map_err(|error| refused("keep the progress", error))
+        write_cache(&dir.join(PROGRESS), &text).map_err(|error| refused("keep the progress", error))
     }
 
     /// Continues with the line that begins there.

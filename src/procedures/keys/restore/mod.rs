@@ -60,24 +60,24 @@ impl KeyRestorer<'_> {
         Some(answer)
     }
 
-    fn list_folder(self, run: &RunId) -> PathBuf {
+    fn list_dir(self, run: &RunId) -> PathBuf {
         self.0.directory().join(format!("{KEY_LIST_PREFIX}{run}"))
     }
 
     /// Opens the run's list whose BLAKE3 digest is `list`, if it exists.
     pub fn listed(self, run: &RunId, list: &str) -> Result<Option<KeyChangeList>, CallError> {
-        KeyChangeList::open(self.list_folder(run).join(safe_name(list)))
+        KeyChangeList::open(self.list_dir(run).join(safe_name(list)))
     }
 
     /// The progress of a run's restore.
     pub fn restored(self, run: &RunId) -> KeysRestored {
-        KeyChangeList::progress(&self.list_folder(run)).restored
+        KeyChangeList::progress(&self.list_dir(run)).restored
     }
 
     /// Removes the list of a run, which then cannot be resumed.
     pub fn forget_list(self, run: &RunId) {
         // If this fails, the list does no harm, and is removed later.
-        let _ = ownership::delete(&self.list_folder(run), Kind::KeyLists);
+        let _ = ownership::delete(&self.list_dir(run), Kind::KeyLists);
     }
 
     fn forget_old_lists(self) {

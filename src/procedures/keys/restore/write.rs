@@ -25,8 +25,8 @@ impl KeyRestorer<'_> {
         restore: &RestoreKeys,
         member: AskedMember<'_>,
     ) -> Result<BackupStoreResponse, CallError> {
-        let folder = self.list_folder(&restore.run);
-        let mut progress = KeyChangeList::progress(&folder);
+        let dir = self.list_dir(&restore.run);
+        let mut progress = KeyChangeList::progress(&dir);
         if progress.complete {
             return Ok(BackupStoreResponse::KeysRestored(progress.restored));
         }
@@ -56,7 +56,7 @@ impl KeyRestorer<'_> {
             Box::pin(write(member, writes, &mut progress)).await?;
             progress.place = list.place();
             progress.bytes = restore.bytes.min(progress.bytes + bytes as u64);
-            KeyChangeList::keep(&folder, &progress)?;
+            KeyChangeList::keep(&dir, &progress)?;
             member.watch.bytes(progress.bytes, Some(restore.bytes));
         }
         if progress.verify && progress.restored.stopped_at.is_none() {
@@ -65,7 +65,7 @@ impl KeyRestorer<'_> {
             progress.restored.deleted_again = deleted;
         }
         progress.complete = true;
-        KeyChangeList::keep(&folder, &progress)?;
+        KeyChangeList::keep(&dir, &progress)?;
         list.remove();
         Ok(BackupStoreResponse::KeysRestored(progress.restored))
     }

@@ -131,10 +131,10 @@ impl DiskSpace {
             let more = if helps { self.helping } else { 0.0 };
             all.push((known.map(Host::state_root), self.own + more, 0.0));
         }
-        if let Some((_, folder)) = self.keeper().filter(|(keeper, _)| *keeper == host) {
+        if let Some((_, dir)) = self.keeper().filter(|(keeper, _)| *keeper == host) {
             let packed = leaving.values().map(|old| old.packed as f64).sum::<f64>();
             // The directory is also checked while the size is unknown.
-            all.push((Some(folder.to_owned()), packed.max(1.0), 0.0));
+            all.push((Some(dir.to_owned()), packed.max(1.0), 0.0));
         }
         let wanted = all.into_iter().filter_map(|(path, bytes, freed)| Some(SpaceWanted { path: path?, bytes, freed }));
         wanted.filter(|wanted| wanted.bytes > 0.0).collect()
@@ -147,8 +147,8 @@ impl DiskSpace {
             return Ok(None);
         }
         let free = *observations.read::<u64>(&Query::BackupStore(BackupStoreOp::Room))? as f64;
-        let folder = context.cluster.backup_store_dir();
-        let place = folder.map_or_else(String::new, |folder| format!(" in {}", folder.display()));
+        let dir = context.cluster.backup_store_dir();
+        let place = dir.map_or_else(String::new, |dir| format!(" in {}", dir.display()));
         Ok((free < self.backup_store).then(|| {
             let (free, wanted) = (readable(free), readable(self.backup_store));
             format!("this machine has only {free} free for backups{place}, {wanted} needed")
@@ -212,10 +212,10 @@ impl Condition for DiskSpace {
         if self.backup_store > 0.0 {
             text.push_str(&format!(", and this machine {} for backups", readable(self.backup_store)));
         }
-        if let Some((keeper, folder)) = self.keeper() {
+        if let Some((keeper, dir)) = self.keeper() {
             let leaving = self.leaving.join(", ");
             text.push_str(&format!(
-                ", once the old data of {leaving} has left them, for which {keeper} has space in {folder}"
+                ", once the old data of {leaving} has left them, for which {keeper} has space in {dir}"
             ));
         }
         text

@@ -23,8 +23,8 @@ pub struct OldDataMovable {
     /// The destination host.
     pub on: String,
     /// The destination directory, as an absolute path.
-    #[serde(default)]
-    pub folder: Option<String>,
+    #[serde(rename = "folder", default)]
+    pub dir: Option<String>,
 }
 
 pub const KIND: ConditionKind = ConditionKind::of::<OldDataMovable>("old_data");
@@ -53,25 +53,25 @@ fn places(context: &StepContext<'_>, found: &[HostPaths], host: &str) -> (Option
 }
 
 /// Whether a path is the directory or below it.
-fn is_within(path: &str, folder: &str) -> bool {
-    let folder = folder.trim_end_matches('/');
-    path == folder || path.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/'))
+fn is_within(path: &str, dir: &str) -> bool {
+    let dir = dir.trim_end_matches('/');
+    path == dir || path.strip_prefix(dir).is_some_and(|rest| rest.starts_with('/'))
 }
 
 impl OldDataMovable {
-    fn folder(&self) -> Result<&str, String> {
-        let folder = self.folder.as_deref().unwrap_or_default();
+    fn dir(&self) -> Result<&str, String> {
+        let dir = self.dir.as_deref().unwrap_or_default();
         let plain = |part: &str| !part.is_empty() && part != "." && part != "..";
-        match folder.strip_prefix('/') {
-            Some(rest) if rest.trim_end_matches('/').split('/').all(plain) => Ok(folder.trim_end_matches('/')),
-            _ => Err(format!("`{folder}` is not an absolute path of a directory on {}, such as /srv/old", self.on)),
+        match dir.strip_prefix('/') {
+            Some(rest) if rest.trim_end_matches('/').split('/').all(plain) => Ok(dir.trim_end_matches('/')),
+            _ => Err(format!("`{dir}` is not an absolute path of a directory on {}, such as /srv/old", self.on)),
         }
     }
 
     /// Refuses a directory that cannot take the data.
-    fn check_folder(&self, context: &StepContext<'_>, stat: &PathState) -> Result<(), String> {
-        let folder = self.folder()?;
-        let place = format!("{}:{folder}", self.on);
+    fn check_dir(&self, context: &StepContext<'_>, stat: &PathState) -> Result<(), String> {
+        let dir = self.dir()?;
+        let place = format!("{}:{dir}", self.on);
         match stat.kind.as_deref() {
             Some("dir") => {}
             None => {
@@ -81,7 +81,7 @@ impl OldDataMovable {
             Some(_) => return Err(format!("{place} is not a directory")),
         }
         let (data, log) = places(context, &self.found, &self.on);
-        match data.into_iter().chain(log).find(|own| is_within(folder, own)) {
+        match data.into_iter().chain(log).find(|own| is_within(dir, own)) {
             Some(own) => Err(format!("{place} is inside etcd's own directory {own}, which is moved aside as well")),
             None => Ok(()),
         }
@@ -94,7 +94,7 @@ impl Condition for OldDataMovable {
             "the old data of {} can be moved off to {}:{}",
             self.of.join(", "),
             self.on,
-            self.folder.as_deref().unwrap_or_default()
+            self.dir.as_deref().unwrap_or_default()
         )
     }
 
@@ -109,10 +109,10 @@ impl Condition for OldDataMovable {
             return refuse(format!("{} is declared dead", self.on), another);
         }
         // A link that ends with a slash would be taken for the directory that it leads to.
-        let folder = observations.stat(&self.on, self.folder().unwrap_or("/"));
+        let dir = observations.stat(&self.on, self.dir().unwrap_or("/"));
         let leaving: Vec<_> =
             self.of.iter().map(|host| (host, ask(context, observations, &self.found, host))).collect();
-        if let Err(why) = self.check_folder(context, folder?) {
+        if let Err(why) = self.check_dir(context, dir?) {
             return refuse(why, another);
         }
         let (mut held, mut refused) = (Vec::new(), Vec::new());
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn unsuitable_folders_and_data_are_refused() {
+    fn unsuitable_dirs_and_data_are_refused() {
         let found = |host: &str| HostPaths {
             host: host.to_owned(),
             data_dir: Some("/var/lib/etcd".to_owned()),
@@ -182,9 +182,9 @@ mod tests {
             of: vec!["etcd-1".to_owned(), "etcd-2".to_owned()],
             found: ["etcd-1", "etcd-2", "etcd-4"].map(found).to_vec(),
             on: "etcd-4".to_owned(),
-            folder: Some("/srv/old".to_owned()),
+            dir: Some("/srv/old".to_owned()),
         };
-        let at = |folder: &str| OldDataMovable { folder: Some(folder.to_owned()), ..condition.clone() };
+        let at = |dir: &str| OldDataMovable { dir: Some(dir.to_owned()), ..condition.clone() };
         let good = [stat("dir"), holds(None), holds(None)];
         with_context(|context| {
             assert_eq!(condition.asks(context).len(), 3);

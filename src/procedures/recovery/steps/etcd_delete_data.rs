@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::etcd_send_data::{folders, in_use};
+use super::etcd_send_data::{dirs, in_use};
 use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::cluster::model::Model;
@@ -72,7 +72,7 @@ impl Action for EtcdDeleteData {
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!(
             "delete the contents of {}, only if they are still byte for byte the same as on {}",
-            folders(&self.data_dir, self.wal_dir.as_deref()),
+            dirs(&self.data_dir, self.wal_dir.as_deref()),
             self.kept_on
         )
     }

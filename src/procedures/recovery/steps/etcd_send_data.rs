@@ -26,7 +26,8 @@ pub struct EtcdSendData {
     #[schemars(extend("x-host" = true))]
     pub to: String,
     /// An existing directory on that host, as an absolute path.
-    pub folder: String,
+    #[serde(rename = "folder")]
+    pub dir: String,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSendData>("etcd.send_data").gives(OUTPUT);
@@ -56,14 +57,14 @@ pub(super) fn in_use(service: &ServiceState, data_dir: &str, wal_dir: Option<&st
 }
 
 /// The data directory and the separate log directory, for people.
-pub(super) fn folders(data_dir: &str, wal_dir: Option<&str>) -> String {
+pub(super) fn dirs(data_dir: &str, wal_dir: Option<&str>) -> String {
     wal_dir.map_or_else(|| data_dir.to_owned(), |log| format!("{data_dir} and {log}"))
 }
 
 impl EtcdSendData {
     fn path(&self, context: &StepContext<'_>) -> String {
         let name = [context.cluster.name.as_str(), context.host_name()].map(safe_name).join("-");
-        format!("{}/{name}-{}.tar", self.folder.trim_end_matches('/'), context.run)
+        format!("{}/{name}-{}.tar", self.dir.trim_end_matches('/'), context.run)
     }
 
     fn send(&self, context: &StepContext<'_>) -> HostOp {
@@ -81,7 +82,7 @@ impl Action for EtcdSendData {
     fn describe(&self, context: &StepContext<'_>) -> String {
         format!(
             "send {}, through this machine, to {}:{}",
-            folders(&self.data_dir, self.wal_dir.as_deref()),
+            dirs(&self.data_dir, self.wal_dir.as_deref()),
             self.to,
             self.path(context)
         )
@@ -144,7 +145,7 @@ mod tests {
             data_dir: "/var/lib/etcd/x/".to_owned(),
             wal_dir: None,
             to: "etcd-4".to_owned(),
-            folder: "/srv/old/".to_owned(),
+            dir: "/srv/old/".to_owned(),
         };
         let stopped = ServiceState {
             fenced: true,

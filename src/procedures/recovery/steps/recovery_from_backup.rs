@@ -279,10 +279,10 @@ impl Restoration<'_> {
         } else if let Some(warning) = self.watching_clients() {
             briefing.warn(warning);
         }
-        let (leaving, [keeper, folder]) = (self.leaving(), self.old_data_place());
+        let (leaving, [keeper, dir]) = (self.leaving(), self.old_data_place());
         if !leaving.is_empty() {
             briefing.warn(format!(
-                "etcd is stopped before the restore begins. The old data of {} is copied to {keeper}:{folder} and then deleted from its host.",
+                "etcd is stopped before the restore begins. The old data of {} is copied to {keeper}:{dir} and then deleted from its host.",
                 list(&leaving)
             ));
         }
@@ -337,10 +337,10 @@ impl Restoration<'_> {
             briefing.next("Take a backup, because the cluster ID has changed", "etcdops backup");
         }
         if !leaving.is_empty() {
-            let [keeper, folder] = self.old_data_place();
+            let [keeper, dir] = self.old_data_place();
             briefing.next(
                 format!(
-                    "The only copy of the old data of {} is on {keeper}, in {folder}, as *-HOST-{run}.tar. If you need it, stop etcd and \
+                    "The only copy of the old data of {} is on {keeper}, in {dir}, as *-HOST-{run}.tar. If you need it, stop etcd and \
                      unpack it into an empty data directory",
                     list(&leaving)
                 ),

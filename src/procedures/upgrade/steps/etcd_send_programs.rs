@@ -38,17 +38,17 @@ pub(super) fn place(context: &StepContext<'_>, program: &str, version: &str) -> 
 }
 
 /// Runs a command in the directory of this machine that has the binaries of a version.
-pub(super) fn in_directory_of(folder: &str, version: &str, command: &str) -> String {
-    let (folder, version) = (quote(folder), quote(version));
+pub(super) fn in_directory_of(dir: &str, version: &str, command: &str) -> String {
+    let (dir, version) = (quote(dir), quote(version));
     format!(
-        "for d in {folder}/{version} {folder}/*v{version} {folder}/*v{version}-* {folder}; do [ ! -f \"$d/etcd\" ] || {{ cd \"$d\" && \
+        "for d in {dir}/{version} {dir}/*v{version} {dir}/*v{version}-* {dir}; do [ ! -f \"$d/etcd\" ] || {{ cd \"$d\" && \
          {command}; exit; }}; done"
     )
 }
 
 /// The command that prints the directory with this version, then the digests of its binaries.
-fn digest_command(folder: &str, version: &str) -> String {
-    in_directory_of(folder, version, "pwd && sha256sum etcd $(ls etcdctl etcdutl 2>/dev/null)")
+fn digest_command(dir: &str, version: &str) -> String {
+    in_directory_of(dir, version, "pwd && sha256sum etcd $(ls etcdctl etcdutl 2>/dev/null)")
 }
 
 /// A binary on this machine, and its digest.
@@ -60,16 +60,16 @@ struct ProgramToSend {
 
 impl SendPrograms {
     fn programs(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Vec<ProgramToSend>, String> {
-        let Install::Binaries(folder) = install(self.from.as_ref(), context)? else {
+        let Install::Binaries(dir) = install(self.from.as_ref(), context)? else {
             return Err("no directory with binaries was given".to_owned());
         };
-        let mut lines = observations.bastion(digest_command(folder, &self.version), true)?.stdout.lines();
-        let folder = lines.next().unwrap_or_default();
+        let mut lines = observations.bastion(digest_command(dir, &self.version), true)?.stdout.lines();
+        let dir = lines.next().unwrap_or_default();
         let found: Vec<ProgramToSend> = lines
             .filter_map(|line| {
                 let (sha256, name) = line.split_once(' ')?;
                 let name = PROGRAMS.into_iter().find(|known| *known == name.trim_start_matches([' ', '*']))?;
-                let (local, sha256) = (format!("{folder}/{name}"), sha256.to_owned());
+                let (local, sha256) = (format!("{dir}/{name}"), sha256.to_owned());
                 Some(ProgramToSend { name, local, sha256 })
             })
             .collect();
@@ -143,10 +143,10 @@ impl Action for SendPrograms {
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        let Ok(Install::Binaries(folder)) = install(self.from.as_ref(), context) else {
+        let Ok(Install::Binaries(dir)) = install(self.from.as_ref(), context) else {
             return Vec::new();
         };
-        let local = format!("{folder}/{}/etcd", self.version);
+        let local = format!("{dir}/{}/etcd", self.version);
         let program = ProgramToSend { name: PROGRAMS[0], local, sha256: String::new() };
         vec![observation::on_host(context, self.put(context, program))]
     }

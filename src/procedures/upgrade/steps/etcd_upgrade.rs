@@ -41,8 +41,8 @@ impl EtcdUpgrade {
         let from = match install(self.from.as_ref(), context).ok()? {
             Install::Binaries(_) => {
                 let etcd = place(context, "etcd", &self.version);
-                let folder = etcd.rsplit_once('/').map(|(folder, _)| folder.to_owned());
-                Install::Binaries(folder.unwrap_or_default())
+                let dir = etcd.rsplit_once('/').map(|(dir, _)| dir.to_owned());
+                Install::Binaries(dir.unwrap_or_default())
             }
             other => other.clone(),
         };

@@ -70,15 +70,15 @@ fn versions_of_apt(offered: &str) -> Vec<Version> {
 }
 
 /// The binaries of etcd in a directory of this machine.
-fn programs_in(folder: &str, observations: &Observations) -> Result<Vec<room::LocalProgram>, String> {
-    Ok(room::programs(&observations.bastion(room::list_command(folder), false)?.stdout))
+fn programs_in(dir: &str, observations: &Observations) -> Result<Vec<room::LocalProgram>, String> {
+    Ok(room::programs(&observations.bastion(room::list_command(dir), false)?.stdout))
 }
 
 impl UpgradePath {
     /// Queries the installable versions, either on this machine or on the hosts.
     fn offers<'s>(&self, context: &StepContext<'_>, observations: &'s Observations) -> Vec<Answered<'s, RunOutput>> {
         match install(self.from.as_ref(), context) {
-            Ok(Install::Binaries(folder)) => vec![observations.bastion(room::list_command(folder), false)],
+            Ok(Install::Binaries(dir)) => vec![observations.bastion(room::list_command(dir), false)],
             Ok(Install::Package(name)) => {
                 let command = Command::Argv(["apt-cache", "madison", name].map(str::to_owned).to_vec());
                 let each = observations.ask_each(&self.hosts, &op::RunQuery { command, become_root: true });
@@ -97,13 +97,13 @@ impl UpgradePath {
     ) -> Result<Option<Vec<Version>>, String> {
         match install(self.from.as_ref(), context)? {
             Install::Command(_) => Ok(None),
-            Install::Binaries(folder) => {
-                let programs = programs_in(folder, observations)?;
+            Install::Binaries(dir) => {
+                let programs = programs_in(dir, observations)?;
                 let mut found = room::versions(&programs);
-                if found.is_empty() && room::is_bare(&programs, folder) {
+                if found.is_empty() && room::is_bare(&programs, dir) {
                     if to.patch.is_none() {
                         return Err(format!(
-                            "cannot tell which version is in {folder}. Give the full version, such as --to {}",
+                            "cannot tell which version is in {dir}. Give the full version, such as --to {}",
                             to.version()
                         ));
                     }
@@ -111,7 +111,7 @@ impl UpgradePath {
                 }
                 if found.is_empty() {
                     return Err(format!(
-                        "{folder} has no `etcd` binary and no subdirectory named after a version, such as {}",
+                        "{dir} has no `etcd` binary and no subdirectory named after a version, such as {}",
                         to.version()
                     ));
                 }
@@ -187,7 +187,7 @@ impl UpgradePath {
         let versions: Vec<String> = steps.iter().map(WantedVersion::to_string).collect();
         let last = versions.last().cloned().unwrap_or_else(|| lowest.to_string());
         let sent = match install(self.from.as_ref(), context) {
-            Ok(Install::Binaries(folder)) if !is_there => Some(programs_in(folder, observations)?),
+            Ok(Install::Binaries(dir)) if !is_there => Some(programs_in(dir, observations)?),
             _ => None,
         };
         // It keeps the members from agreeing on a newer version.

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use super::{HostCall, MemberFolder};
+use super::{HostCall, MemberDir};
 use crate::etcd_files::judge::Judged;
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::summary::{self, ReadingDepth};
@@ -49,9 +49,9 @@ impl HostCall<'_> {
     }
 
     /// Completes a partial read. A database that has changed since the download began stays unverified.
-    pub(super) fn apply_download(&self, folder: &MemberFolder<'_>, judged: &mut Judged) {
+    pub(super) fn apply_download(&self, dir: &MemberDir<'_>, judged: &mut Judged) {
         let known = lock(&self.state.judged);
-        let found = known.downloaded.get(folder.member).filter(|(then, _)| *then == folder.listing.database_state);
+        let found = known.downloaded.get(dir.member).filter(|(then, _)| *then == dir.listing.database_state);
         if let Some((_, found)) = found.filter(|_| judged.database.as_ref().is_some_and(|summary| !summary.whole)) {
             (judged.database, judged.database_damage) = (found.clone().ok(), found.clone().err());
         }

@@ -30,7 +30,7 @@ pub(super) use on_host::Judgements;
 const LONGEST_SNAP: u64 = 32 << 20;
 
 /// A `member` directory and its files.
-struct MemberFolder<'a> {
+struct MemberDir<'a> {
     member: &'a str,
     log: &'a str,
     /// etcd may be writing to it.
@@ -40,7 +40,7 @@ struct MemberFolder<'a> {
     snap: Option<Snap>,
 }
 
-impl MemberFolder<'_> {
+impl MemberDir<'_> {
     /// The index of the last entry in the raft snapshot. The WAL may no longer contain that entry.
     fn covered(&self) -> u64 {
         self.snap.as_ref().map_or(0, |snap| snap.at.index)
@@ -64,24 +64,24 @@ impl HostCall<'_> {
         data_dir.there &= !listing.is_nothing();
         let mut is_young = false;
         if data_dir.there {
-            let folder = self.read(&mut data_dir, (&member, &log), listing).await?;
-            if let Some(other) = folder.listing.other_log.as_ref().filter(|_| !data_dir.damage.is_empty()) {
+            let dir = self.read(&mut data_dir, (&member, &log), listing).await?;
+            if let Some(other) = dir.listing.other_log.as_ref().filter(|_| !data_dir.damage.is_empty()) {
                 data_dir.notes.push(format!(
                     "the unit has its log in {log}, and there is another one in {other}, as a restore without --wal-dir leaves it"
                 ));
             }
             if !data_dir.running {
-                match verdict::refused_by_etcd(&folder.listing) {
+                match verdict::refused_by_etcd(&dir.listing) {
                     Some(why) => data_dir.damage.push(why),
-                    None => data_dir.notes.extend(verdict::last_words(&folder.listing)),
+                    None => data_dir.notes.extend(verdict::last_words(&dir.listing)),
                 }
             }
-            is_young = folder.covered() == 0;
+            is_young = dir.covered() == 0;
             let is_behind = data_dir.consistent_index < data_dir.last_index || !data_dir.sound_database;
             // etcd replaces a missing database with an empty one before it fails.
             let is_replaced = data_dir.consistent_index == 0 && data_dir.revision == 0 && !is_young;
             if data_dir.member.is_some() && is_behind && (!data_dir.intact() || is_replaced) {
-                self.read_whole_wal(&mut data_dir, folder).await;
+                self.read_whole_wal(&mut data_dir, dir).await;
             }
             data_dir.lost_address = self.lost_address(&data_dir, &service).await?;
         }
@@ -100,43 +100,43 @@ impl HostCall<'_> {
         data_dir: &mut DataDirState,
         (member, log): (&'a str, &'a str),
         listing: Listing,
-    ) -> Result<MemberFolder<'a>, CallError> {
+    ) -> Result<MemberDir<'a>, CallError> {
         let (snap, notes) = self.newest_snap(&format!("{member}/snap"), &listing).await?;
         data_dir.notes.extend(notes);
-        let folder = MemberFolder { member, log, live: data_dir.running, listing, snap };
-        let mut names: Vec<_> = folder.listing.segments.keys().copied().collect();
-        if let Err(why) = wal::needed(&mut names, folder.covered()) {
+        let dir = MemberDir { member, log, live: data_dir.running, listing, snap };
+        let mut names: Vec<_> = dir.listing.segments.keys().copied().collect();
+        if let Err(why) = wal::needed(&mut names, dir.covered()) {
             data_dir.damage.push(why);
             names.sort_unstable();
             names.drain(..names.len().saturating_sub(1));
         }
-        let (mut judged, note) = self.judge_files(&folder, &names).await?;
+        let (mut judged, note) = self.judge_files(&dir, &names).await?;
         data_dir.notes.extend(note);
-        self.apply_download(&folder, &mut judged);
-        verdict::fill(data_dir, &folder, &judged);
-        Ok(folder)
+        self.apply_download(&dir, &mut judged);
+        verdict::fill(data_dir, &dir, &judged);
+        Ok(dir)
     }
 
     /// Checks the database and the WAL segments `names`. Also returns a note if parts were not read.
     async fn judge_files(
         &self,
-        folder: &MemberFolder<'_>,
+        dir: &MemberDir<'_>,
         names: &[SegmentName],
     ) -> Result<(Judged, Option<String>), CallError> {
-        match self.on_host(folder, names).await? {
+        match self.on_host(dir, names).await? {
             Some(judged) => Ok((judged, None)),
-            None => self.through_ssh(folder, names).await,
+            None => self.through_ssh(dir, names).await,
         }
     }
 
     /// Finds out how far the WAL reaches back. etcd itself reads it only from the last raft snapshot on.
-    async fn read_whole_wal(&self, data_dir: &mut DataDirState, mut folder: MemberFolder<'_>) {
-        folder.listing.database = None;
+    async fn read_whole_wal(&self, data_dir: &mut DataDirState, mut dir: MemberDir<'_>) {
+        dir.listing.database = None;
         // The cached result is that of the database.
-        folder.listing.database_state.clear();
-        let mut names: Vec<SegmentName> = folder.listing.segments.keys().copied().collect();
+        dir.listing.database_state.clear();
+        let mut names: Vec<SegmentName> = dir.listing.segments.keys().copied().collect();
         while !names.is_empty() {
-            let judged = match self.judge_files(&folder, &names).await {
+            let judged = match self.judge_files(&dir, &names).await {
                 Ok((judged, _)) => judged,
                 Err(error) => {
                     return data_dir.notes.push(format!("failed to read the older WAL entries: {}", error.message));
@@ -175,7 +175,7 @@ impl HostCall<'_> {
 
     /// Returns the newest readable raft snapshot, and a note for each newer unreadable one. Those do not count as
     /// damage, because etcd ignores a torn snapshot if the WAL reaches back far enough.
-    async fn newest_snap(&self, folder: &str, listing: &Listing) -> Result<(Option<Snap>, Vec<String>), CallError> {
+    async fn newest_snap(&self, dir: &str, listing: &Listing) -> Result<(Option<Snap>, Vec<String>), CallError> {
         let mut torn = Vec::new();
         for (name, size) in listing.snaps.iter().rev() {
             if *size > LONGEST_SNAP {
@@ -185,7 +185,7 @@ impl HostCall<'_> {
             let known = listing.newest_snap.as_ref().filter(|_| torn.is_empty());
             let bytes = match known.filter(|bytes| bytes.len() as u64 == *size) {
                 Some(bytes) => bytes.clone(),
-                None => self.range(&format!("{folder}/{name}"), 0, *size).await?.0,
+                None => self.range(&format!("{dir}/{name}"), 0, *size).await?.0,
             };
             match wal::read_snap(&bytes) {
                 Ok(snap) => return Ok((Some(snap), torn)),

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::{HostCall, MemberFolder};
+use super::{HostCall, MemberDir};
 use crate::base::quote::join;
 use crate::etcd_files::judge::{Judged, Task};
 use crate::etcd_files::summary::Summary;
@@ -34,15 +34,15 @@ impl HostCall<'_> {
     /// `None`: the reader cannot run there.
     pub(super) async fn on_host(
         &self,
-        folder: &MemberFolder<'_>,
+        dir: &MemberDir<'_>,
         names: &[SegmentName],
     ) -> Result<Option<Judged>, CallError> {
-        let listing = &folder.listing;
+        let listing = &dir.listing;
         let Some((_, reader)) = READERS.iter().find(|(machine, _)| *machine == listing.machine) else {
             return Ok(None);
         };
-        let state = format!("{} {} {} {names:?}", listing.database_state, folder.covered(), listing.log_state);
-        let place = (folder.member.to_owned(), folder.log.to_owned());
+        let state = format!("{} {} {} {names:?}", listing.database_state, dir.covered(), listing.log_state);
+        let place = (dir.member.to_owned(), dir.log.to_owned());
         {
             let judged = lock(&self.state.judged);
             if judged.unable {
@@ -56,10 +56,10 @@ impl HostCall<'_> {
         let seconds = self.left().as_secs();
         let task = Task {
             seconds: seconds.saturating_sub((seconds / REST.0).max(REST.1)).max(1),
-            live: folder.live,
-            covered: folder.covered(),
-            database: if there { format!("{}/snap/db", folder.member) } else { String::new() },
-            log: folder.log.to_owned(),
+            live: dir.live,
+            covered: dir.covered(),
+            database: if there { format!("{}/snap/db", dir.member) } else { String::new() },
+            log: dir.log.to_owned(),
             segments: names.iter().map(ToString::to_string).collect(),
         };
         let judge =

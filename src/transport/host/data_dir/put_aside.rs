@@ -177,7 +177,7 @@ mod tests {
     use super::Old;
 
     #[test]
-    fn a_folder_named_member_is_part_of_a_data_directory() {
+    fn a_dir_named_member_is_part_of_a_data_directory() {
         let old = |text: &str| Old::read(text).unwrap();
         let whole = old("9 data /var/lib/etcd/default 1");
         assert_eq!((whole.far, whole.path.as_str()), (false, "/var/lib/etcd/default 1"));

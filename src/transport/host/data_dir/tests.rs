@@ -40,10 +40,9 @@ fn sound() -> Judged {
 }
 
 fn data_dir_state(judged: &Judged, snap: Option<Snap>) -> DataDirState {
-    let folder =
-        MemberFolder { member: "/d/member", log: "/d/member/wal", live: false, listing: Listing::default(), snap };
+    let dir = MemberDir { member: "/d/member", log: "/d/member/wal", live: false, listing: Listing::default(), snap };
     let mut data_dir = DataDirState { there: true, ..DataDirState::default() };
-    fill(&mut data_dir, &folder, judged);
+    fill(&mut data_dir, &dir, judged);
     data_dir
 }
 

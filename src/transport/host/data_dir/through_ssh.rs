@@ -1,6 +1,6 @@
 //! Reads a data directory in parts through ssh, if our reader cannot run on the host: a few pages of the database, and the log.
 
-use super::{HostCall, MemberFolder};
+use super::{HostCall, MemberDir};
 use crate::etcd_files::Damage;
 use crate::etcd_files::judge::Judged;
 use crate::etcd_files::ranges::Ranges;
@@ -28,29 +28,29 @@ impl HostCall<'_> {
     /// The result, and a note on parts that were not read.
     pub(super) async fn through_ssh(
         &self,
-        folder: &MemberFolder<'_>,
+        dir: &MemberDir<'_>,
         names: &[SegmentName],
     ) -> Result<(Judged, Option<String>), CallError> {
         let mut found = Judged::default();
-        if let Some(size) = folder.listing.database {
-            match self.database(&format!("{}/snap/db", folder.member), size, folder.live).await? {
+        if let Some(size) = dir.listing.database {
+            match self.database(&format!("{}/snap/db", dir.member), size, dir.live).await? {
                 Ok(summary) => found.database = Some(summary),
                 Err(why) => found.database_damage = Some(why),
             }
         }
         let applied = found.database.as_ref().map_or(0, |summary| summary.applied_index);
         let mut names = names.to_vec();
-        let sizes = &folder.listing.segments;
+        let sizes = &dir.listing.segments;
         let total: u64 = names.iter().filter_map(|name| sizes.get(name)).sum();
         let note = (total > LONGEST_LOG).then(|| {
             names.drain(..names.len() - 1);
             format!("only the last segment of the log was read: all of it is {} MB", total >> 20)
         });
-        let mut reader = wal::SegmentReader::new(folder.covered(), applied);
+        let mut reader = wal::SegmentReader::new(dir.covered(), applied);
         for (place, name) in names.iter().enumerate() {
             let size = sizes.get(name).copied().unwrap_or_default();
             reader.open(*name, size, place + 1 == names.len());
-            let path = format!("{}/{name}", folder.log);
+            let path = format!("{}/{name}", dir.log);
             if let Err(broken) = self.segment(&mut reader, &path, size).await? {
                 found.log_damage = Some(broken.to_string());
                 found.damaged_segment = Some(name.to_string());

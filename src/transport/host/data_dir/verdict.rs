@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::MemberFolder;
+use super::MemberDir;
 use super::listing::Listing;
 use crate::cluster::member::{Id, Member};
 use crate::etcd_files::judge::Judged;
@@ -13,7 +13,7 @@ use crate::etcd_files::wal::ReplayedLog;
 use crate::op::data_dir::{DataDirState, MemberRole, WalEnd};
 
 /// Adds everything that was read to `data_dir`.
-pub(super) fn fill(data_dir: &mut DataDirState, folder: &MemberFolder<'_>, judged: &Judged) {
+pub(super) fn fill(data_dir: &mut DataDirState, dir: &MemberDir<'_>, judged: &Judged) {
     let log = &judged.log;
     data_dir.damage.extend(judged.log_damage.as_ref().map(|why| format!("log: {why}")));
     if let Some((member, cluster)) = log.identity {
@@ -23,34 +23,34 @@ pub(super) fn fill(data_dir: &mut DataDirState, folder: &MemberFolder<'_>, judge
         data_dir.damage.push("the log does not say whose it is".to_owned());
     }
     // A leader is first elected in a later term, so only a restore writes such a snapshot.
-    data_dir.restored = folder.listing.snaps.keys().any(|name| name.term == FIRST_TERM);
+    data_dir.restored = dir.listing.snaps.keys().any(|name| name.term == FIRST_TERM);
     data_dir.term = log.state.term;
     data_dir.commit = log.state.commit;
     data_dir.wal_end = WalEnd {
-        segment: format!("{}/{}", folder.log, log.end.0),
+        segment: format!("{}/{}", dir.log, log.end.0),
         offset: log.end.1,
         crc: log.crc,
         torn: log.torn.is_some(),
         vote: log.state.vote,
         request: log.last_request,
     };
-    let base = folder.snap.as_ref().map(|snap| snap.at);
+    let base = dir.snap.as_ref().map(|snap| snap.at);
     let last = log.last.max(base.filter(|at| log.last.is_none_or(|last| last.index < at.index)));
     data_dir.last_term = last.unwrap_or_default().term;
     data_dir.last_index = last.unwrap_or_default().index;
-    data_dir.v2_data = log.v2_writes || folder.snap.as_ref().is_some_and(|snap| snap.v2_keys);
+    data_dir.v2_data = log.v2_writes || dir.snap.as_ref().is_some_and(|snap| snap.v2_keys);
     data_dir.unapplied = log.unapplied.committed + log.unapplied.uncertain;
     if let Some((segment, offset)) = &log.torn {
         data_dir.notes.push(format!("the log ends torn in {segment}, byte {offset}: normal after a crash"));
     }
-    data_dir.db_size = folder.listing.database.unwrap_or_default();
+    data_dir.db_size = dir.listing.database.unwrap_or_default();
     match (&judged.database, &judged.database_damage) {
-        (Some(summary), _) => database(data_dir, folder, log, summary),
+        (Some(summary), _) => database(data_dir, dir, log, summary),
         (None, why) => {
             data_dir.damage.push(
                 why.as_ref().map_or_else(|| "the database is missing".to_owned(), |why| format!("database: {why}")),
             );
-            parts(data_dir, folder, log, AppliedMembers::default(), &[]);
+            parts(data_dir, dir, log, AppliedMembers::default(), &[]);
         }
     }
 }
@@ -73,7 +73,7 @@ pub(super) fn add_span(data_dir: &mut DataDirState, log: ReplayedLog) {
     }
 }
 
-fn database(data_dir: &mut DataDirState, folder: &MemberFolder<'_>, log: &ReplayedLog, summary: &Summary) {
+fn database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &ReplayedLog, summary: &Summary) {
     data_dir.db_size = summary.size;
     data_dir.consistent_index = summary.applied_index;
     data_dir.revision = summary.revision;
@@ -101,17 +101,17 @@ fn database(data_dir: &mut DataDirState, folder: &MemberFolder<'_>, log: &Replay
     data_dir.recent_writes.clone_from(&summary.recent_writes);
     data_dir.wrongly_removed = wrong.into_iter().map(Id).collect();
     let applied = AppliedMembers { index: summary.applied_index, members: &members, removed: &removed };
-    parts(data_dir, folder, log, applied, &members);
+    parts(data_dir, dir, log, applied, &members);
     if data_dir.member.is_some_and(|id| removed.contains(&id.0)) {
         data_dir.part = MemberRole::Removed;
     }
-    data_dir.damage.extend(between(data_dir, folder, summary.applied_index));
+    data_dir.damage.extend(between(data_dir, dir, summary.applied_index));
 }
 
 /// Why log, raft snapshot and database do not match.
-fn between(data_dir: &DataDirState, folder: &MemberFolder<'_>, applied: u64) -> Option<String> {
-    let covered = folder.covered();
-    if covered > applied && applied > 0 && !folder.listing.received.contains_key(&covered) {
+fn between(data_dir: &DataDirState, dir: &MemberDir<'_>, applied: u64) -> Option<String> {
+    let covered = dir.covered();
+    if covered > applied && applied > 0 && !dir.listing.received.contains_key(&covered) {
         return Some(format!("the database ends at entry {applied}, before the raft snapshot at {covered}"));
     }
     // An entry is written to the log before the database has it. Here the log has lost entries, and with them what this member
@@ -128,12 +128,12 @@ fn between(data_dir: &DataDirState, folder: &MemberFolder<'_>, applied: u64) -> 
 /// Finds the voters, and the role of this member.
 fn parts(
     data_dir: &mut DataDirState,
-    folder: &MemberFolder<'_>,
+    dir: &MemberDir<'_>,
     log: &ReplayedLog,
     applied: AppliedMembers<'_>,
     members: &[Member],
 ) {
-    let (base, from) = match &folder.snap {
+    let (base, from) = match &dir.snap {
         Some(snap) => (snap.members.clone(), snap.at.index),
         None => (Voters::default(), 0),
     };

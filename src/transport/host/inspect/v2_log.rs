@@ -36,9 +36,9 @@ fn refused_by(version: Version, service: &ServiceState, frame: &Frame) -> Option
     let usual = format!("{}/member/wal", service.data_dir.as_ref()?);
     let log = service.wal_dir.as_ref().unwrap_or(&usual);
     let found = frame.every("v2_entries").iter().find_map(|bytes| {
-        let (folder, rest) = line(bytes)?;
+        let (dir, rest) = line(bytes)?;
         let (snapshot, entries) = line(rest)?;
-        (folder == log.as_bytes()).then_some((snapshot, entries))
+        (dir == log.as_bytes()).then_some((snapshot, entries))
     });
     let (snapshot, entries) = found?;
     // TERM-INDEX.snap, in hex.

@@ -6,11 +6,11 @@ use crate::cluster::host::ClusterConfig;
 use crate::op::BackupStoreOp;
 
 pub(super) fn manual(cluster: &ClusterConfig, op: &BackupStoreOp) -> String {
-    let folder = cluster.backup_store_dir().map_or_else(String::new, |path| path.display().to_string());
+    let dir = cluster.backup_store_dir().map_or_else(String::new, |path| path.display().to_string());
     let BackupStoreOp::Take(take) = op else {
-        return format!("# {} in {}", op.what(), quote(&folder));
+        return format!("# {} in {}", op.what(), quote(&dir));
     };
-    let own = format!("{folder}/{}", take.name);
+    let own = format!("{dir}/{}", take.name);
     let file = format!("{own}/snapshot.db");
     let save = ["snapshot".to_owned(), "save".to_owned(), file.clone()];
     [

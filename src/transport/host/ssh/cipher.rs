@@ -53,8 +53,8 @@ mod tests {
 
     #[tokio::test]
     async fn what_the_user_has_configured_stays() {
-        let folder = tempfile::tempdir().unwrap();
-        let config = folder.path().join("config");
+        let dir = tempfile::tempdir().unwrap();
+        let config = dir.path().join("config");
         write_private(&config, b"Ciphers aes256-ctr\n").unwrap();
         assert_eq!(preferred_with(&config).await, None);
         write_private(&config, b"User ops\n").unwrap();

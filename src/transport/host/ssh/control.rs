@@ -11,40 +11,40 @@ use crate::base::ownership::{self, CONTROL_MARKER_FILE as MARK, Kind, Owned};
 use crate::transport::lock;
 
 /// The longest path of the parent directory: control sockets must fit into 104 bytes, with what ssh appends.
-const LONGEST_FOLDER: usize = 40;
+const LONGEST_DIR: usize = 40;
 
 /// A private directory for control sockets, with a short path, removed at the end.
 #[derive(Debug, Default)]
-pub(in crate::transport::host) struct ControlFolder(Mutex<Option<tempfile::TempDir>>);
+pub(in crate::transport::host) struct ControlDir(Mutex<Option<tempfile::TempDir>>);
 
-impl ControlFolder {
+impl ControlDir {
     pub(super) fn path(&self) -> io::Result<PathBuf> {
         let mut kept = lock(&self.0);
-        if let Some(folder) = &*kept {
-            return Ok(folder.path().to_owned());
+        if let Some(dir) = &*kept {
+            return Ok(dir.path().to_owned());
         }
         let runtime = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
         let parent = runtime
-            .filter(|path| path.is_dir() && path.as_os_str().len() <= LONGEST_FOLDER)
+            .filter(|path| path.is_dir() && path.as_os_str().len() <= LONGEST_DIR)
             .unwrap_or_else(|| PathBuf::from("/tmp"));
         sweep(&parent);
-        let folder = make(&parent, std::process::id())?;
-        let path = folder.path().to_owned();
-        *kept = Some(folder);
+        let dir = make(&parent, std::process::id())?;
+        let path = dir.path().to_owned();
+        *kept = Some(dir);
         Ok(path)
     }
 }
 
 fn make(parent: &Path, process: u32) -> io::Result<tempfile::TempDir> {
-    let folder = tempfile::Builder::new()
+    let dir = tempfile::Builder::new()
         .prefix(&format!("etcdops-{process}-"))
         .rand_bytes(4)
         .permissions(fs::Permissions::from_mode(0o700))
         .tempdir_in(parent)?;
     let mut options = OpenOptions::new();
-    let mut mark = options.write(true).create_new(true).mode(0o600).open(folder.path().join(MARK))?;
+    let mut mark = options.write(true).create_new(true).mode(0o600).open(dir.path().join(MARK))?;
     mark.write_all(mark_of(process).as_bytes())?;
-    Ok(folder)
+    Ok(dir)
 }
 
 fn mark_of(process: u32) -> String {
@@ -79,7 +79,7 @@ mod tests {
     const GONE: u32 = 4_194_305;
 
     #[test]
-    fn only_folders_with_our_mark_are_swept_away() {
+    fn only_dirs_with_our_mark_are_swept_away() {
         let root = tempfile::tempdir().unwrap();
         let inside = |name: &str| root.path().join(name);
         let left = make(root.path(), GONE).unwrap().keep();

@@ -53,8 +53,8 @@ async fn attempt(
 ) -> Result<Session, String> {
     let failed = |error: io::Error| format!("failed to start ssh: {error}");
     // The `openssh` crate expects the socket `master` in this directory, and removes the directory when the session ends.
-    let folder = tempfile::Builder::new().prefix("").tempdir_in(control).map_err(failed)?;
-    let [socket, log] = ["master", LOG].map(|name| folder.path().join(name).to_string_lossy().into_owned());
+    let dir = tempfile::Builder::new().prefix("").tempdir_in(control).map_err(failed)?;
+    let [socket, log] = ["master", LOG].map(|name| dir.path().join(name).to_string_lossy().into_owned());
     let mut argv: Vec<String> = ["ssh", "-E", &log, "-S", &socket, "-M", "-f", "-N"].map(str::to_owned).to_vec();
     let options = [
         format!("ControlPersist={IDLE}s"),
@@ -74,14 +74,14 @@ async fn attempt(
     let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
     let status = process::launch(&argv).await.map_err(failed)?;
     if status.success() {
-        return Ok(Session::new_native_mux(folder));
+        return Ok(Session::new_native_mux(dir));
     }
-    Err(said(&folder).unwrap_or_else(|| format!("failed without a message ({status})")))
+    Err(said(&dir).unwrap_or_else(|| format!("failed without a message ({status})")))
 }
 
 /// The content of ssh's log, on one line.
-fn said(folder: &TempDir) -> Option<String> {
-    let bytes = std::fs::read(folder.path().join(LOG)).ok()?;
+fn said(dir: &TempDir) -> Option<String> {
+    let bytes = std::fs::read(dir.path().join(LOG)).ok()?;
     let text = String::from_utf8_lossy(&bytes);
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let text = lines.collect::<Vec<_>>().join("; ");

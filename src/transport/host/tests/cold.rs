@@ -11,8 +11,8 @@ use crate::transport::process;
 async fn the_timer_that_starts_etcd_again_counts_from_the_end_of_the_copy() {
     let world = World::new();
     write(world.path("argv"), "sleep\n60\n");
-    for folder in ["data/member/snap", "data/member/wal"] {
-        fs::create_dir_all(world.path(folder)).unwrap();
+    for dir in ["data/member/snap", "data/member/wal"] {
+        fs::create_dir_all(world.path(dir)).unwrap();
     }
     write(world.path("data/member/snap/db"), "database");
     write(world.path("data/member/wal/0-0.wal"), "log");
@@ -32,8 +32,8 @@ async fn the_timer_that_starts_etcd_again_counts_from_the_end_of_the_copy() {
 async fn a_cold_copy_has_only_the_members_files_and_its_log_once() {
     for log in ["data/member/wal", "data/log", "the log"] {
         let world = World::new();
-        for folder in ["state", "data/member/snap", "data/nightly", log] {
-            fs::create_dir_all(world.path(folder)).unwrap();
+        for dir in ["state", "data/member/snap", "data/nightly", log] {
+            fs::create_dir_all(world.path(dir)).unwrap();
         }
         write(world.path("data/nightly/snapshot.db"), "as large as the database");
         write(world.path("data/member/snap/db"), "database");

@@ -40,13 +40,13 @@ impl Planted {
             return None;
         }
         let world = World::new();
-        for folder in ["etcd", "etcd/data", "roots"] {
-            fs::create_dir(world.path(folder)).unwrap();
+        for dir in ["etcd", "etcd/data", "roots"] {
+            fs::create_dir(world.path(dir)).unwrap();
         }
         let kept = world.path("roots/kept");
         write(&kept, "root's");
-        for folder in ["etcd", "etcd/data"] {
-            chown(world.path(folder), Some(ETCD), Some(ETCD)).unwrap();
+        for dir in ["etcd", "etcd/data"] {
+            chown(world.path(dir), Some(ETCD), Some(ETCD)).unwrap();
         }
         Some(Self { world, kept })
     }
@@ -67,8 +67,8 @@ impl Planted {
         let observed = fs::metadata(&self.kept).unwrap();
         assert_eq!((observed.uid(), observed.mode() & 0o777), (0, 0o644));
         assert_eq!(fs::read_to_string(&self.kept).unwrap(), "root's");
-        let folder = fs::metadata(self.world.path("roots")).unwrap();
-        assert_eq!((folder.uid(), folder.mode() & 0o777), (0, 0o755));
+        let dir = fs::metadata(self.world.path("roots")).unwrap();
+        assert_eq!((dir.uid(), dir.mode() & 0o777), (0, 0o755));
         assert_eq!(fs::read_dir(self.world.path("roots")).unwrap().count(), 1);
     }
 
@@ -176,7 +176,7 @@ async fn an_old_proof_beside_the_data_is_not_trusted() {
 }
 
 #[tokio::test]
-async fn an_empty_folder_that_stays_is_given_to_etcd_through_no_link() {
+async fn an_empty_dir_that_stays_is_given_to_etcd_through_no_link() {
     let Some(planted) = Planted::new().await else { return };
     write(planted.world.path("argv"), format!("etcd\n--data-dir={}\n", planted.path("data")));
     symlink(planted.world.path("roots"), planted.path("data.etcdops-empty")).unwrap();
@@ -242,9 +242,9 @@ async fn an_upgrade_replaces_all_programs_or_none_and_says_why() {
                   way=programs what=$1 version=1 old=$1/kept programs=$2; mkdir \"$old\"\n\
                   case $3 in none) place_of() { [ \"$1\" = etcd ] || set -- none/x; printf %s \"$programs/$1\"; } ;; esac";
     let script = [COMMON, FILE, upgrade::FUNCTIONS, around, "install_version"].join("\n");
-    let folder = planted.path("");
+    let dir = planted.path("");
     let install = async |tools: &str| {
-        let argv = ["bash", "-c", &script, "upgrade", &sent, folder.trim_end_matches('/'), tools];
+        let argv = ["bash", "-c", &script, "upgrade", &sent, dir.trim_end_matches('/'), tools];
         process::run(&argv, &[], Duration::from_secs(60)).await.unwrap()
     };
     let failed = install("none").await;

@@ -24,8 +24,8 @@ impl Old {
     fn new() -> Self {
         let world = World::new();
         let (data, log) = (world.path("data"), world.path("-the log"));
-        for folder in ["state", "goal", "data/member/snap", "data/keep.etcdops-1.old", "-the log"] {
-            fs::create_dir_all(world.path(folder)).unwrap();
+        for dir in ["state", "goal", "data/member/snap", "data/keep.etcdops-1.old", "-the log"] {
+            fs::create_dir_all(world.path(dir)).unwrap();
         }
         let database: Vec<u8> = (0..5_000_003_u32).map(|place| (place % 251) as u8).collect();
         write(world.path("data/member/snap/db"), &database);
@@ -221,8 +221,8 @@ async fn an_interrupted_deletion_continues() {
 #[tokio::test]
 async fn a_directory_that_may_not_be_etcds_is_left_alone() {
     let world = World::new();
-    for folder in ["real/member", "foreign", "state", "both/member/wal", "log"] {
-        fs::create_dir_all(world.path(folder)).unwrap();
+    for dir in ["real/member", "foreign", "state", "both/member/wal", "log"] {
+        fs::create_dir_all(world.path(dir)).unwrap();
     }
     write(world.path("foreign/letter"), "dear");
     write(world.path("both/member/wal/0.wal"), "");

@@ -22,8 +22,8 @@ async fn only_named_data_dirs_are_removed() {
     let old = format!("{data}.etcdops-{RUN}.old");
     let old_log = format!("{log}.etcdops-{RUN}.old");
     let sent = world.path(&format!("state/{RUN}/files/b.db"));
-    for folder in [&data, &old_log, &format!("{old}/member/snap"), &world.path(&format!("state/{RUN}/files"))] {
-        fs::create_dir_all(folder).unwrap();
+    for dir in [&data, &old_log, &format!("{old}/member/snap"), &world.path(&format!("state/{RUN}/files"))] {
+        fs::create_dir_all(dir).unwrap();
     }
     write(format!("{old}/member/snap/db"), "no database");
     write(&sent, "backup");

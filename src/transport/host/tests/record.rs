@@ -25,7 +25,7 @@ async fn exactly_one_of_two_operators_gets_the_marker() {
 }
 
 #[tokio::test]
-async fn the_hosts_message_about_a_folder_without_write_access_is_shown() {
+async fn the_hosts_message_about_a_dir_without_write_access_is_shown() {
     let world = World::new();
     std::fs::create_dir(world.path("state")).unwrap();
     std::os::unix::fs::symlink("/nowhere/lock", world.path("state/.lock")).unwrap();

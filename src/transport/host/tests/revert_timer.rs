@@ -18,8 +18,8 @@ use crate::op;
 
 /// Writes programs that the host finds before its own.
 fn programs(world: &World, all: &[(&str, &str)]) {
-    for folder in ["state", "bin"] {
-        std::fs::create_dir_all(world.path(folder)).unwrap();
+    for dir in ["state", "bin"] {
+        std::fs::create_dir_all(world.path(dir)).unwrap();
     }
     for (program, does) in all {
         let path = world.path(&format!("bin/{program}"));
@@ -37,7 +37,7 @@ fn revert_script(world: &World, version: Version, turn: u64) -> String {
 }
 
 fn revert_script_with(world: &World, version: Version, turn: u64, settings: &[(&str, &str)]) -> String {
-    let cluster = cluster(world.folder.path());
+    let cluster = cluster(world.dir.path());
     let scripts = Scripts { host: &cluster.hosts[0], cluster: "c" };
     let own = |key: &str, value: &str| {
         let setting = Setting { value: value.to_owned(), from: SettingFrom::Process };

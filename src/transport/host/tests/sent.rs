@@ -25,7 +25,7 @@ async fn cut_off(script: Payload) -> String {
 #[tokio::test]
 async fn nothing_is_written_if_the_input_breaks_off() {
     let world = World::new();
-    let cluster = cluster(world.folder.path());
+    let cluster = cluster(world.dir.path());
     let scripts = Scripts { host: &cluster.hosts[0], cluster: "c" };
     let path = world.path("etcd.env");
     write(&path, "ETCD_NAME=h\n");

@@ -9,12 +9,12 @@ use crate::op;
 /// Names that are similar once characters that a file name must not have are replaced.
 const NAMES: [&str; 4] = ["tools.k8s", "tools_k8s", "tools", "tools:k8s"];
 
-fn of_cluster(folder: &Path, name: &str) -> Hosts {
-    with_unit(folder, name, name)
+fn of_cluster(dir: &Path, name: &str) -> Hosts {
+    with_unit(dir, name, name)
 }
 
-fn with_unit(folder: &Path, name: &str, unit: &str) -> Hosts {
-    let mut config = (*cluster(folder)).clone();
+fn with_unit(dir: &Path, name: &str, unit: &str) -> Hosts {
+    let mut config = (*cluster(dir)).clone();
     name.clone_into(&mut config.name);
     unit.clone_into(&mut config.hosts[0].service.unit);
     Hosts::new(Arc::new(config), None)
@@ -22,16 +22,16 @@ fn with_unit(folder: &Path, name: &str, unit: &str) -> Hosts {
 
 #[tokio::test]
 async fn clusters_on_one_host_have_their_own_marker_and_fence() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let runs = ["aaaa", "bbbb", "cccc", "dddd"].map(|end| marker(&format!("2026-11-20-1304-{end}")));
     let all: Vec<(&str, Hosts, &Marker)> =
-        NAMES.iter().zip(&runs).map(|(name, run)| (*name, of_cluster(folder.path(), name), run)).collect();
+        NAMES.iter().zip(&runs).map(|(name, run)| (*name, of_cluster(dir.path(), name), run)).collect();
     let ask = async |hosts: &Hosts, op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &Unwatched).await.unwrap();
     for (_, hosts, run) in &all {
         ask(hosts, write_marker(run, false)).await;
         ask(hosts, op::Fence { last: true }.into()).await;
     }
-    crate::base::files::write_private(&folder.path().join("argv"), b"sleep\n60\n").unwrap();
+    crate::base::files::write_private(&dir.path().join("argv"), b"sleep\n60\n").unwrap();
     let start = op::Start { enable: false, unfence: true };
     // The clusters release theirs one by one; those of the others stay.
     for gone in 0..=all.len() {
@@ -84,9 +84,9 @@ fn under_systemd_each_cluster_and_unit_has_paths_of_its_own() {
 /// One operator has the cluster as `etcd` in the inventory, the other as `prod`, or has only its endpoints.
 #[tokio::test]
 async fn runs_exclude_each_other_if_inventories_name_one_cluster_differently() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let [one, two, neighbour] = [("etcd", "etcd"), ("prod", "etcd"), ("events", "etcd-events")]
-        .map(|(name, unit)| with_unit(folder.path(), name, unit));
+        .map(|(name, unit)| with_unit(dir.path(), name, unit));
     let ask = async |hosts: &Hosts, op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &Unwatched).await;
     let of = |run: &str, unit: &str| Marker { unit: Some(unit.to_owned()), ..marker(run) };
     let (first, second) = (of("2026-11-20-1304-aaaa", "etcd"), of("2026-11-20-1304-bbbb", "etcd"));
@@ -107,15 +107,15 @@ async fn runs_exclude_each_other_if_inventories_name_one_cluster_differently() {
 #[tokio::test]
 async fn a_fence_holds_under_every_name_of_the_cluster() {
     let world = World::new();
-    let folder = world.folder.path().join("plain");
-    let conf = folder.join("etcd.service.d/zz-etcdops-fence.conf");
+    let dir = world.dir.path().join("plain");
+    let conf = dir.join("etcd.service.d/zz-etcdops-fence.conf");
     std::fs::create_dir_all(conf.parent().unwrap()).unwrap();
-    let fence = folder.join("etcd.fenced");
+    let fence = dir.join("etcd.fenced");
     write(&fence, "");
     write(&conf, format!("[Unit]\nAssertPathExists=!{}\n", fence.display()));
     let ask = async |call: &str| {
         let script = service::of_kind(ServiceKind::Systemd).script().replace("/etc/systemd/system", "$units");
-        let quoted = crate::base::quote::quote(&folder.display().to_string());
+        let quoted = crate::base::quote::quote(&dir.display().to_string());
         let values = format!("units={quoted}; root=$units unit=etcd cluster=prod enable=no unfence=no");
         let stubs = "systemctl() { [ \"$1\" != show ] || echo LoadState=loaded; }; as_judged() { :; }; disarm_again() { :; }; patient() { :; }\n\
                      put() { echo \"$1 $2\"; }; fail() { echo \"$1 $2\"; exit 1; }; try() { \"$@\"; }; left_behind() { :; }\n";
@@ -143,11 +143,11 @@ async fn a_fence_holds_under_every_name_of_the_cluster() {
 
 #[tokio::test]
 async fn a_thaw_fails_while_the_check_still_reports_the_freeze() {
-    let folder = tempfile::tempdir().unwrap();
-    let (cluster, flag) = (of_cluster(folder.path(), "a"), folder.path().join("frozen"));
+    let dir = tempfile::tempdir().unwrap();
+    let (cluster, flag) = (of_cluster(dir.path(), "a"), dir.path().join("frozen"));
     let change = async |op: HostOp, key: &str| cluster.perform("h", &op, Some(&tag(key)), TIMEOUT, &Unwatched).await;
     change(op::Freeze { at_most: None }.into(), "freeze").await.unwrap();
-    let stuck = folder.path().join("stuck");
+    let stuck = dir.path().join("stuck");
     std::fs::create_dir(&stuck).unwrap();
     assert!(change(op::Thaw.into(), "without-effect").await.is_err() && flag.exists());
     std::fs::remove_dir(&stuck).unwrap();
@@ -157,9 +157,9 @@ async fn a_thaw_fails_while_the_check_still_reports_the_freeze() {
 
 #[tokio::test]
 async fn a_freeze_that_two_clusters_share_ends_with_the_last_of_them() {
-    let folder = tempfile::tempdir().unwrap();
-    let clusters = [of_cluster(folder.path(), "a"), of_cluster(folder.path(), "b")];
-    let is_frozen = || folder.path().join("frozen").exists();
+    let dir = tempfile::tempdir().unwrap();
+    let clusters = [of_cluster(dir.path(), "a"), of_cluster(dir.path(), "b")];
+    let is_frozen = || dir.path().join("frozen").exists();
     let change = async |who: usize, op: HostOp, key: &str| {
         let tag = tag(key);
         let done = clusters[who].perform("h", &op, Some(&tag), TIMEOUT, &Unwatched).await;
@@ -181,7 +181,7 @@ async fn a_freeze_that_two_clusters_share_ends_with_the_last_of_them() {
     assert_eq!(counts(1).await, HostAnswer::Frozen(true));
 
     // After a thaw by hand the next freeze of b takes effect again.
-    std::fs::remove_file(folder.path().join("frozen")).unwrap();
+    std::fs::remove_file(dir.path().join("frozen")).unwrap();
     assert_eq!(counts(1).await, HostAnswer::Frozen(false));
     change(1, freeze().into(), "b-2").await;
     assert!(is_frozen());

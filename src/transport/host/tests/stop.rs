@@ -15,11 +15,11 @@ fn stop(start_again: Option<u64>) -> HostOp {
 
 #[tokio::test]
 async fn the_last_member_runs_while_another_one_is_connected() {
-    let folder = tempfile::tempdir().unwrap();
-    write(folder.path().join("argv"), "sleep\n60\n");
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path().join("argv"), "sleep\n60\n");
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let peers = listener.local_addr().unwrap();
-    let mut cluster = ClusterConfig::clone(&cluster(folder.path()));
+    let mut cluster = ClusterConfig::clone(&cluster(dir.path()));
     cluster.hosts[0].peer_url = Some(format!("http://{peers}"));
     let hosts = Hosts::new(Arc::new(cluster), None);
     let ask = async |op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &Unwatched).await.unwrap();
@@ -70,10 +70,10 @@ async fn a_temporary_stop_ends_with_a_start_unless_a_permanent_one_follows() {
 /// Under systemd, whose programs are replaced by some that only record their arguments.
 #[tokio::test]
 async fn the_timer_of_an_earlier_stop_is_removed_before_etcd_stops() {
-    let folder = tempfile::tempdir().unwrap();
-    let told = folder.path().join("told");
+    let dir = tempfile::tempdir().unwrap();
+    let told = dir.path().join("told");
     for program in ["systemctl", "systemd-run"] {
-        let path = folder.path().join(program);
+        let path = dir.path().join(program);
         let text = format!("#!/bin/sh\necho \"{program} $*\" >>{}\necho loaded\n", told.display());
         write(&path, text);
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
@@ -81,7 +81,7 @@ async fn the_timer_of_an_earlier_stop_is_removed_before_etcd_stops() {
     let host = Host::named("h");
     let scripts = Scripts { host: &host, cluster: "c" };
     let script = scripts.direct(&stop(None), &Values::new()).unwrap();
-    let path = format!("{}:/usr/bin:/bin", folder.path().display());
+    let path = format!("{}:/usr/bin:/bin", dir.path().display());
     let done = process::run(&["sh", "-c", &script.text], &[("PATH", &path)], TIMEOUT).await;
     assert_eq!(done.unwrap().code, Some(0));
     let told = std::fs::read_to_string(told).unwrap();

@@ -104,7 +104,7 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 agent: false,
                 prepare: |world, size| {
                     world.stop_etcd(&host(size));
-                    world.give_folder(&host(size), "/var/lib/etcd", "root:root");
+                    world.give_dir(&host(size), "/var/lib/etcd", "root:root");
                 },
                 parameters: |size| json!({ "member": host(size), "take_backup": false }),
                 ..PLAIN
@@ -181,7 +181,7 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 spares: 1,
                 refused: |_, _| true,
                 refusal: "/var/lib/etcd",
-                prepare: |world, size| world.give_folder(&host(size + 1), "/var/lib/etcd", "root:root"),
+                prepare: |world, size| world.give_dir(&host(size + 1), "/var/lib/etcd", "root:root"),
                 parameters: |size| json!({ "host": host(size + 1), "take_backup": false }),
                 ..PLAIN
             },

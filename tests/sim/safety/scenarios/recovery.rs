@@ -97,7 +97,7 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 spares: 1,
                 prepare: |world, size| {
                     world.take_backup(BACKUP);
-                    world.make_folder(&host(size + 1), OLD);
+                    world.make_dir(&host(size + 1), OLD);
                 },
                 parameters: |size| json!({ "members": all_of(size), "old_data_on": host(size + 1), "old_data_path": OLD }),
                 end: |world| moved_off(world, &host(world.members().len() + 1)),
@@ -109,7 +109,7 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 on: |_, version| version == Version::new(3, 4, 23),
                 prepare: |world, _| {
                     world.take_backup(BACKUP);
-                    world.make_folder("etcd-2", OLD);
+                    world.make_dir("etcd-2", OLD);
                     world.take_tools("etcd-1");
                     world.take_tools("etcd-3");
                 },
@@ -135,7 +135,7 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 refusal: "etcd-1: /var/lib/etcd/default/member/wal is a symbolic link",
                 prepare: |world, _| {
                     world.take_backup(BACKUP);
-                    world.make_folder("etcd-2", OLD);
+                    world.make_dir("etcd-2", OLD);
                     world.link_log("etcd-1");
                 },
                 parameters: |_| json!({ "old_data_on": "etcd-2", "old_data_path": OLD }),

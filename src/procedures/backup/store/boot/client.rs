@@ -35,31 +35,31 @@ pub(super) struct Hashed {
 }
 
 /// What etcd serves; `None`: it is not ready yet.
-pub(super) async fn served(folder: &Path) -> Option<ServedContent> {
-    let (_, text) = get((folder, CLIENT), "/metrics", "", RESPONSE_TIMEOUT).await?;
+pub(super) async fn served(dir: &Path) -> Option<ServedContent> {
+    let (_, text) = get((dir, CLIENT), "/metrics", "", RESPONSE_TIMEOUT).await?;
     parse(&text)
 }
 
 /// The number of keys in the v2 API; `None`: etcd does not report it.
-pub(super) async fn v2_keys(folder: &Path) -> Option<u64> {
+pub(super) async fn v2_keys(dir: &Path) -> Option<u64> {
     fn count(node: &Value) -> u64 {
         let inner = node["nodes"].as_array().into_iter().flatten();
         u64::from(node["dir"].as_bool() != Some(true)) + inner.map(count).sum::<u64>()
     }
-    let (status, text) = get((folder, CLIENT), "/v2/keys?recursive=true", "", HASH_TIMEOUT).await?;
+    let (status, text) = get((dir, CLIENT), "/v2/keys?recursive=true", "", HASH_TIMEOUT).await?;
     let answer: Value = serde_json::from_str(&text).ok().filter(|_| status == 200)?;
     answer.get("node").map(count)
 }
 
 /// etcd's hash at this revision. `None`: versions before 3.4 have none, and entries that only the log has may have compacted the
 /// revision.
-pub(super) async fn hashed(folder: &Path, revision: u64) -> Result<Option<Hashed>, String> {
-    let why = match hashed_at(folder, revision).await {
+pub(super) async fn hashed(dir: &Path, revision: u64) -> Result<Option<Hashed>, String> {
+    let why = match hashed_at(dir, revision).await {
         Err(why) => why,
         answer => return answer,
     };
     // 3.4 does not say that a revision is compacted, but its hash of the latest revision shows it.
-    match hashed_at(folder, 0).await {
+    match hashed_at(dir, 0).await {
         Ok(Some(latest)) if latest.compacted >= Some(revision) => {
             Ok(Some(latest).filter(|latest| latest.revision == revision))
         }
@@ -68,7 +68,7 @@ pub(super) async fn hashed(folder: &Path, revision: u64) -> Result<Option<Hashed
 }
 
 /// Asks for the hash like another member, which needs no user. Revision 0 is the latest one.
-async fn hashed_at(folder: &Path, revision: u64) -> Result<Option<Hashed>, String> {
+async fn hashed_at(dir: &Path, revision: u64) -> Result<Option<Hashed>, String> {
     #[derive(Deserialize)]
     struct Header {
         #[serde(default)]
@@ -83,7 +83,7 @@ async fn hashed_at(folder: &Path, revision: u64) -> Result<Option<Hashed>, Strin
         compact_revision: i64,
     }
     let body = format!("{{\"revision\":{revision}}}");
-    let answer = get((folder, PEER), "/members/hashkv", &body, HASH_TIMEOUT).await;
+    let answer = get((dir, PEER), "/members/hashkv", &body, HASH_TIMEOUT).await;
     let (status, text) = answer.ok_or("no response")?;
     if status == 404 {
         return Ok(None);
@@ -100,11 +100,11 @@ async fn hashed_at(folder: &Path, revision: u64) -> Result<Option<Hashed>, Strin
 }
 
 /// Sends a GET request to a socket in this directory, and returns the status and body.
-async fn get((folder, socket): (&Path, &str), path: &str, body: &str, timeout: Duration) -> Option<(u16, String)> {
+async fn get((dir, socket): (&Path, &str), path: &str, body: &str, timeout: Duration) -> Option<(u16, String)> {
     // The path may be too long for a socket.
     let links = tempfile::Builder::new().prefix("etcdops-boot").tempdir_in("/tmp").ok()?;
     let short = links.path().join("socket");
-    std::os::unix::fs::symlink(std::path::absolute(folder.join(socket)).ok()?, &short).ok()?;
+    std::os::unix::fs::symlink(std::path::absolute(dir.join(socket)).ok()?, &short).ok()?;
     install_provider();
     let client = reqwest::Client::builder().unix_socket(short).tls_backend_preconfigured(no_tls()).timeout(timeout);
     let request = client.build().ok()?.get(format!("http://etcd{path}")).body(body.to_owned());

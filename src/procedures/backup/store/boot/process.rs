@@ -30,8 +30,8 @@ const START: &str = r#"cd "$0" && exec 3<&0 && { (cat <&3; kill -s KILL 0) >/dev
 exec env -i PATH="$PATH" ETCD_UNSUPPORTED_ARCH=arm64 "$@" >log 2>&1 </dev/null 3<&-"#;
 
 /// Restores the backup into the directory `data`.
-pub(super) async fn restore(kept: &StoredBackup, folder: &Path, tools: &Tools) -> Result<(), BootFailure> {
-    let data = folder.join("data");
+pub(super) async fn restore(kept: &StoredBackup, dir: &Path, tools: &Tools) -> Result<(), BootFailure> {
+    let data = dir.join("data");
     let program = match &tools.restore {
         RestoreMethod::Program(program) => program,
         RestoreMethod::Unpack(of) => {
@@ -63,8 +63,8 @@ fn unpack(from: &Path, of: &str, data: &Path) -> io::Result<()> {
     let source = FileSource::new(directory::open(from)?)?;
     let entries = archive::entries(&source).map_err(|damage| io::Error::other(damage.to_string()))?;
     // Only created here: if the caller stops waiting, it removes these directories, and no file may appear after that.
-    for folder in ["member/snap", "member/wal"] {
-        DirBuilder::new().recursive(true).mode(0o700).create(data.join(folder))?;
+    for dir in ["member/snap", "member/wal"] {
+        DirBuilder::new().recursive(true).mode(0o700).create(data.join(dir))?;
     }
     let inner = entries.iter().filter_map(|entry| Some((entry.path.strip_prefix(of)?, entry)));
     for (name, entry) in inner.filter(|(name, _)| name.starts_with("member/")) {
@@ -90,13 +90,13 @@ fn path_in(data: &Path, name: &str) -> io::Result<PathBuf> {
 /// A running etcd.
 pub(super) struct BootedEtcd<'a> {
     child: Child,
-    folder: &'a Path,
+    dir: &'a Path,
     tools: &'a Tools,
 }
 
 impl<'a> BootedEtcd<'a> {
-    pub(super) fn from(folder: &'a Path, tools: &'a Tools) -> Result<Self, BootFailure> {
-        let place = folder.display().to_string();
+    pub(super) fn from(dir: &'a Path, tools: &'a Tools) -> Result<Self, BootFailure> {
+        let place = dir.display().to_string();
         let client = format!("unix://{CLIENT}");
         let listen = format!("--listen-client-urls={client}");
         let advertise = format!("--advertise-client-urls={client}");
@@ -111,7 +111,7 @@ impl<'a> BootedEtcd<'a> {
         }
         let child =
             process::spawn(&argv).map_err(|error| BootFailure::failed(format!("etcd cannot be started: {error}")))?;
-        Ok(Self { child, folder, tools })
+        Ok(Self { child, dir, tools })
     }
 
     /// Waits until etcd is the leader and serves its data.
@@ -121,20 +121,20 @@ impl<'a> BootedEtcd<'a> {
                 if let Ok(Some(status)) = self.child.try_wait() {
                     return Err(self.ended(&status.to_string()));
                 }
-                if let Some(served) = client::served(self.folder).await {
+                if let Some(served) = client::served(self.dir).await {
                     return Ok(served);
                 }
                 tokio::time::sleep(ASK_EVERY).await;
             }
         };
         tokio::time::timeout(START_TIMEOUT, asked).await.unwrap_or_else(|_| {
-            let last = last_line(&log(self.folder));
+            let last = last_line(&log(self.dir));
             Err(BootFailure::failed(format!("etcd did not serve within {} s: {last}", START_TIMEOUT.as_secs())))
         })
     }
 
     fn ended(&self, status: &str) -> BootFailure {
-        let log = log(self.folder);
+        let log = log(self.dir);
         // The last writes may be only in the WAL, which only etcd reads completely.
         if log.contains("is lower than determined cluster version") {
             let version = self.tools.version;
@@ -163,8 +163,8 @@ impl Drop for BootedEtcd<'_> {
     }
 }
 
-fn log(folder: &Path) -> String {
-    std::fs::read_to_string(folder.join("log")).unwrap_or_default()
+fn log(dir: &Path) -> String {
+    std::fs::read_to_string(dir.join("log")).unwrap_or_default()
 }
 
 /// Why etcd ended: the message of a panic rather than the last line, which is a place in its code.

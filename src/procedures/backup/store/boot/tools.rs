@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::cluster::version::ALLOW_ARM64;
 use crate::cluster::version::Version;
-use crate::etcd_files::data_dir::V2_FOLDER;
+use crate::etcd_files::data_dir::V2_DIR;
 use crate::etcd_files::{Form, StoredBackup};
 use crate::transport::process;
 
@@ -44,9 +44,9 @@ impl Tools {
 }
 
 /// Finds the binaries for this backup, preferring those in `dir`. The error explains why it cannot be booted.
-pub(super) async fn find(kept: &StoredBackup, folder: Option<&Path>) -> Result<Tools, String> {
+pub(super) async fn find(kept: &StoredBackup, dir: Option<&Path>) -> Result<Tools, String> {
     let manifest = &kept.manifest;
-    let etcd = program("etcd", folder).ok_or("no etcd here")?;
+    let etcd = program("etcd", dir).ok_or("no etcd here")?;
     let version = version_of(&[&etcd, "--version"]).await.ok_or("no etcd here")?;
     if version < OLDEST {
         return Err(format!("etcd {version} here is too old to be shut off from others"));
@@ -61,30 +61,30 @@ pub(super) async fn find(kept: &StoredBackup, folder: Option<&Path>) -> Result<T
         return Err(format!("etcd {version} here is older than the backup's data, {newer}"));
     }
     if !is_data_dir {
-        let restore = RestoreMethod::Program(restorer(folder).await?);
+        let restore = RestoreMethod::Program(restorer(dir).await?);
         return Ok(Tools { etcd, version, restore, of_data: Some(version.series()), v2_data: false });
     }
     if manifest.v2_data && version >= NEXT {
         return Err(format!("etcd {version} here reads no v2 data"));
     }
     // A recovery starts from the same directory.
-    let folder = if manifest.form == Form::V2Backup { V2_FOLDER } else { OWN };
+    let dir = if manifest.form == Form::V2Backup { V2_DIR } else { OWN };
     Ok(Tools {
         etcd,
         version,
-        restore: RestoreMethod::Unpack(folder),
+        restore: RestoreMethod::Unpack(dir),
         of_data: of_data.map(Version::series),
         v2_data: manifest.v2_data,
     })
 }
 
-async fn restorer(folder: Option<&Path>) -> Result<String, String> {
-    if let Some(etcdutl) = program("etcdutl", folder)
+async fn restorer(dir: Option<&Path>) -> Result<String, String> {
+    if let Some(etcdutl) = program("etcdutl", dir)
         && version_of(&[&etcdutl, "version"]).await.is_some()
     {
         return Ok(etcdutl);
     }
-    let etcdctl = program("etcdctl", folder).ok_or("no etcdutl here")?;
+    let etcdctl = program("etcdctl", dir).ok_or("no etcdutl here")?;
     match version_of(&[&etcdctl, "version"]).await {
         Some(tool) if tool < NEXT => Ok(etcdctl),
         _ => Err("no etcdutl here".to_owned()),
@@ -92,8 +92,8 @@ async fn restorer(folder: Option<&Path>) -> Result<String, String> {
 }
 
 /// The path of a binary in `dir`, or else on `$PATH`.
-fn program(name: &str, folder: Option<&Path>) -> Option<String> {
-    let found = folder.and_then(|folder| place(name, Some(folder))).or_else(|| place(name, None));
+fn program(name: &str, dir: Option<&Path>) -> Option<String> {
+    let found = dir.and_then(|dir| place(name, Some(dir))).or_else(|| place(name, None));
     found.map(|path| path.display().to_string())
 }
 
@@ -104,12 +104,12 @@ pub(in crate::procedures::backup::store) async fn version_of(argv: &[&str]) -> O
     lines.find_map(|line| line.rsplit(' ').next()?.trim().parse().ok())
 }
 
-pub(crate) fn place(name: &str, folder: Option<&Path>) -> Option<PathBuf> {
-    if let Some(folder) = folder {
+pub(crate) fn place(name: &str, dir: Option<&Path>) -> Option<PathBuf> {
+    if let Some(dir) = dir {
         // Binaries are also started in other directories.
-        return std::path::absolute(folder.join(name)).ok().filter(|path| path.is_file());
+        return std::path::absolute(dir.join(name)).ok().filter(|path| path.is_file());
     }
-    let folders = env::var_os("PATH")?;
-    let mut places = env::split_paths(&folders).map(|folder| folder.join(name));
+    let dirs = env::var_os("PATH")?;
+    let mut places = env::split_paths(&dirs).map(|dir| dir.join(name));
     places.find(|path| path.is_absolute() && path.is_file())
 }

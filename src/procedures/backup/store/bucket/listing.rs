@@ -53,10 +53,10 @@ impl ObjectBucket {
     pub(in crate::procedures::backup::store) async fn list(&self) -> Result<Listing, CallError> {
         let mut directories: BTreeMap<String, Vec<ObjectMeta>> = BTreeMap::new();
         let mut listing = Listing::default();
-        let folder = self.path(&[])?;
-        let mut objects = self.store.list(Some(&folder));
+        let dir = self.path(&[])?;
+        let mut objects = self.store.list(Some(&dir));
         while let Some(object) = objects.try_next().await.map_err(|error| self.failed("list the copies", &error))? {
-            let inner = object.location.as_ref().strip_prefix(&format!("{}/", self.folder));
+            let inner = object.location.as_ref().strip_prefix(&format!("{}/", self.dir));
             if let Some(run) = inner.and_then(|inner| inner.strip_prefix(pins::PREFIX)?.parse::<RunId>().ok()) {
                 listing.pins.extend(self.read_pin(&run).await?);
             } else if let Some((name, file)) = inner.and_then(|inner| inner.split_once('/'))

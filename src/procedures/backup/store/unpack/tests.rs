@@ -37,22 +37,22 @@ fn database_with_tail(size: usize) -> Vec<u8> {
 
 #[test]
 fn a_file_that_unpacks_to_more_than_the_free_space_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let packed = gzip(&database_with_tail(8 << 20));
     let unpacked = |room| {
-        let unpacker = Unpacker::new(folder.path(), SPARE + room, Err(String::new()), &Unwatched);
+        let unpacker = Unpacker::new(dir.path(), SPARE + room, Err(String::new()), &Unwatched);
         unpacker.unpacked(&packed).map(|found| found.unwrap().file.metadata().unwrap().len())
     };
     assert_eq!(unpacked(8 << 20), Ok(8 << 20));
     let refused = unpacked((8 << 20) - 1).unwrap_err();
     assert!(refused.contains("unpacks to more than 8 MiB"), "{refused}");
-    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0, "nothing stays");
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "nothing stays");
 }
 
 #[test]
 fn truncated_and_deeply_nested_files_are_reported() {
-    let folder = tempfile::tempdir().unwrap();
-    let unpacker = Unpacker::new(folder.path(), u64::MAX, Err(String::new()), &Unwatched);
+    let dir = tempfile::tempdir().unwrap();
+    let unpacker = Unpacker::new(dir.path(), u64::MAX, Err(String::new()), &Unwatched);
     let content: Vec<u8> =
         (0..200_000_u32).flat_map(|number| (number.wrapping_mul(2_654_435_761)).to_le_bytes()).collect();
     let packed = gzip(&content);

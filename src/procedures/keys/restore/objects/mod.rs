@@ -35,7 +35,7 @@ const EXAMPLES: usize = 3;
 
 /// The differences with the values that they write.
 struct Changes<'a> {
-    folder: &'a Path,
+    dir: &'a Path,
     digest: String,
     stored: &'a DatabasePart,
     additions: Vec<Difference>,
@@ -43,7 +43,7 @@ struct Changes<'a> {
 
 impl Changes<'_> {
     fn open(&self) -> Result<KeyChangeList, CallError> {
-        KeyChangeList::open(self.folder.join(&self.digest))?.ok_or_else(|| refused(WHAT, "the list of keys is missing"))
+        KeyChangeList::open(self.dir.join(&self.digest))?.ok_or_else(|| refused(WHAT, "the list of keys is missing"))
     }
 
     /// Visits each difference with its value, which is `Other` for deletions and for keys outside `/registry/`.
@@ -93,7 +93,7 @@ fn value_of(values: &KeyValues<'_, DatabasePart>, difference: &Difference) -> Re
 /// Values are read from `stored`, and dependencies are looked up in `earlier`.
 pub(super) async fn prepare(
     mut found: KeysCompared,
-    folder: &Path,
+    dir: &Path,
     [stored, earlier]: [&DatabasePart; 2],
     compare: &CompareKeys,
     member: AskedMember<'_>,
@@ -101,7 +101,7 @@ pub(super) async fn prepare(
     if !found.kubernetes {
         return Ok(found);
     }
-    let mut changes = Changes { folder, digest: found.list.clone(), stored, additions: Vec::new() };
+    let mut changes = Changes { dir, digest: found.list.clone(), stored, additions: Vec::new() };
     let mut survey = Survey::default();
     changes.each(|difference, value| {
         survey.add(&difference, value);
@@ -184,7 +184,7 @@ fn write_in_order(
         }
         Ok(())
     })?;
-    let mut draft = ListDraft::begin_ordered(changes.folder)?;
+    let mut draft = ListDraft::begin_ordered(changes.dir)?;
     let mut previous = None;
     for entry in sorter.sorted().map_err(failed)? {
         let (entry, mark) = entry.map_err(failed)?;

@@ -17,16 +17,16 @@ const NOTES: u64 = 1 << 20;
 /// A binary of etcd in a directory of this machine.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct LocalProgram {
-    folder: String,
+    dir: String,
     name: String,
     size: u64,
 }
 
 /// The command that lists the binaries of etcd in a directory of this machine, with their sizes.
-pub(super) fn list_command(folder: &str) -> String {
+pub(super) fn list_command(dir: &str) -> String {
     format!(
         "find -L {} -maxdepth 2 -type f '(' -name etcd -o -name etcdctl -o -name etcdutl ')' -exec stat -L -c '%s %n' '{{}}' +",
-        quote(folder)
+        quote(dir)
     )
 }
 
@@ -34,8 +34,8 @@ pub(super) fn list_command(folder: &str) -> String {
 pub(super) fn programs(listed: &str) -> Vec<LocalProgram> {
     let program = |line: &str| {
         let (size, path) = line.split_once(' ')?;
-        let (folder, name) = path.rsplit_once('/')?;
-        Some(LocalProgram { folder: folder.to_owned(), name: name.to_owned(), size: size.parse().ok()? })
+        let (dir, name) = path.rsplit_once('/')?;
+        Some(LocalProgram { dir: dir.to_owned(), name: name.to_owned(), size: size.parse().ok()? })
     };
     listed.lines().filter_map(program).collect()
 }
@@ -43,7 +43,7 @@ pub(super) fn programs(listed: &str) -> Vec<LocalProgram> {
 impl LocalProgram {
     /// The version in the name of its directory: `3.6.16`, `etcd-v3.6.16-linux-amd64`.
     fn version(&self) -> Option<Version> {
-        self.folder.rsplit('/').next()?.split('-').find_map(|word| {
+        self.dir.rsplit('/').next()?.split('-').find_map(|word| {
             let word = word.strip_prefix('v').unwrap_or(word);
             (word.split('.').count() == 3).then(|| word.parse().ok()).flatten()
         })
@@ -56,8 +56,8 @@ pub(super) fn versions(programs: &[LocalProgram]) -> Vec<Version> {
 }
 
 /// Whether the server is in this directory itself, which has no version in its name.
-pub(super) fn is_bare(programs: &[LocalProgram], folder: &str) -> bool {
-    programs.iter().any(|program| program.name == "etcd" && program.folder == folder.trim_end_matches('/'))
+pub(super) fn is_bare(programs: &[LocalProgram], dir: &str) -> bool {
+    programs.iter().any(|program| program.name == "etcd" && program.dir == dir.trim_end_matches('/'))
 }
 
 /// The bytes of a version's binaries. A version may be there for several processors: the largest counts.
@@ -66,7 +66,7 @@ fn size_of(programs: &[LocalProgram], wanted: WantedVersion) -> u64 {
     let named = programs.iter().any(|program| program.version().is_some_and(|version| wanted.is(version)));
     for program in programs {
         if program.version().map_or(!named, |version| wanted.is(version)) {
-            *sizes.entry(&program.folder).or_default() += program.size;
+            *sizes.entry(&program.dir).or_default() += program.size;
         }
     }
     sizes.into_values().max().unwrap_or_default()
@@ -111,7 +111,7 @@ mod tests {
                           24 /srv/etcd/etcd-v3.6.16-linux-arm64/etcd\n7 /srv/etcd/etcd\n7 /srv/etcd/old/etcd\n9 /srv/etcd/3.7.3/etcdctl\n";
 
     #[test]
-    fn versions_and_sizes_are_read_from_folders() {
+    fn versions_and_sizes_are_read_from_dirs() {
         let found = programs(LISTED);
         let shown: Vec<String> = versions(&found).iter().map(ToString::to_string).collect();
         assert_eq!(shown, ["3.5.35", "3.6.16", "3.6.16"]);

@@ -21,7 +21,7 @@ async fn inspect_service(world: &World, flags: &[String]) -> ServiceState {
 }
 
 #[tokio::test]
-async fn a_trailing_slash_is_not_part_of_a_folders_name() {
+async fn a_trailing_slash_is_not_part_of_a_dirs_name() {
     let world = World::new();
     let (data, log) = (world.path("data"), world.path("log"));
     fs::create_dir_all(format!("{data}/member")).unwrap();
@@ -61,7 +61,7 @@ async fn what_a_failed_defragmentation_has_left_is_found_and_one_that_runs_is_no
 }
 
 #[tokio::test]
-async fn a_link_to_the_data_is_followed_and_leads_to_a_folder_when_the_data_is_moved_aside() {
+async fn a_link_to_the_data_is_followed_and_leads_to_a_dir_when_the_data_is_moved_aside() {
     let world = World::new();
     let (link, data) = (world.path("link"), world.path("disk/etcd"));
     fs::create_dir_all(format!("{data}/member")).unwrap();
@@ -85,7 +85,7 @@ async fn a_link_to_the_data_is_followed_and_leads_to_a_folder_when_the_data_is_m
 
 /// A unit with this working directory, or with write access only there, does not start without it.
 #[tokio::test]
-async fn data_that_is_moved_aside_leaves_an_empty_folder_of_the_same_mode() {
+async fn data_that_is_moved_aside_leaves_an_empty_dir_of_the_same_mode() {
     let world = World::new();
     let (data, to) = (world.path("data"), world.path("old"));
     fs::create_dir_all(format!("{data}/member")).unwrap();

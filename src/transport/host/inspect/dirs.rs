@@ -10,7 +10,7 @@ use crate::cluster::member::{Id, MemberIds};
 use crate::etcd_files::wal::{SegmentName, SegmentReader};
 use crate::host::service::{DiskState, ServiceState, titled};
 use crate::host::settings::next_start::needs::Needs;
-use crate::host::settings::next_start::{Ground, ResolvedFolder};
+use crate::host::settings::next_start::{Ground, ResolvedDir};
 use crate::host::settings::unit_paths::resolve;
 
 /// The path without trailing slashes: names next to it are derived from it.
@@ -79,10 +79,10 @@ pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
     let holders = titled(frame, "holder").into_iter().filter(|(path, _)| ours.contains(&Some(path)));
     let holders: BTreeSet<String> = holders.map(|(_, holder)| holder.trim().to_owned()).collect();
     service.holders = holders.into_iter().collect();
-    service.raft_snapshot = titled(frame, "raft_snapshot").into_iter().find_map(|(folder, name)| {
+    service.raft_snapshot = titled(frame, "raft_snapshot").into_iter().find_map(|(dir, name)| {
         let index = name.trim().strip_suffix(".snap")?.rsplit('-').next()?;
         let index = u64::from_str_radix(index, 16).ok()?;
-        (service.data_dir.as_ref() == Some(&folder)).then_some(index)
+        (service.data_dir.as_ref() == Some(&dir)).then_some(index)
     });
     service.ids = member_ids(service, frame);
     service.ground = ground(host, service, frame, working);
@@ -103,17 +103,17 @@ fn member_ids(service: &ServiceState, frame: &Frame) -> Option<MemberIds> {
 /// What the next start will find: its directories for data and log, and those that are in use now.
 fn ground(host: &Host, service: &ServiceState, frame: &Frame, working: Option<&str>) -> Ground {
     let (there, empty) = (frame.all("dir"), frame.all("dir_empty"));
-    let folder = |key: &str, known: &Option<String>| {
+    let dir = |key: &str, known: &Option<String>| {
         let set = service.config.value(key).map(without_slashes).filter(|path| !path.is_empty());
         // The inventory counts only if there is no setting.
         let known = known.as_deref().filter(|_| !service.settings.contains_key(key));
         let path = without_links(&absolute(set.or(known)?, working), frame);
         let filled = there.contains(&path) && !empty.contains(&path);
-        Some(ResolvedFolder { path, filled })
+        Some(ResolvedDir { path, filled })
     };
-    let data = folder("data-dir", &unset_data_dir(host, service.config.value("name"), working));
+    let data = dir("data-dir", &unset_data_dir(host, service.config.value("name"), working));
     let usual = data.as_ref().map(|data| format!("{}/member/wal", data.path));
-    let log = folder("wal-dir", &host.wal_dir).filter(|log| Some(&log.path) != usual.as_ref());
+    let log = dir("wal-dir", &host.wal_dir).filter(|log| Some(&log.path) != usual.as_ref());
     // k3s runs etcd in its own process.
     let runs = (service.main_pid.is_some() || frame.bytes("held").is_some()) && service.process_unread.is_none();
     // The script also reports the host's unrelated directory at the path that the data has in a container.
@@ -159,7 +159,7 @@ fn data_size(service: &ServiceState, frame: &Frame) -> Option<u64> {
 
 /// The free and the whole space of a directory's file system: both in blocks, then the size of a block.
 fn disk(path: &str, frame: &Frame) -> Option<DiskState> {
-    let (_, found) = titled(frame, "dir_disk").into_iter().find(|(folder, _)| folder == path)?;
+    let (_, found) = titled(frame, "dir_disk").into_iter().find(|(dir, _)| dir == path)?;
     let numbers: Option<Vec<u64>> = found.split_ascii_whitespace().map(|word| word.parse().ok()).collect();
     let [free, total, block, ..] = numbers?[..] else { return None };
     Some(DiskState { free: free.saturating_mul(block), total: total.saturating_mul(block), device: None })
