@@ -119,7 +119,7 @@ impl Hint {
     #[must_use]
     pub fn map(&self, text: impl Fn(&str) -> String, command: impl Fn(&Command) -> Command) -> Self {
         let part = |part: &Part| match part {
-            Part::Text(words) => Part::Text(text(words)),
+            Part::Text(prose) => Part::Text(text(prose)),
             Part::Mention(mentioned) => Part::Mention(command(mentioned)),
         };
         let line =

@@ -1,7 +1,7 @@
 //! "Did you mean" suggestions for misspelled names.
 
 /// Maps etcd and etcdctl terms to ours where edit distance would suggest the wrong name.
-const OTHER_WORDS: [(&str, &str); 5] =
+const ETCD_ALIASES: [(&str, &str); 5] =
     [("cacert", "ca"), ("leader", "leads"), ("is_leader", "leads"), ("is_learner", "learner"), ("is_voter", "voter")];
 
 /// Returns the candidate most similar to `word`, ignoring case. Up to about a third of the characters may differ. The
@@ -11,8 +11,8 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     let near = candidates.into_iter().filter_map(|candidate| {
         let letters = candidate.to_lowercase();
         let limit = wanted.chars().count().max(letters.chars().count()).div_ceil(3);
-        let is_other_word = OTHER_WORDS.contains(&(wanted.as_str(), letters.as_str()));
-        let distance = if is_other_word { 0 } else { strsim::osa_distance(&wanted, &letters) };
+        let is_alias = ETCD_ALIASES.contains(&(wanted.as_str(), letters.as_str()));
+        let distance = if is_alias { 0 } else { strsim::osa_distance(&wanted, &letters) };
         (!wanted.is_empty() && distance <= limit).then_some((distance, candidate))
     });
     near.min_by_key(|(distance, _)| *distance).map(|(_, candidate)| candidate)

@@ -94,9 +94,9 @@ pub(super) struct CompletionSource {
 }
 
 impl CompletionSource {
-    pub(super) fn from_words(words: &[OsString]) -> Self {
-        let words: Vec<&str> = words.iter().filter_map(|word| word.to_str()).collect();
-        let before = words.split_last().map_or(&[][..], |(_, before)| before);
+    pub(super) fn from_argv(argv: &[OsString]) -> Self {
+        let argv: Vec<&str> = argv.iter().filter_map(|word| word.to_str()).collect();
+        let before = argv.split_last().map_or(&[][..], |(_, before)| before);
         Self {
             global: GlobalOptions {
                 config: option(before, "--config").map(PathBuf::from),
@@ -255,7 +255,7 @@ impl CompletionSource {
     }
 
     fn values(&self, runbook: &Runbook, name: &str) -> Vec<(String, String)> {
-        let plain = |words: Vec<String>| words.into_iter().map(|word| (word, String::new())).collect();
+        let plain = |texts: Vec<String>| texts.into_iter().map(|word| (word, String::new())).collect();
         let Some(parameter) = runbook.parameters.get(name) else {
             return Vec::new();
         };
@@ -294,16 +294,16 @@ fn ask(cluster: &ClusterConfig) -> Vec<Member> {
 }
 
 /// The last value of an option, given as `--name value` or `--name=value`.
-fn option(words: &[&str], name: &str) -> Option<String> {
-    let apart = words.windows(2).rev().find(|pair| pair[0] == name).map(|pair| pair[1]);
-    let joined = || words.iter().rev().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
+fn option(argv: &[&str], name: &str) -> Option<String> {
+    let apart = argv.windows(2).rev().find(|pair| pair[0] == name).map(|pair| pair[1]);
+    let joined = || argv.iter().rev().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
     apart.or_else(joined).map(str::to_owned)
 }
 
 /// The runbook behind `run` or `plan`.
-fn runbook(words: &[&str]) -> Option<String> {
-    let verb = words.iter().position(|word| matches!(*word, "run" | "plan"))?;
-    let mut rest = words[verb + 1..].iter();
+fn runbook(argv: &[&str]) -> Option<String> {
+    let verb = argv.iter().position(|word| matches!(*word, "run" | "plan"))?;
+    let mut rest = argv[verb + 1..].iter();
     while let Some(word) = rest.next() {
         if *word == "--set" {
             rest.next();
@@ -320,10 +320,10 @@ mod tests {
 
     #[test]
     fn options_and_the_runbook_are_found_in_the_command_line() {
-        let words = ["etcdops", "--cluster=a", "run", "--set", "x=1", "debug-log", "--config", "f.yaml"];
-        assert_eq!(option(&words, "--cluster").as_deref(), Some("a"));
-        assert_eq!(option(&words, "--config").as_deref(), Some("f.yaml"));
-        assert_eq!(runbook(&words).as_deref(), Some("debug-log"));
+        let argv = ["etcdops", "--cluster=a", "run", "--set", "x=1", "debug-log", "--config", "f.yaml"];
+        assert_eq!(option(&argv, "--cluster").as_deref(), Some("a"));
+        assert_eq!(option(&argv, "--config").as_deref(), Some("f.yaml"));
+        assert_eq!(runbook(&argv).as_deref(), Some("debug-log"));
         assert_eq!(runbook(&["etcdops", "runs", "list"]), None);
     }
 

@@ -17,11 +17,11 @@ pub(super) fn requesting_shell() -> Option<CompletedShell> {
 }
 
 /// Prints the candidates; nothing if anything fails.
-pub(super) fn answer(shell: CompletedShell, words: impl Iterator<Item = OsString>, command: Command) {
+pub(super) fn answer(shell: CompletedShell, argv: impl Iterator<Item = OsString>, command: Command) {
     std::panic::set_hook(Box::new(|_| {}));
     let lines = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| match shell {
         CompletedShell::Bash => for_bash(command),
-        CompletedShell::Zsh | CompletedShell::Fish => for_words(words, command),
+        CompletedShell::Zsh | CompletedShell::Fish => complete_argv(argv, command),
     }));
     match lines {
         Ok(Some(lines)) if !lines.is_empty() => Ui::new(OutputOptions::default()).data(&lines.join("\n")),
@@ -30,9 +30,9 @@ pub(super) fn answer(shell: CompletedShell, words: impl Iterator<Item = OsString
 }
 
 /// zsh and fish give the words up to the cursor, behind `--`.
-fn for_words(words: impl Iterator<Item = OsString>, command: Command) -> Option<Vec<String>> {
-    let words: Vec<OsString> = words.skip_while(|word| word != "--").skip(1).collect();
-    let found = candidates(words, command)?;
+fn complete_argv(argv: impl Iterator<Item = OsString>, command: Command) -> Option<Vec<String>> {
+    let argv: Vec<OsString> = argv.skip_while(|word| word != "--").skip(1).collect();
+    let found = candidates(argv, command)?;
     let line = |candidate: &CompletionCandidate| {
         let value = candidate.get_value().to_string_lossy().into_owned();
         match candidate.get_help() {
@@ -48,9 +48,9 @@ fn for_bash(command: Command) -> Option<Vec<String>> {
     let line = std::env::var("COMP_LINE").ok()?;
     let point: usize = std::env::var("COMP_POINT").ok()?.parse().ok()?;
     let breaks = std::env::var("COMP_WORDBREAKS").unwrap_or_else(|_| "=:".to_owned());
-    let words = split(line.get(..point)?);
-    let current = words.last()?.clone();
-    let found = candidates(words.into_iter().map(OsString::from).collect(), command)?;
+    let argv = split(line.get(..point)?);
+    let current = argv.last()?.clone();
+    let found = candidates(argv.into_iter().map(OsString::from).collect(), command)?;
     let kept =
         current.rfind(|letter| matches!(letter, '=' | ':') && breaks.contains(letter)).map_or(0, |place| place + 1);
     let value = |candidate: &CompletionCandidate| {
@@ -78,16 +78,16 @@ fn escaped(value: &str) -> String {
 
 /// The words of a line up to the cursor, quotes taken off; the last one is the word at the cursor.
 fn split(line: &str) -> Vec<String> {
-    let mut words = vec![String::new()];
+    let mut argv = vec![String::new()];
     let mut quote = None;
     let mut letters = line.chars();
     let mut between = true;
     while let Some(letter) = letters.next() {
-        let word = words.last_mut().expect("there is always a word");
+        let word = argv.last_mut().expect("there is always a word");
         match (quote, letter) {
             (None, ' ' | '\t') => {
                 if !between {
-                    words.push(String::new());
+                    argv.push(String::new());
                 }
                 between = true;
                 continue;
@@ -99,15 +99,15 @@ fn split(line: &str) -> Vec<String> {
         }
         between = false;
     }
-    words
+    argv
 }
 
-fn candidates(words: Vec<OsString>, command: Command) -> Option<Vec<CompletionCandidate>> {
-    let index = words.len().checked_sub(1)?;
-    let known = Arc::new(CompletionSource::from_words(&words));
+fn candidates(argv: Vec<OsString>, command: Command) -> Option<Vec<CompletionCandidate>> {
+    let index = argv.len().checked_sub(1)?;
+    let known = Arc::new(CompletionSource::from_argv(&argv));
     let mut command = with_completers(command, &known);
     let dir = std::env::current_dir().ok();
-    let mut found = clap_complete::engine::complete(&mut command, words, index, dir.as_deref()).ok()?;
+    let mut found = clap_complete::engine::complete(&mut command, argv, index, dir.as_deref()).ok()?;
     // For an empty path: the current directory is not a candidate for a file.
     found.retain(|candidate| candidate.get_value() != ".");
     // An invisible or untypable character would make it another name on the line.

@@ -225,14 +225,14 @@ mod tests {
     use crate::cli::{Cli, command};
 
     /// The words of a line, as a shell would give them.
-    fn words(line: &str) -> Vec<String> {
+    fn split_argv(line: &str) -> Vec<String> {
         let command = line.split(" # ").next().unwrap_or_default();
         let parts = command.split('\'').enumerate();
-        let words = parts.flat_map(|(place, part)| match place % 2 {
+        let argv = parts.flat_map(|(place, part)| match place % 2 {
             0 => part.split_whitespace().map(str::to_owned).collect(),
             _ => vec![part.to_owned()],
         });
-        words.collect()
+        argv.collect()
     }
 
     #[test]
@@ -244,7 +244,7 @@ mod tests {
             let mut count = 0;
             for line in lines {
                 count += 1;
-                let parsed = Cli::try_parse_from(words(line));
+                let parsed = Cli::try_parse_from(split_argv(line));
                 assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
             }
             assert!(count > 0 || name == "completions", "{name} has no example");

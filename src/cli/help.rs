@@ -79,7 +79,7 @@ pub(super) fn run(ui: &Ui, args: &HelpArgs, program: &Command) -> Result<Exit, F
         ref words => {
             let line: Vec<OsString> = ["etcdops"].iter().chain(words).map(OsString::from).collect();
             let scan = Scan::new(program, &spellings::translate(program, &line)?);
-            if let Some((_, unknown)) = scan.words.get(scan.path.len()) {
+            if let Some((_, unknown)) = scan.positionals.get(scan.path.len()) {
                 let topics = TOPICS.map(|(name, _)| name);
                 return Err(mistakes::unknown_command(
                     &scan,
@@ -97,7 +97,7 @@ pub(super) fn run(ui: &Ui, args: &HelpArgs, program: &Command) -> Result<Exit, F
 /// The names of the commands in each section of the overview.
 fn groups() -> Vec<(&'static str, Vec<&'static str>)> {
     let is_listed = |name: &&str| GROUPS.iter().any(|(_, names)| names.contains(name));
-    let mut others: Vec<&str> = COMMANDS.iter().map(|command| command.words().0).collect();
+    let mut others: Vec<&str> = COMMANDS.iter().map(|command| command.split_name().0).collect();
     others.retain(|name| !is_listed(name));
     others.dedup();
     let all =

@@ -16,10 +16,10 @@ use crate::ui::{OutputOptions, Ui, can_ask};
 const UNASKED: [&str; 9] = ["--plan", "--manual", "--yes", "-y", "--plan-out", "-o", "--output", "--quiet", "-q"];
 
 /// The command line with the missing word; `Err`: the operator chose nothing. `None`: no word is missing, or no question is possible.
-pub(super) fn ask(words: &[OsString], error: &clap::Error, command: &Command) -> Option<Result<Vec<OsString>, Exit>> {
-    let plain: Vec<&str> = words.iter().filter_map(|word| word.to_str()).collect();
+pub(super) fn ask(argv: &[OsString], error: &clap::Error, command: &Command) -> Option<Result<Vec<OsString>, Exit>> {
+    let plain: Vec<&str> = argv.iter().filter_map(|word| word.to_str()).collect();
     let is_unasked = |word: &&str| UNASKED.contains(&word.split('=').next().unwrap_or(word));
-    if !can_ask() || plain.len() != words.len() || plain.iter().any(is_unasked) {
+    if !can_ask() || plain.len() != argv.len() || plain.iter().any(is_unasked) {
         return None;
     }
     let ui = Ui::new(OutputOptions::default());
@@ -31,7 +31,7 @@ pub(super) fn ask(words: &[OsString], error: &clap::Error, command: &Command) ->
         }
         ErrorKind::MissingRequiredArgument => {
             let argument = missing_argument(error, command)?;
-            let known = CompletionSource::from_words(words);
+            let known = CompletionSource::from_argv(argv);
             // Before `block_on`: these look-ups may start a runtime of their own.
             let found = choices(&known, &argument);
             runtime.block_on(value(&prompt, &argument, &found))
@@ -42,7 +42,7 @@ pub(super) fn ask(words: &[OsString], error: &clap::Error, command: &Command) ->
         ui.say("declined; nothing was changed");
         return Some(Err(Exit::Declined));
     };
-    let whole: Vec<OsString> = words.iter().cloned().chain(added.into_iter().map(OsString::from)).collect();
+    let whole: Vec<OsString> = argv.iter().cloned().chain(added.into_iter().map(OsString::from)).collect();
     let shown = whole.iter().skip(1).map(|word| word.to_string_lossy().into_owned());
     ui.say(&format!("\n$ etcdops {}\n", one_line(&join(shown))));
     Some(Ok(whole))

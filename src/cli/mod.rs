@@ -50,8 +50,8 @@ pub fn command() -> clap::Command {
 }
 
 /// Validates a command line without running it. Accepts etcdctl spellings. `argv[0]` is the binary name.
-pub fn accepts(words: &[impl AsRef<std::ffi::OsStr>]) -> Result<(), clap::Error> {
-    match parse(&mut words.iter().map(|word| word.as_ref().to_owned()).collect()) {
+pub fn accepts(argv: &[impl AsRef<std::ffi::OsStr>]) -> Result<(), clap::Error> {
+    match parse(&mut argv.iter().map(|arg| arg.as_ref().to_owned()).collect()) {
         Ok(_) => Ok(()),
         Err(Rejected::Parser(error)) => Err(error),
         Err(Rejected::Spelling(failure)) => Err(clap::Error::raw(ErrorKind::UnknownArgument, failure.what)),
@@ -59,15 +59,15 @@ pub fn accepts(words: &[impl AsRef<std::ffi::OsStr>]) -> Result<(), clap::Error>
 }
 
 /// Runs etcdops and returns the exit code. Never exits or panics. `argv[0]` is the binary name.
-pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
+pub fn run(argv: impl IntoIterator<Item = OsString>) -> u8 {
     if let Some(shell) = complete::requesting_shell() {
-        complete::answer(shell, words.into_iter(), command());
+        complete::answer(shell, argv.into_iter(), command());
         return Exit::Done.code();
     }
     catch_panics();
-    let words: Vec<OsString> = words.into_iter().collect();
-    let for_monitoring = nagios::is_requested(&words);
-    let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| parse_and_run(words, for_monitoring)));
+    let argv: Vec<OsString> = argv.into_iter().collect();
+    let for_monitoring = nagios::is_requested(&argv);
+    let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| parse_and_run(argv, for_monitoring)));
     match outcome {
         Ok(exit) => exit.code(),
         Err(_) if for_monitoring => nagios::unknown("internal error in etcdops (see stderr)").code(),
@@ -92,23 +92,23 @@ enum Rejected {
 }
 
 /// Parses a command line, translating any etcdctl spellings in `argv` in place.
-fn parse(words: &mut Vec<OsString>) -> Result<Cli, Rejected> {
-    let strictly = |words: &[OsString]| Cli::from_arg_matches(&command().try_get_matches_from(words)?);
-    if let Ok(cli) = strictly(words) {
+fn parse(argv: &mut Vec<OsString>) -> Result<Cli, Rejected> {
+    let strictly = |argv: &[OsString]| Cli::from_arg_matches(&command().try_get_matches_from(argv)?);
+    if let Ok(cli) = strictly(argv) {
         return Ok(cli);
     }
-    *words = spellings::translate(&built(), words).map_err(Rejected::Spelling)?;
-    strictly(words).map_err(Rejected::Parser)
+    *argv = spellings::translate(&built(), argv).map_err(Rejected::Spelling)?;
+    strictly(argv).map_err(Rejected::Parser)
 }
 
 /// Prints help, the version or a usage error, or prompts for a missing argument and runs the command.
-fn handle_rejected(words: &[OsString], rejected: Rejected, for_monitoring: bool) -> Exit {
+fn handle_rejected(argv: &[OsString], rejected: Rejected, for_monitoring: bool) -> Exit {
     let ui = Ui::new(OutputOptions::default());
     let program = built();
-    let scan = Scan::new(&program, words);
+    let scan = Scan::new(&program, argv);
     let failure = match rejected {
         Rejected::Spelling(failure) => failure,
-        Rejected::Parser(error) => match (missing::ask(words, &error, scan.command), error.kind()) {
+        Rejected::Parser(error) => match (missing::ask(argv, &error, scan.command), error.kind()) {
             (Some(Ok(whole)), _) => return parse_and_run(whole, for_monitoring),
             (Some(Err(exit)), _) => return exit,
             (None, ErrorKind::DisplayHelp) => {
@@ -130,10 +130,10 @@ fn handle_rejected(words: &[OsString], rejected: Rejected, for_monitoring: bool)
     if for_monitoring { nagios::unknown(&failure.one_line()) } else { failure.exit }
 }
 
-fn parse_and_run(mut words: Vec<OsString>, for_monitoring: bool) -> Exit {
-    let cli = match parse(&mut words) {
+fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
+    let cli = match parse(&mut argv) {
         Ok(cli) => cli,
-        Err(rejected) => return handle_rejected(&words, rejected, for_monitoring),
+        Err(rejected) => return handle_rejected(&argv, rejected, for_monitoring),
     };
     let context = Context::new(GlobalOptions { subcommands: subcommands(), ..cli.global });
     if let Some(failure) = unsupported_format(context.ui.manner.format, cli.command.as_ref()) {
@@ -143,10 +143,10 @@ fn parse_and_run(mut words: Vec<OsString>, for_monitoring: bool) -> Exit {
     let result = execute(&context, cli.command.as_ref());
     context.ui.status(None);
     match result {
-        Ok(FollowUp::Command(words)) => {
-            context.ui.say(&format!("\n$ {}\n", quote::join(&words)));
-            let words: Vec<OsString> = words.into_iter().map(OsString::from).collect();
-            parse_and_run(words, for_monitoring)
+        Ok(FollowUp::Command(argv)) => {
+            context.ui.say(&format!("\n$ {}\n", quote::join(&argv)));
+            let argv: Vec<OsString> = argv.into_iter().map(OsString::from).collect();
+            parse_and_run(argv, for_monitoring)
         }
         Ok(FollowUp::End(Exit::Done)) if context.ui.data_lost() => Exit::Refused,
         Ok(FollowUp::End(exit)) => exit,

@@ -9,13 +9,13 @@ use crate::ui::{OutputOptions, Ui};
 const UNKNOWN: u8 = 3;
 
 /// `health -o nagios`, in any spelling; also if the rest of the line is wrong.
-pub(super) fn is_requested(words: &[OsString]) -> bool {
-    let words: Vec<&str> = words.iter().skip(1).filter_map(|word| word.to_str()).collect();
+pub(super) fn is_requested(argv: &[OsString]) -> bool {
+    let argv: Vec<&str> = argv.iter().skip(1).filter_map(|word| word.to_str()).collect();
     let flag = |pair: &[&str]| matches!(pair, ["-o" | "--output" | "-w" | "--write-out", "nagios"]);
     let joined = |word: &&str| {
         matches!(word.strip_suffix("nagios"), Some("-o" | "-o=" | "--output=" | "-w" | "-w=" | "--write-out="))
     };
-    words.contains(&"health") && (words.windows(2).any(flag) || words.iter().any(joined))
+    argv.contains(&"health") && (argv.windows(2).any(flag) || argv.iter().any(joined))
 }
 
 /// Prints that the state is unknown, and why.

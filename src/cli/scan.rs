@@ -24,24 +24,26 @@ pub(super) struct Scan<'a> {
     /// The names of the subcommands that lead to it.
     pub path: Vec<&'a str>,
     /// The positional arguments, with their indexes.
-    pub words: Vec<(usize, String)>,
+    pub positionals: Vec<(usize, String)>,
     pub flags: Vec<Flag>,
 }
 
 impl<'a> Scan<'a> {
     /// `root` must be built. `line[0]` is the binary name.
     pub(super) fn new(program: &'a Command, line: &[OsString]) -> Self {
-        let mut scan = Self { command: program, path: Vec::new(), words: Vec::new(), flags: Vec::new() };
+        let mut scan = Self { command: program, path: Vec::new(), positionals: Vec::new(), flags: Vec::new() };
         let texts = line.iter().map(|word| word.to_string_lossy().into_owned());
         let mut rest = texts.enumerate().skip(1).take_while(|(_, word)| word != "--").peekable();
         while let Some((index, word)) = rest.next() {
             let command = scan.command;
             if !is_flag(&word) {
-                if let Some(inner) = command.find_subcommand(&word).filter(|_| scan.path.len() == scan.words.len()) {
+                if let Some(inner) =
+                    command.find_subcommand(&word).filter(|_| scan.path.len() == scan.positionals.len())
+                {
                     scan.command = inner;
                     scan.path.push(inner.get_name());
                 }
-                scan.words.push((index, word));
+                scan.positionals.push((index, word));
                 continue;
             }
             let mut flag = split_flag(command, index, &word);

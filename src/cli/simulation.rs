@@ -20,8 +20,8 @@ pub struct Simulated {
 
 /// Runs a command line, whose first word is the binary. `cluster` answers the calls of [`Context::connect`] and provides
 /// the time. The inventory and the local state are those of this process.
-pub async fn simulate(words: &[String], cluster: Arc<dyn Transport>) -> Simulated {
-    let parsed = parse(&mut words.iter().map(OsString::from).collect());
+pub async fn simulate(argv: &[String], cluster: Arc<dyn Transport>) -> Simulated {
+    let parsed = parse(&mut argv.iter().map(OsString::from).collect());
     let manner = parsed.as_ref().map_or_else(|_| OutputOptions::default(), |cli| cli.global.manner());
     let (ui, output) = Ui::captured(manner, Screen::plain(80));
     let result = match parsed {

@@ -149,8 +149,8 @@ fn parts(pattern: &str) -> (Vec<&str>, Option<&str>) {
 }
 
 fn starts_with(scan: &Scan<'_>, words: &[&str]) -> bool {
-    words.len() <= scan.words.len()
-        && std::iter::zip(words, &scan.words).all(|(word, (_, typed))| *word == "*" || *word == typed.as_str())
+    words.len() <= scan.positionals.len()
+        && std::iter::zip(words, &scan.positionals).all(|(word, (_, typed))| *word == "*" || *word == typed.as_str())
 }
 
 /// Translates a command line to the spelling of etcdops. `root` must be built.
@@ -165,7 +165,7 @@ fn translate_command(scan: &Scan<'_>, line: &[OsString]) -> Result<Vec<OsString>
         _ => None,
     });
     let Some((words, meaning)) = found else { return Ok(line.to_vec()) };
-    let typed = &scan.words[..words.len()];
+    let typed = &scan.positionals[..words.len()];
     let own = match meaning {
         Same(own) => own,
         Differs(why, hint) => {
@@ -236,12 +236,12 @@ mod tests {
     use super::*;
     use crate::cli::{Rejected, built, parse};
 
-    fn words(line: &str) -> Vec<OsString> {
+    fn split_argv(line: &str) -> Vec<OsString> {
         format!("etcdops {line}").split(' ').map(OsString::from).collect()
     }
 
     fn parsed(line: &str) -> String {
-        match parse(&mut words(line)) {
+        match parse(&mut split_argv(line)) {
             Ok(cli) => format!("{cli:?}"),
             Err(Rejected::Parser(error)) if !error.use_stderr() => format!("{:?}", error.kind()),
             Err(rejected) => panic!("{line}: {rejected:?}"),
@@ -317,7 +317,7 @@ mod tests {
             ("health --insecure-skip-tls-verify", "--cacert"),
             ("health --password=hunter2", "--password-file"),
         ] {
-            let Err(Rejected::Spelling(failure)) = parse(&mut words(typed)) else { panic!("{typed}") };
+            let Err(Rejected::Spelling(failure)) = parse(&mut split_argv(typed)) else { panic!("{typed}") };
             assert!(!format!("{failure:?}").contains("hunter2"), "{failure:?}");
             assert!(failure.hint.as_ref().unwrap().contains(hint), "{typed}: {failure:?}");
         }
@@ -327,7 +327,7 @@ mod tests {
     #[test]
     fn dry_run_is_rejected_by_commands_without_a_plan() {
         for line in ["apply x.plan --dry-run", "resume --dry-run", "backups remove b --dry-run"] {
-            assert!(parse(&mut words(line)).is_err(), "{line}");
+            assert!(parse(&mut split_argv(line)).is_err(), "{line}");
         }
     }
 
@@ -335,10 +335,10 @@ mod tests {
     fn no_pattern_hides_a_command_and_every_hint_is_valid() {
         let program = built();
         for (pattern, meaning) in patterns() {
-            assert!(program.clone().try_get_matches_from(words(pattern)).is_err(), "{pattern}");
+            assert!(program.clone().try_get_matches_from(split_argv(pattern)).is_err(), "{pattern}");
             let Differs(_, hint) = meaning else { continue };
             for (_, command) in hint.lines().filter_map(|line| line.split_once("etcdops ")) {
-                assert!(program.clone().try_get_matches_from(words(command)).is_ok(), "{command}");
+                assert!(program.clone().try_get_matches_from(split_argv(command)).is_ok(), "{command}");
             }
         }
     }

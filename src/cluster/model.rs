@@ -114,16 +114,16 @@ impl Model {
     ///
     /// # Errors
     /// Fails if `selector` matches several members.
-    pub fn find(&self, word: &str) -> Result<Option<&ModelMember>, Ambiguous> {
-        member_lookup::find(&self.members, word)
+    pub fn find(&self, selector: &str) -> Result<Option<&ModelMember>, Ambiguous> {
+        member_lookup::find(&self.members, selector)
     }
 
     /// Like `find`, but host names take precedence over member names.
     ///
     /// # Errors
     /// Fails if `selector` matches several members.
-    pub fn find_at(&self, word: &str) -> Result<Option<&ModelMember>, Ambiguous> {
-        member_lookup::find_at(&self.members, word)
+    pub fn find_at(&self, selector: &str) -> Result<Option<&ModelMember>, Ambiguous> {
+        member_lookup::find_at(&self.members, selector)
     }
 
     /// The lowest version among members that are up, which determines the cluster's behaviour.

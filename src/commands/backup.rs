@@ -37,9 +37,9 @@ pub struct BackupArgs {
 
 pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> {
     if let Some(every) = args.install_timer {
-        let words = ["backup", "--yes"].into_iter().chain(args.boot.then_some("--boot"));
-        let words = words.map(str::to_owned).collect();
-        return timer::install(context, TimerTask::Backup, (every, words), &args.act).await;
+        let argv = ["backup", "--yes"].into_iter().chain(args.boot.then_some("--boot"));
+        let argv = argv.map(str::to_owned).collect();
+        return timer::install(context, TimerTask::Backup, (every, argv), &args.act).await;
     }
     if args.remove_timer {
         return timer::remove(context, TimerTask::Backup, &args.act).await;

@@ -104,12 +104,12 @@ fn value(matches: &ArgMatches, name: &str, parameter: &Parameter) -> Value {
 impl Subcommand for PlainCommand {
     fn augment_subcommands(mut program: Command) -> Command {
         for command in COMMANDS.iter() {
-            program = match command.words() {
+            program = match command.split_name() {
                 (name, None) => program.subcommand(described(name, command).after_help(examples([command]))),
                 (group, Some(name)) => {
                     if program.find_subcommand(group).is_none() {
                         let empty = Command::new(group).subcommand_required(true).arg_required_else_help(true);
-                        let help = examples(COMMANDS.iter().filter(|other| other.words().0 == group));
+                        let help = examples(COMMANDS.iter().filter(|other| other.split_name().0 == group));
                         let about = GROUPS
                             .iter()
                             .find(|(name, _)| *name == group)
@@ -128,7 +128,7 @@ impl Subcommand for PlainCommand {
     }
 
     fn has_subcommand(name: &str) -> bool {
-        COMMANDS.iter().any(|command| command.words().0 == name)
+        COMMANDS.iter().any(|command| command.split_name().0 == name)
     }
 }
 
@@ -136,9 +136,9 @@ impl FromArgMatches for PlainCommand {
     fn from_arg_matches(program: &ArgMatches) -> Result<Self, clap::Error> {
         let unknown = || clap::Error::new(ErrorKind::MissingSubcommand);
         let (first, matches) = program.subcommand().ok_or_else(unknown)?;
-        let words = (first, matches.subcommand_name());
+        let command_path = (first, matches.subcommand_name());
         let matches = matches.subcommand().map_or(matches, |(_, inner)| inner);
-        let command = COMMANDS.iter().find(|command| command.words() == words).ok_or_else(unknown)?;
+        let command = COMMANDS.iter().find(|command| command.split_name() == command_path).ok_or_else(unknown)?;
         let names = command.header.arguments.iter().map(|argument| argument.parameter.as_str());
         Ok(Self {
             command,

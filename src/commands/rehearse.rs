@@ -62,7 +62,7 @@ pub async fn run(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure
     let settings = context.settings().await?;
     let chosen = choice::chosen(context, &settings, args).await?;
     if let Some(every) = args.install_timer {
-        return timer::install(context, TimerTask::Rehearse, (every, words(args)?), &options).await;
+        return timer::install(context, TimerTask::Rehearse, (every, build_argv(args)?), &options).await;
     }
     if args.plan {
         context.ui.data(&plan(context, &settings, &chosen));
@@ -72,14 +72,14 @@ pub async fn run(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure
 }
 
 /// The flags that hold for each rehearsal of a timer.
-fn words(args: &RehearseArgs) -> Result<Vec<String>, Failure> {
-    let mut words = vec!["rehearse".to_owned()];
+fn build_argv(args: &RehearseArgs) -> Result<Vec<String>, Failure> {
+    let mut argv = vec!["rehearse".to_owned()];
     for (flag, path) in [("--etcd", &args.etcd), ("--folder", &args.folder)] {
         if let Some(path) = path {
-            words.extend([flag.to_owned(), timer::absolute(path)?]);
+            argv.extend([flag.to_owned(), timer::absolute(path)?]);
         }
     }
-    Ok(words)
+    Ok(argv)
 }
 
 fn headline(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {

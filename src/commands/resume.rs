@@ -63,7 +63,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         && let Some(later) = adopt::ended_elsewhere(&run, &transport).await?
     {
         pins::release(context, &stored.plan).await;
-        context.ui.say(&adopt::end_in_words(&later));
+        context.ui.say(&adopt::describe_remote_completion(&later));
         if args.write_inventory {
             inventory_change::after(context, &settings, &transport, &later.plan, Update::WriteOnly).await?;
         }

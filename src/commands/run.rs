@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn a_parameter_is_given_once() {
-        let given = |words: &[&str]| parameters(&words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>());
+        let given = |argv: &[&str]| parameters(&argv.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>());
         assert_eq!(given(&["hosts=a,b", "text=x=y"]).unwrap()["text"], "x=y");
         assert!(given(&["=a"]).is_err());
         let twice = given(&["hosts=a", "hosts=b"]).unwrap_err();

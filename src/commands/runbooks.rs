@@ -88,9 +88,9 @@ impl From<CatalogueError> for Failure {
     }
 }
 
-fn show(context: &Context, word: &str) -> Result<Exit, Failure> {
+fn show(context: &Context, name_or_path: &str) -> Result<Exit, Failure> {
     let mut catalogue = catalogue()?;
-    let name = catalogue.find_or_part(word)?.name.clone();
+    let name = catalogue.find_or_part(name_or_path)?.name.clone();
     let document = catalogue.load(&name)?;
     let entry = catalogue.entry(&name)?;
     if let Some(note) = entry.shadow_note() {
@@ -100,11 +100,11 @@ fn show(context: &Context, word: &str) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-fn check_all(context: &Context, words: &[String]) -> Result<Exit, Failure> {
+fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
     let mut catalogue = catalogue()?;
     let mut names = Vec::new();
-    for word in words {
-        names.push(catalogue.find_or_part(word)?.name.clone());
+    for name_or_path in requested {
+        names.push(catalogue.find_or_part(name_or_path)?.name.clone());
     }
     if names.is_empty() {
         names = catalogue.names().map(str::to_owned).collect();
@@ -197,7 +197,7 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
     }
     let mut catalogue = catalogue()?;
     let body = match from {
-        Some(word) => without_header(&catalogue.find(word)?.source.text),
+        Some(name_or_path) => without_header(&catalogue.find(name_or_path)?.source.text),
         None => TEMPLATE.to_owned(),
     };
     let text = format!("# yaml-language-server: $schema=./{SCHEMA}\n{}", without_schema(&body));

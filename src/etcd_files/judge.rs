@@ -53,27 +53,27 @@ pub struct Judged {
 
 impl Task {
     /// Encodes the request as command-line arguments.
-    pub fn words(&self) -> Vec<String> {
-        let mut words = vec![
+    pub fn to_argv(&self) -> Vec<String> {
+        let mut argv = vec![
             self.seconds.to_string(),
             if self.live { "live" } else { "still" }.to_owned(),
             self.covered.to_string(),
             self.database.clone(),
             self.log.clone(),
         ];
-        words.extend(self.segments.iter().cloned());
-        words
+        argv.extend(self.segments.iter().cloned());
+        argv
     }
 
     /// Parses the result of `to_argv`.
-    pub fn from_words(mut words: impl Iterator<Item = String>) -> Option<Self> {
+    pub fn from_argv(mut argv: impl Iterator<Item = String>) -> Option<Self> {
         Some(Self {
-            seconds: words.next()?.parse().ok()?,
-            live: words.next()? == "live",
-            covered: words.next()?.parse().ok()?,
-            database: words.next()?,
-            log: words.next()?,
-            segments: words.collect(),
+            seconds: argv.next()?.parse().ok()?,
+            live: argv.next()? == "live",
+            covered: argv.next()?.parse().ok()?,
+            database: argv.next()?,
+            log: argv.next()?,
+            segments: argv.collect(),
         })
     }
 

@@ -344,10 +344,10 @@ impl Manifest {
     /// Describes the parts that it lacks, compared with a complete backup.
     pub fn missing_parts(&self) -> Option<String> {
         if let Some(salvaged) = &self.salvaged {
-            return Some(salvaged.words());
+            return Some(salvaged.describe());
         }
         if let Some(rewound) = self.rewound() {
-            return Some(rewound.words());
+            return Some(rewound.describe());
         }
         let has_v3_data = (self.content.revision, self.content.keys) != (0, 0);
         if (self.form, self.how, has_v3_data) == (Form::V2Backup, How::Added, false) {

@@ -15,7 +15,7 @@ pub struct Rewound {
 
 impl Rewound {
     /// Describes the parts that are not as of the revision.
-    pub(super) fn words(self) -> String {
+    pub(super) fn describe(self) -> String {
         format!(
             "its keys are those of revision {}, but its users, roles and leases are those of revision {}. Leases that ended in between \
              expire after {REVIVED_LEASE_TTL}s",

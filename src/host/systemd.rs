@@ -21,7 +21,7 @@ pub struct Word {
 
 /// Splits at blanks; quotes of both sorts hold blanks together, a backslash takes the next character for itself.
 /// `None`: a quote never ends.
-pub fn words(text: &str) -> Option<Vec<Word>> {
+pub fn split_words(text: &str) -> Option<Vec<Word>> {
     let mut found = Vec::new();
     let mut word: Option<Word> = None;
     let mut quote = None;
@@ -86,13 +86,15 @@ pub struct Argument {
 /// `None`: a quote never ends.
 pub fn arguments(command: &str, expand: bool, environment: &BTreeMap<String, String>) -> Option<Vec<Argument>> {
     let mut found = Vec::new();
-    for word in words(command)? {
+    for word in split_words(command)? {
         let whole = word.text.strip_prefix('$').filter(|name| is_name(name));
         match whole {
             Some(name) if expand => {
                 let value = environment.get(name).map_or("", String::as_str);
                 found.extend(
-                    words(value)?.into_iter().map(|word| Argument { text: word.text, variable: Some(name.to_owned()) }),
+                    split_words(value)?
+                        .into_iter()
+                        .map(|word| Argument { text: word.text, variable: Some(name.to_owned()) }),
                 );
             }
             _ if expand => {
@@ -138,7 +140,7 @@ mod tests {
         let lines = section(text, "Service");
         let exec = list(&lines, "ExecStart");
         assert_eq!(exec.len(), 1);
-        let texts: Vec<String> = words(&exec[0]).unwrap().into_iter().map(|word| word.text).collect();
+        let texts: Vec<String> = split_words(&exec[0]).unwrap().into_iter().map(|word| word.text).collect();
         assert_eq!(texts, ["/usr/bin/etcd", "--name", "x", "$ARGS"]);
         let reset = [("E", "a"), ("E", ""), ("E", "b")].map(|(key, value)| (key.to_owned(), value.to_owned()));
         assert_eq!(list(&reset, "E"), ["b"]);

@@ -101,9 +101,9 @@ fn causes(effects: &[Effect], current: &CurrentState<'_>, before: &LastKnown, lo
         _ => false,
     };
     let removes = |effect: &Effect, member: &Member| match effect {
-        Effect::RemovesMember(Some(word)) => {
+        Effect::RemovesMember(Some(name)) => {
             let host = current.cluster.host_of_member(member).map(|host| &host.name);
-            *word == member.id.to_string() || *word == member.name || Some(word) == host
+            *name == member.id.to_string() || *name == member.name || Some(name) == host
         }
         other => *other == Effect::RemovesMember(None),
     };

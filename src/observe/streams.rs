@@ -107,7 +107,7 @@ fn is_logged_open(log: &RecentLog, peer: Id) -> Option<bool> {
         return Some(event.text.contains("established"));
     }
     let mut recent = newest_first().filter(|line| line.age <= LAST_PROBE_SECONDS);
-    recent.any(|line| FAILED_PROBE.iter().any(|words| line.text.contains(words))).then_some(false)
+    recent.any(|line| FAILED_PROBE.iter().any(|pattern| line.text.contains(pattern))).then_some(false)
 }
 
 #[cfg(test)]

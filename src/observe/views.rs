@@ -116,23 +116,23 @@ pub(super) fn compare_lists(own: &[Member], common: &[Member]) -> OwnList {
         let member = own.iter().chain(common).find(|member| member.id == id);
         member.map_or_else(|| id.to_string(), |member| format!("{id} ({})", label(member)))
     };
-    let mut words = Vec::new();
+    let mut differences = Vec::new();
     for (id, urls, learner) in &mine {
         match theirs.iter().find(|(other, ..)| other == id) {
-            None => words.push(format!("it lists {}", named(*id))),
+            None => differences.push(format!("it lists {}", named(*id))),
             Some((_, others, _)) if others != urls => {
-                words.push(format!("the peer URL of {} is {} there", named(*id), urls.join(", ")));
+                differences.push(format!("the peer URL of {} is {} there", named(*id), urls.join(", ")));
             }
             Some((_, _, other)) if other != learner => {
                 let kind = if *learner { "a learner" } else { "a voter" };
-                words.push(format!("{} is {kind} there", named(*id)));
+                differences.push(format!("{} is {kind} there", named(*id)));
             }
             Some(_) => {}
         }
     }
     let lacks = theirs.iter().filter(|(id, ..)| !mine.iter().any(|(own, ..)| own == id));
-    words.extend(lacks.map(|(id, ..)| format!("it does not list {}", named(*id))));
-    OwnList::Other(words.join(", "))
+    differences.extend(lacks.map(|(id, ..)| format!("it does not list {}", named(*id))));
+    OwnList::Other(differences.join(", "))
 }
 
 fn by_id(members: Cow<'_, [Member]>) -> Vec<Member> {
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn ids_peer_urls_and_learners_are_compared_and_names_are_not() {
         let other = |own: &[Member]| match compare_lists(own, &list(&[1, 2, 3])) {
-            OwnList::Other(words) => words,
+            OwnList::Other(differences) => differences,
             same => format!("{same:?}"),
         };
         let mut named = list(&[3, 2, 1]);

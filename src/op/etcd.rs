@@ -147,36 +147,36 @@ impl EtcdOp {
 
     /// The equivalent etcdctl arguments. `None` for operations on keys, which their actions describe in prose.
     pub fn by_hand(&self, cluster: &ClusterConfig) -> Option<Vec<String>> {
-        let words = |words: &[&str]| -> Vec<String> { words.iter().map(ToString::to_string).collect() };
+        let argv = |argv: &[&str]| -> Vec<String> { argv.iter().map(ToString::to_string).collect() };
         let peers = |urls: &[String]| format!("--peer-urls={}", urls.join(","));
         Some(match self {
-            Self::Status => words(&["endpoint", "status"]),
-            Self::MemberList => words(&["member", "list"]),
+            Self::Status => argv(&["endpoint", "status"]),
+            Self::MemberList => argv(&["member", "list"]),
             Self::LinearizableRead | Self::TestWrite | Self::Prove | Self::LogEntries { .. } => {
-                words(&["endpoint", "health"])
+                argv(&["endpoint", "health"])
             }
-            Self::HashKv { revision } => words(&["endpoint", "hashkv", &format!("--rev={revision}")]),
-            Self::CheckRootRole => words(&["endpoint", "hashkv"]),
-            Self::CountKeys { .. } => words(&["get", "", "--from-key", "--count-only", "--write-out=fields"]),
-            Self::CountLeasedKeys => words(&["lease", "list"]),
+            Self::HashKv { revision } => argv(&["endpoint", "hashkv", &format!("--rev={revision}")]),
+            Self::CheckRootRole => argv(&["endpoint", "hashkv"]),
+            Self::CountKeys { .. } => argv(&["get", "", "--from-key", "--count-only", "--write-out=fields"]),
+            Self::CountLeasedKeys => argv(&["lease", "list"]),
             Self::MemberAdd { peer_urls, learner } => {
                 let host = peer_urls.iter().find_map(|url| cluster.host_of_url(url));
                 let name = host.map_or("NAME", |host| host.name.as_str());
-                let mut add = words(&["member", "add", name, &peers(peer_urls)]);
+                let mut add = argv(&["member", "add", name, &peers(peer_urls)]);
                 add.extend(learner.then(|| "--learner".to_owned()));
                 add
             }
-            Self::MemberRemove { id } => words(&["member", "remove", &id.to_string()]),
-            Self::MemberUpdate { id, peer_urls } => words(&["member", "update", &id.to_string(), &peers(peer_urls)]),
-            Self::MemberPromote { id } => words(&["member", "promote", &id.to_string()]),
-            Self::MoveLeader { to } => words(&["move-leader", &to.to_string()]),
-            Self::AlarmList => words(&["alarm", "list"]),
-            Self::AlarmDisarm { .. } => words(&["alarm", "disarm"]),
-            Self::Defragment => words(&["defrag", "--command-timeout=1h"]),
-            Self::Compact { revision } => words(&["compact", "--physical", &revision.to_string()]),
-            Self::Downgrade { to } => words(&["downgrade", "enable", to]),
-            Self::CancelDowngrade => words(&["downgrade", "cancel"]),
-            Self::Snapshot { path } => words(&["snapshot", "save", path]),
+            Self::MemberRemove { id } => argv(&["member", "remove", &id.to_string()]),
+            Self::MemberUpdate { id, peer_urls } => argv(&["member", "update", &id.to_string(), &peers(peer_urls)]),
+            Self::MemberPromote { id } => argv(&["member", "promote", &id.to_string()]),
+            Self::MoveLeader { to } => argv(&["move-leader", &to.to_string()]),
+            Self::AlarmList => argv(&["alarm", "list"]),
+            Self::AlarmDisarm { .. } => argv(&["alarm", "disarm"]),
+            Self::Defragment => argv(&["defrag", "--command-timeout=1h"]),
+            Self::Compact { revision } => argv(&["compact", "--physical", &revision.to_string()]),
+            Self::Downgrade { to } => argv(&["downgrade", "enable", to]),
+            Self::CancelDowngrade => argv(&["downgrade", "cancel"]),
+            Self::Snapshot { path } => argv(&["snapshot", "save", path]),
             Self::ListKeys { .. } | Self::ReadKeys { .. } | Self::WriteKeys(_) | Self::SampleWrites { .. } => {
                 return None;
             }

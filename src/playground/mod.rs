@@ -62,7 +62,7 @@ pub enum PlaygroundError {
     Held { host: String, pid: u32, path: PathBuf },
     #[error("{host} cannot be started: {source}")]
     Start { host: String, source: CallError },
-    #[error("etcd on {host} exited during startup{}", last_words(log))]
+    #[error("etcd on {host} exited during startup{}", format_log_tail(log))]
     Died { host: String, log: Vec<String> },
     #[error("the playground is not healthy after {}: {status}", Span(*waited))]
     NotHealthy { waited: std::time::Duration, status: String },
@@ -126,7 +126,7 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Playgr
     move |source| PlaygroundError::File(FileError::Io { action, path, source })
 }
 
-fn last_words(log: &[String]) -> String {
+fn format_log_tail(log: &[String]) -> String {
     if log.is_empty() {
         return String::new();
     }

@@ -155,7 +155,7 @@ pub(crate) async fn ended_elsewhere(run: &AdoptedRun, transport: &dyn Transport)
 }
 
 /// How another bastion has ended the run.
-pub(crate) fn end_in_words(later: &Stored) -> String {
+pub(crate) fn describe_remote_completion(later: &Stored) -> String {
     if later.state.abandoned {
         return format!("Run {} was abandoned from another machine.", later.id);
     }

@@ -122,17 +122,17 @@ fn rows(observed: &Observed, wanted: impl Fn(&MemberState) -> bool) -> Vec<(Id, 
     members
         .iter()
         .filter_map(|row_state| {
-            Some((row_state.member.as_ref()?.id, (word(observed, row_state)?, standing(row_state))))
+            Some((row_state.member.as_ref()?.id, (unambiguous_name(observed, row_state)?, standing(row_state))))
         })
         .collect()
 }
 
 /// The member's host or name, or its ID if that would be ambiguous.
-fn word(observed: &Observed, row_state: &MemberState) -> Option<String> {
+fn unambiguous_name(observed: &Observed, row_state: &MemberState) -> Option<String> {
     let member = row_state.member.as_ref()?;
-    let word = row_state.host.as_ref().unwrap_or(&member.name);
-    let alone = matches!(member_lookup::find(&observed.members, word), Ok(Some(_)));
-    Some(if alone { word.clone() } else { member.id.to_string() })
+    let name = row_state.host.as_ref().unwrap_or(&member.name);
+    let alone = matches!(member_lookup::find(&observed.members, name), Ok(Some(_)));
+    Some(if alone { name.clone() } else { member.id.to_string() })
 }
 
 fn standing(row_state: &MemberState) -> String {

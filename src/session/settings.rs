@@ -107,13 +107,13 @@ impl GlobalOptions {
 
     /// The flags that selected this cluster and its connection, in the form for suggested commands.
     pub fn flags(&self) -> ClusterFlags {
-        let [config, cluster, credentials] = self.words();
+        let [config, cluster, credentials] = self.argv_groups();
         let access = [&config[..], &credentials].concat();
         ClusterFlags { all: [config, cluster, credentials].concat(), access, subcommands: self.subcommands.clone() }
     }
 
     /// The given flags as arguments, in three groups: inventory, cluster and credentials.
-    pub fn words(&self) -> [Vec<String>; 3] {
+    pub fn argv_groups(&self) -> [Vec<String>; 3] {
         let path = |path: &PathBuf| path.to_string_lossy().into_owned();
         let endpoints = (!self.endpoints.is_empty()).then(|| self.endpoints.join(","));
         let config = vec![("--config", self.config.as_ref().map(path))];

@@ -73,7 +73,7 @@ impl TimerTask {
 pub async fn install(
     context: &Context,
     task: TimerTask,
-    (every, words): (Span, Vec<String>),
+    (every, args): (Span, Vec<String>),
     options: &ActOptions,
 ) -> Result<Exit, Failure> {
     machine::require_linux("a systemd timer")?;
@@ -88,7 +88,7 @@ pub async fn install(
         let _ = context.connect(&settings).await?;
     }
     let of_user = !rustix::process::geteuid().is_root();
-    let job = job(context, &settings, task, (every, words), of_user)?;
+    let job = job(context, &settings, task, (every, args), of_user)?;
     if task == TimerTask::Backup {
         unattended::check_without_agent(context, &settings, &job.argv).await?;
     }
@@ -127,7 +127,7 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
     let files = files(&name, of_user, [None, None])?;
     let timer = format!("{name}.timer");
     // systemd knows nothing of a timer whose file is gone already.
-    let words: &[&str] = if files.iter().all(|file| file.now.is_some()) {
+    let args: &[&str] = if files.iter().all(|file| file.now.is_some()) {
         &["disable", "--quiet", "--now", &timer]
     } else {
         &["daemon-reload"]
@@ -137,7 +137,7 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
     let work = Work {
         task,
         commands: vec![
-            systemctl(of_user, words),
+            systemctl(of_user, args),
             systemctl(of_user, &["daemon-reload"]),
             systemctl(of_user, &["reset-failed", &all]),
         ],
@@ -178,7 +178,7 @@ fn job(
     context: &Context,
     settings: &Settings,
     task: TimerTask,
-    (every, words): (Span, Vec<String>),
+    (every, args): (Span, Vec<String>),
     of_user: bool,
 ) -> Result<Job, Failure> {
     let program = std::env::current_exe()
@@ -197,11 +197,11 @@ fn job(
         ..global.clone()
     };
     let mut argv = vec![absolute(&program)?];
-    argv.extend(flags.words().into_iter().flatten());
+    argv.extend(flags.argv_groups().into_iter().flatten());
     if let Some(timeout) = global.timeout {
         argv.extend(["--timeout".to_owned(), timeout.to_string()]);
     }
-    argv.extend(words);
+    argv.extend(args);
     let surroundings = context.surroundings().environment;
     let mut kept = DIR_VARIABLES.to_vec();
     // These tasks search `PATH` for etcd binaries.
@@ -242,9 +242,9 @@ fn files(name: &str, of_user: bool, wanted: [Option<String>; 2]) -> Result<Vec<U
     endings.map(|(ending, wanted)| UnitFile::at(dir.join(format!("{name}.{ending}")), wanted)).collect()
 }
 
-fn systemctl(of_user: bool, words: &[&str]) -> Vec<String> {
+fn systemctl(of_user: bool, args: &[&str]) -> Vec<String> {
     let user = if of_user { &["--user"][..] } else { &[] };
-    [&["systemctl"], user, words].concat().into_iter().map(str::to_owned).collect()
+    [&["systemctl"], user, args].concat().into_iter().map(str::to_owned).collect()
 }
 
 /// Shows the changes and asks for confirmation. Returns `false` for a dry run.

@@ -56,7 +56,7 @@ fn known_sign(service: &ServiceState) -> Option<(&'static Sign, &str)> {
     let (mut got_ready, mut was_stopped) = (false, false);
     service.last_finished_log().iter().rev().find_map(|line| {
         got_ready |= line.contains(READY);
-        was_stopped |= STOPPING.iter().any(|words| line.contains(words));
+        was_stopped |= STOPPING.iter().any(|pattern| line.contains(pattern));
         let applies = |sign: &&Sign| match sign.when {
             When::Always => true,
             When::Starting => is_starting && !got_ready,
@@ -87,7 +87,7 @@ fn from_sign(sign: &Sign, line: &str, service: &ServiceState, is_new: bool) -> E
 
 /// What a sign means on this host, and the remedy.
 fn meaning(sign: &Sign, service: &ServiceState) -> (String, Hint) {
-    let own = SharedPort::find(|key| service.config.value(key)).filter(|_| sign.words == [PORT_IN_USE]);
+    let own = SharedPort::find(|key| service.config.value(key)).filter(|_| sign.fragments == [PORT_IN_USE]);
     match own {
         Some(shared) => {
             let hint = then_start("Use a separate port for each setting on {host}");
@@ -99,7 +99,7 @@ fn meaning(sign: &Sign, service: &ServiceState) -> (String, Hint) {
 
 /// The sender of SIGKILL, if it ended etcd: systemd after a timeout, the kernel for lack of memory, or an unknown one.
 pub fn killed(service: &ServiceState) -> Option<&'static str> {
-    let logged = |words: &str| service.last_log.iter().any(|line| line.contains(words));
+    let logged = |pattern: &str| service.last_log.iter().any(|line| line.contains(pattern));
     if service.exit_status != Some(137) {
         return None;
     }
@@ -116,7 +116,7 @@ pub fn killed(service: &ServiceState) -> Option<&'static str> {
 
 /// The cause if SIGKILL has ended etcd under a memory limit, or repeatedly. systemd does not log an OOM kill in a container.
 fn find_oom_kill(service: &ServiceState) -> Option<Explanation> {
-    let logged = |words: &str| service.last_finished_log().iter().any(|line| line.contains(words));
+    let logged = |pattern: &str| service.last_finished_log().iter().any(|line| line.contains(pattern));
     let was_killed = service.exit_status == Some(137) || service.has_just_crashed() && logged("status=137/");
     if !was_killed || STOPPING.into_iter().chain([STOP_TIMED_OUT, START_TIMED_OUT]).any(logged) {
         return None;
@@ -148,7 +148,7 @@ fn ending(service: &ServiceState) -> String {
         return format!("{status}: {}", cause.text);
     }
     let newest_first = || service.last_finished_log().iter().rev().map(|line| line.trim());
-    let is_specific = |line: &&str| !line.is_empty() && !GENERIC_LINES.iter().any(|words| line.contains(words));
+    let is_specific = |line: &&str| !line.is_empty() && !GENERIC_LINES.iter().any(|pattern| line.contains(pattern));
     // The lines after a panic are only its stack trace.
     let fatal = newest_first().find(|line| is_fatal(line));
     match (known_sign(service), fatal.or_else(|| newest_first().find(is_specific))) {

@@ -34,13 +34,13 @@ pub fn last_call_succeeded(context: &StepContext<'_>, observations: &Observation
 }
 
 /// Finds a member by hex ID, host or name. A host match takes precedence.
-pub fn member<'a>(observed: &'a Observed, word: &str) -> Result<Option<&'a MemberState>, Ambiguous> {
-    member_lookup::find_at(&observed.members, word)
+pub fn member<'a>(observed: &'a Observed, selector: &str) -> Result<Option<&'a MemberState>, Ambiguous> {
+    member_lookup::find_at(&observed.members, selector)
 }
 
 /// The member that is to be changed, by hex ID, name or host. The name must be unique.
-pub fn member_to_change<'a>(observed: &'a Observed, word: &str) -> Result<Option<&'a Member>, Ambiguous> {
-    let found = member_lookup::find(&observed.members, word)?;
+pub fn member_to_change<'a>(observed: &'a Observed, selector: &str) -> Result<Option<&'a Member>, Ambiguous> {
+    let found = member_lookup::find(&observed.members, selector)?;
     Ok(found.and_then(|state| state.member.as_ref()))
 }
 

@@ -124,7 +124,7 @@ impl SentRequest<'_> {
         if let Some(cause) = self.dialer.refusal(&self.target, heard).await {
             return cause;
         }
-        in_words(&self.request.url, broken)
+        to_dial_error(&self.request.url, broken)
     }
 
     /// The error when the time is up. From half of the time on, the dialer looks for the cause.
@@ -139,7 +139,7 @@ impl SentRequest<'_> {
     }
 }
 
-fn in_words(url: &str, error: &reqwest::Error) -> DialError {
+fn to_dial_error(url: &str, error: &reqwest::Error) -> DialError {
     let root = causes(error).last().unwrap_or(error);
     if error.is_builder() {
         return DialError::new(Fault::Refused, format!("`{url}` cannot be requested: {root}"));
@@ -201,7 +201,7 @@ mod tests {
 
     #[tokio::test]
     async fn each_failure_has_its_cause() {
-        for (says, scheme, fault, words) in [
+        for (says, scheme, fault, expected) in [
             (Some("SSH-2.0-OpenSSH_9.2\r\n"), "http", Fault::Garbage, "does not speak HTTP"),
             (Some("SSH-2.0-OpenSSH_9.2\r\n"), "https", Fault::Tls, "(try http://)"),
             (Some("\u{15}\u{3}\u{1}"), "http", Fault::Tls, "this port speaks TLS"),
@@ -211,7 +211,7 @@ mod tests {
         ] {
             let error = asked(says, scheme).await.unwrap_err();
             assert_eq!(error.fault, fault, "{says:?} {scheme}: {error:?}");
-            assert!(error.message.contains(words), "{says:?} {scheme}: {error:?}");
+            assert!(error.message.contains(expected), "{says:?} {scheme}: {error:?}");
         }
     }
 }

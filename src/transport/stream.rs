@@ -50,7 +50,7 @@ impl Sniffed {
     }
 
     /// Records data that arrived before the connection broke and was not read: a server that closes at once has often given the reason.
-    fn last_words(&self) {
+    fn record_unread_bytes(&self) {
         if with_notes(&self.notes, |notes| !notes.first_bytes.is_empty()) {
             return;
         }
@@ -86,7 +86,7 @@ impl AsyncWrite for Sniffed {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.socket).poll_write(cx, buf);
         if matches!(polled, Poll::Ready(Err(_))) {
-            self.last_words();
+            self.record_unread_bytes();
         }
         polled
     }
@@ -98,7 +98,7 @@ impl AsyncWrite for Sniffed {
     ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.socket).poll_write_vectored(cx, bufs);
         if matches!(polled, Poll::Ready(Err(_))) {
-            self.last_words();
+            self.record_unread_bytes();
         }
         polled
     }

@@ -55,7 +55,7 @@ fn how(manifest: &Manifest) -> String {
     if let Some(salvaged) = &manifest.salvaged {
         return format!("salvaged, {}", salvaged.short());
     }
-    let words = match (manifest.how, manifest.form) {
+    let description = match (manifest.how, manifest.form) {
         _ if manifest.has_auth_disabled() => "no auth",
         _ if manifest.is_logical() => "logical",
         _ if manifest.rewound().is_some() => "rewound",
@@ -69,7 +69,7 @@ fn how(manifest: &Manifest) -> String {
         (How::Cold, Form::Database) => "cold, bare db",
         (How::Cold, _) => "cold",
     };
-    words.to_owned()
+    description.to_owned()
 }
 
 fn verified(manifest: &Manifest) -> Cell {
@@ -134,7 +134,7 @@ pub fn one(kept: &StoredBackup) -> String {
         ("auth", if content.auth { "on" } else { "off" }.to_owned()),
         ("users", content.users.to_string()),
         ("alarms", if content.alarms.is_empty() { "none".to_owned() } else { content.alarms.join(", ") }),
-        ("verified", verified_words(manifest)),
+        ("verified", describe_verification(manifest)),
     ];
     lines.extend(members.into_iter().map(|member| ("member", member)));
     if let Some(extracted) = &manifest.extracted {
@@ -149,7 +149,7 @@ pub fn one(kept: &StoredBackup) -> String {
         lines.push(("last decrypted", or(encrypted.content_read.map(rfc3339))));
     }
     if let Some(salvaged) = &manifest.salvaged {
-        lines.push(("missing", salvaged.words()));
+        lines.push(("missing", salvaged.describe()));
         lines.push(("from the WAL", counted(salvaged.from_log, "key", "keys")));
     }
     if let Some(run) = &manifest.run {
@@ -169,14 +169,14 @@ fn taken(manifest: &Manifest) -> String {
     }
 }
 
-fn verified_words(manifest: &Manifest) -> String {
+fn describe_verification(manifest: &Manifest) -> String {
     if let Some(damage) = &manifest.damage {
         return format!("DAMAGED: {damage}");
     }
     let Some(proof) = &manifest.verified else {
         return "no".to_owned();
     };
-    let boot = proof.boot.as_ref().map_or_else(String::new, Proof::words);
+    let boot = proof.boot.as_ref().map_or_else(String::new, Proof::describe);
     let by = proof.digest.map_or_else(String::new, |digest| format!(" ({})", digest.name()));
     let suspicion = manifest.suspicion().map_or_else(String::new, |warning| format!("; {warning}"));
     format!("{}{by}{boot}{suspicion}", rfc3339(proof.at))
@@ -193,7 +193,7 @@ pub fn proved(kept: &StoredBackup) -> String {
         manifest.content.revision,
         counted(manifest.content.keys, "key", "keys"),
         text::bytes(manifest.size),
-        boot.map_or_else(String::new, Proof::words)
+        boot.map_or_else(String::new, Proof::describe)
     )];
     if manifest.encrypted.as_ref().is_some_and(|encrypted| encrypted.content_read != at) {
         lines.push("Only the checksum was verified. Reading the content needs the private key.".to_owned());

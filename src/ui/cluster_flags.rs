@@ -26,14 +26,14 @@ impl ClusterFlags {
 
     /// The hint with the flags in each of its commands that needs them.
     pub fn add_to(&self, hint: &Hint) -> Hint {
-        let with_flags = |command: &Command| command.with_global_flags(self.needed_by(&command.words()));
+        let with_flags = |command: &Command| command.with_global_flags(self.needed_by(&command.name_and_args()));
         // The prose may quote an error message, which holds its commands as text.
         hint.map(|text| self.add_to_text(text), with_flags)
     }
 
     /// The flags that the command with these words needs. A command is about a cluster unless it is listed here.
-    fn needed_by(&self, words: &[&str]) -> &[String] {
-        match words {
+    fn needed_by(&self, argv: &[&str]) -> &[String] {
+        match argv {
             // The record of the run is on a host of the cluster.
             ["resume" | "runs", rest @ ..] if rest.contains(&"--from") => &self.all,
             ["apply" | "resume", ..] | ["runs", "abandon", ..] => &self.access,
@@ -49,7 +49,7 @@ mod tests {
     use crate::base::hint::etcdops;
 
     pub(super) fn flags(access: &[&str]) -> ClusterFlags {
-        let owned = |words: &[&str]| words.iter().map(ToString::to_string).collect::<Vec<_>>();
+        let owned = |argv: &[&str]| argv.iter().map(ToString::to_string).collect::<Vec<_>>();
         let subcommands =
             owned(&["apply", "config", "health", "replace-member", "resume", "runbooks", "runs", "start"]);
         ClusterFlags { all: owned(access), access: owned(access), subcommands }

@@ -192,7 +192,7 @@ pub fn health_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health
     parts.extend(not_checked_lines(ui, &unchecked::phrases(health, observed)));
     let now = clock::now();
     if let Some(rehearsed) = health.rehearsed.as_ref().filter(|last| last.problems(now).is_empty()) {
-        parts.push(text::wrap("", &rehearsed.words(now), prose));
+        parts.push(text::wrap("", &rehearsed.describe(now), prose));
     }
     parts.join("\n\n")
 }

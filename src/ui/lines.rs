@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::paint::Tone;
-use super::step_words::{in_one_line, message};
+use super::step_description::{in_one_line, message};
 use super::text::harmless;
 use super::{Ui, step_output, text};
 use crate::base::duration::Span;

@@ -37,8 +37,8 @@ pub mod runs_view;
 mod sample;
 pub mod screen;
 pub mod settings_view;
+mod step_description;
 pub mod step_output;
-mod step_words;
 pub mod table;
 pub mod text;
 

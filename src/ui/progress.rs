@@ -5,8 +5,8 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::Value;
 
+use super::step_description::{in_one_line, note};
 use super::step_output::{self, Backup};
-use super::step_words::{in_one_line, note};
 use super::text::{self, harmless};
 use super::{Ui, closing};
 use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer, RunOutcome};
@@ -193,9 +193,9 @@ impl Progress {
         self.end_phase(at, &current, &mark, &format!("{}{suffix}", current.phase.running));
     }
 
-    fn end_phase(&self, at: Timestamp, current: &Current, mark: &str, words: &str) {
+    fn end_phase(&self, at: Timestamp, current: &Current, mark: &str, description: &str) {
         self.ui.bars.end_all();
-        let line = self.wrapped(&format!("{mark} "), words, DURATION_WIDTH);
+        let line = self.wrapped(&format!("{mark} "), description, DURATION_WIDTH);
         let took = closing::duration(at.duration_since(current.began).unsigned_abs());
         let margin = self.ui.screen.data_columns.map_or(RIGHT_MARGIN, |columns| columns.min(RIGHT_MARGIN));
         let used = text::width(line.rsplit('\n').next().unwrap_or_default()) + took.len();

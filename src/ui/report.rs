@@ -7,7 +7,7 @@ mod rows;
 
 use super::paint::Paint;
 use super::plan_view::{self, View};
-use super::step_words::{message, note, warning};
+use super::step_description::{message, note, warning};
 use super::{closing, runs_view, step_output};
 use crate::cluster::model::{Model, ModelMember};
 use crate::engine::event::{CallEnd, EventKind, RunOutcome};
@@ -57,14 +57,14 @@ enum ReportPart {
 
 /// The state of the run, and whether it is shown as good.
 struct RunSummary {
-    words: &'static str,
+    label: &'static str,
     is_good: bool,
 }
 
 /// The whole report.
 pub fn render(stored: &Stored, form: ReportForm) -> String {
     let standing = runs_view::row(stored).state;
-    let outcome = RunSummary { words: standing.words().0, is_good: standing == runs_view::RunStanding::Done };
+    let outcome = RunSummary { label: standing.label().0, is_good: standing == runs_view::RunStanding::Done };
     let parts = parts(stored);
     let title = &stored.plan.title;
     match form {
@@ -156,7 +156,7 @@ fn facts(stored: &Stored) -> Vec<(&'static str, String)> {
                 ("Resumed", format!("{at} by {}{}", operator.who, from.unwrap_or_default()))
             }
             EventKind::Ended { outcome, .. } => {
-                ("Ended", format!("{at}, {}", runs_view::of_outcome(*outcome).words().0))
+                ("Ended", format!("{at}, {}", runs_view::of_outcome(*outcome).label().0))
             }
             EventKind::Abandoned { operator } => ("Abandoned", format!("{at} by {}", operator.who)),
             _ => continue,

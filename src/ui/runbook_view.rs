@@ -114,7 +114,7 @@ impl Ui {
         self.say(&text::wrap("  ", &flowing(&runbook.description), width));
         for (name, parameter) in &runbook.parameters {
             let given = if is_part(&entry.name) { format!("  {name}: … ") } else { format!("  --set {name}=… ") };
-            self.say(&text::wrap(&given, &parameter_words(parameter), width));
+            self.say(&text::wrap(&given, &describe_parameter(parameter), width));
         }
         self.data(entry.source.text.trim_end());
     }
@@ -189,8 +189,8 @@ fn index(topics: &[Topic], pages: &[ReferencePage], width: usize) -> String {
     format!("Show one entry with: etcdops runbooks reference NAME\n\n{}", lines.join("\n"))
 }
 
-fn parameter_words(parameter: &Parameter) -> String {
-    let mut said = parameter.kind.word();
+fn describe_parameter(parameter: &Parameter) -> String {
+    let mut said = parameter.kind.name();
     if parameter.many {
         said.push_str(", comma-separated list");
     }

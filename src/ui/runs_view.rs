@@ -43,7 +43,7 @@ impl RunStanding {
     }
 
     /// The label and tone of the state.
-    pub(super) fn words(self) -> (&'static str, Tone) {
+    pub(super) fn label(self) -> (&'static str, Tone) {
         match self {
             Self::Done => ("done", Tone::Good),
             Self::DoneUncleanly => ("cleanup failed", Tone::Warning),
@@ -173,7 +173,7 @@ pub fn table(rows: &[RunRow]) -> Table {
         Column::Name("BY"),
     ]);
     for row in rows {
-        let (word, tone) = row.state.words();
+        let (word, tone) = row.state.label();
         let steps = match (row.steps_done, row.steps) {
             (Some(done), Some(all)) => format!("{done}/{all}"),
             _ => String::new(),

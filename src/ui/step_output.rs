@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::step_words::{message, printed};
+use super::step_description::{message, printed};
 use super::text::{self, harmless};
 use crate::engine::event::{CallEnd, Event, EventKind};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};

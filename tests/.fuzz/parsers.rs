@@ -13,7 +13,7 @@ use etcdops::etcd_files::kubernetes::{KeyPath, Value, to_yaml};
 use etcdops::etcd_files::summary::{self, ReadingDepth};
 use etcdops::etcd_files::wal::{Demand, SegmentName, SegmentReader, read_snap};
 use etcdops::etcd_files::{archive, data_dir, file};
-use etcdops::host::systemd::{env_file, unit_file, words};
+use etcdops::host::systemd::{env_file, split_words, unit_file};
 use etcdops::transport;
 use etcdops::ui::object_view;
 
@@ -66,7 +66,7 @@ pub fn kubernetes(bytes: &[u8]) {
 
 pub fn unit(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    let _ = words(&text);
+    let _ = split_words(&text);
     for entry in unit_file::read(&text) {
         let _ = unit_file::replace(&text, &entry, 0..0, "x");
     }

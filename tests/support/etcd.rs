@@ -25,11 +25,11 @@ pub fn programs(version: &str) -> PathBuf {
 /// The output of this directory's etcdctl through one endpoint.
 #[track_caller]
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
-pub fn etcdctl(dir: &Path, endpoint: &str, words: &[&str]) -> String {
+pub fn etcdctl(dir: &Path, endpoint: &str, argv: &[&str]) -> String {
     let output = Command::new(dir.join("etcdctl"))
         .env("ETCDCTL_API", "3")
         .args(["--endpoints", endpoint])
-        .args(words)
+        .args(argv)
         .output()
         .unwrap();
     assert!(output.status.success(), "{output:?}");

@@ -182,8 +182,8 @@ impl<'a> Patroni<'a> {
     }
 
     /// The output of patronictl.
-    pub fn control(&self, words: &[&str]) -> String {
-        let output = self.command(Path::new("/usr/bin/patronictl")).args(["-c", "pg1.yml"]).args(words).output();
+    pub fn control(&self, argv: &[&str]) -> String {
+        let output = self.command(Path::new("/usr/bin/patronictl")).args(["-c", "pg1.yml"]).args(argv).output();
         String::from_utf8_lossy(&output.unwrap().stdout).into_owned()
     }
 

@@ -56,12 +56,12 @@ impl Writer {
         if let Ok(password) = fs::read_to_string(lab.dir().join("password")) {
             environment.push(format!("ETCDCTL_USER=root:{}", password.trim()));
         }
-        let mut words: Vec<&str> = environment.iter().map(String::as_str).collect();
+        let mut argv: Vec<&str> = environment.iter().map(String::as_str).collect();
         let flag = go.display().to_string();
-        words.extend(["python3", "-c", SCRIPT, &etcdctl, &flag]);
+        argv.extend(["python3", "-c", SCRIPT, &etcdctl, &flag]);
         let child = lab
             .bastion()
-            .command("env", &words)
+            .command("env", &argv)
             .stdin(Stdio::null())
             .stdout(fs::File::create(&log).unwrap())
             .spawn()

@@ -65,8 +65,8 @@ impl State {
         let settings = self.unit_settings(host);
         match self.prepare(host, &settings) {
             Ok((member_data, stuck)) => self.run_process(host, settings, member_data, stuck),
-            Err((status, words)) => {
-                self.say(host, words);
+            Err((status, message)) => {
+                self.say(host, message);
                 self.hosts[host].unit.failed = status != 0;
                 self.hosts[host].unit.exit_status = Some(status);
                 self.kubelet_waits(host);
@@ -117,7 +117,7 @@ impl State {
     /// The content of the data directory, created if missing.
     fn prepare(&mut self, host: usize, settings: &BTreeMap<String, Setting>) -> Result<(usize, bool), Refusal> {
         let get = |name: &str| settings.get(name).map_or("", |setting| setting.value.as_str());
-        let fail = |status: i32, words: &str| Err((status, words.to_owned()));
+        let fail = |status: i32, message: &str| Err((status, message.to_owned()));
         if get("name").is_empty() {
             return fail(1, "the member has no name");
         }
@@ -153,8 +153,8 @@ impl State {
             self.in_dns(host, get("name"))
         };
         let Some(mine) = listed.get(get("name")) else {
-            let words = format!("couldn't find local name \"{}\" in the initial cluster configuration", get("name"));
-            return fail(1, &words);
+            let message = format!("couldn't find local name \"{}\" in the initial cluster configuration", get("name"));
+            return fail(1, &message);
         };
         let member_data = if get("initial-cluster-state") == "existing" {
             self.data_of_joiner(host, &listed, mine)?
@@ -221,19 +221,19 @@ impl State {
             ));
         };
         if known.len() != listed.len() {
-            let words = format!(
+            let message = format!(
                 "error validating peerURLs {{ClusterID:{cluster:x} Members:{} RemovedMemberIDs:[]}}: member count is unequal",
                 known.len()
             );
-            return Err((1, words));
+            return Err((1, message));
         }
         let fits = |member: &Member| listed.values().any(|urls| same(urls, &member.peer_urls));
         if let Some(odd) = known.iter().find(|member| !fits(member)) {
-            let words = format!(
+            let message = format!(
                 "error validating peerURLs: PeerURLs: no match found for existing member ({}, {:?})",
                 odd.id, odd.peer_urls
             );
-            return Err((1, words));
+            return Err((1, message));
         }
         let own = known.iter().find(|member| same(mine, &member.peer_urls)).map_or(0, |member| member.id.0);
         Ok(MemberData {
@@ -285,8 +285,8 @@ impl State {
     }
 
     /// Makes the process on `host` exit with this status and log message.
-    pub(super) fn exit(&mut self, host: usize, status: i32, words: &str) {
-        self.say(host, words);
+    pub(super) fn exit(&mut self, host: usize, status: i32, message: &str) {
+        self.say(host, message);
         let target = &mut self.hosts[host];
         target.process = None;
         target.unit.exit_status = Some(status);

@@ -109,8 +109,8 @@ fn tokens(text: &str) -> Vec<Range<usize>> {
                 }
                 escaped = inner == '\\' && !escaped;
             }
-        } else if is_word(letter) {
-            while let Some((index, inner)) = letters.next_if(|(_, inner)| is_word(*inner)) {
+        } else if is_identifier_char(letter) {
+            while let Some((index, inner)) = letters.next_if(|(_, inner)| is_identifier_char(*inner)) {
                 end = index + inner.len_utf8();
             }
         }
@@ -119,6 +119,6 @@ fn tokens(text: &str) -> Vec<Range<usize>> {
     found
 }
 
-fn is_word(letter: char) -> bool {
+fn is_identifier_char(letter: char) -> bool {
     letter.is_alphanumeric() || letter == '_'
 }

@@ -25,8 +25,8 @@ impl Command {
     }
 
     #[must_use]
-    pub fn args(mut self, words: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
-        self.arguments.extend(words.into_iter().map(|word| word.as_ref().to_owned()));
+    pub fn args(mut self, args: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        self.arguments.extend(args.into_iter().map(|word| word.as_ref().to_owned()));
         self
     }
 
@@ -51,14 +51,14 @@ impl Command {
     }
 
     /// The words of the name, then the arguments.
-    pub fn words(&self) -> Vec<&str> {
+    pub fn name_and_args(&self) -> Vec<&str> {
         self.name.split(' ').chain(self.arguments.iter().map(String::as_str)).collect()
     }
 
     /// The whole command line, starting with the binary.
     pub fn argv(&self) -> Vec<String> {
         let flags = self.global_flags.iter().map(String::as_str);
-        std::iter::once("etcdops").chain(flags).chain(self.words()).map(str::to_owned).collect()
+        std::iter::once("etcdops").chain(flags).chain(self.name_and_args()).map(str::to_owned).collect()
     }
 
     pub(super) fn is_complete(&self) -> bool {

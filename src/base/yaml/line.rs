@@ -19,9 +19,9 @@ pub(crate) fn on_one_line(value: &Value) -> String {
 pub(crate) fn scalar(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./:@".contains(letter);
     // YAML 1.1 parsers read these as booleans.
-    let is_word = matches!(text.to_ascii_lowercase().as_str(), "yes" | "no" | "on" | "off" | "y" | "n");
+    let is_legacy_bool = matches!(text.to_ascii_lowercase().as_str(), "yes" | "no" | "on" | "off" | "y" | "n");
     let is_read_back = || serde_yaml::from_str::<Value>(text).is_ok_and(|read| read == text);
-    if !is_word && !text.ends_with(':') && text.chars().all(is_plain) && is_read_back() {
+    if !is_legacy_bool && !text.ends_with(':') && text.chars().all(is_plain) && is_read_back() {
         text.to_owned()
     } else {
         Value::from(text).to_string()

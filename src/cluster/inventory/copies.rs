@@ -124,7 +124,7 @@ mod tests {
         let (long, short) = (place("s3://etcd-backups/a/b"), place("s3://etcd-backups"));
         assert_eq!((long.bucket(), long.prefix()), ("etcd-backups", "a/b"));
         assert_eq!((short.bucket(), short.prefix()), ("etcd-backups", ""));
-        for (text, words) in [
+        for (text, expected) in [
             ("/srv/copies", "a bucket of S3-compatible storage"),
             ("https://s3.example.org/b", "a bucket of S3-compatible storage"),
             ("s3://KEY:SECRET@backups", "credentials do not belong"),
@@ -133,7 +133,7 @@ mod tests {
             ("s3://backups/../b", "cannot be a prefix"),
         ] {
             let refused = bucket(text).unwrap_err();
-            assert!(refused.message.contains(words), "{text}: {refused}");
+            assert!(refused.message.contains(expected), "{text}: {refused}");
             assert!(!refused.message.contains("SECRET"), "{refused}");
         }
     }

@@ -58,7 +58,11 @@ pub(super) const CLUSTER_ONLY: &[Key] = &[
 
 /// The keys that both a cluster and one of its hosts can have.
 pub(super) const SHARED: &[Key] = &[
-    Key("api", Choice(|| words(&ROUTES)), "How etcd's own ports are reached; `auto` uses ssh if `direct` fails."),
+    Key(
+        "api",
+        Choice(|| choice_names(&ROUTES)),
+        "How etcd's own ports are reached; `auto` uses ssh if `direct` fails.",
+    ),
     Key("tls", Mapping(&[TLS]), "Files on this machine; paths are relative to the inventory."),
     Key("service", Mapping(&[SERVICE]), "What keeps etcd running."),
     Key("data_dir", Text, "etcd's data directory (default: found in the unit)."),
@@ -73,8 +77,11 @@ pub(super) const HOST_ONLY: &[Key] = &[
 
 pub(super) const CLUSTER_SSH: &[Key] =
     &[Key("ssh", Mapping(&[SSH]), "The SSH settings for all hosts. Your ssh configuration applies.")];
-pub(super) const HOST_SSH: &[Key] =
-    &[Key("ssh", Either(&[Text, Mapping(&[DESTINATION, SSH])]), "The SSH settings for the host, or only `user@address`.")];
+pub(super) const HOST_SSH: &[Key] = &[Key(
+    "ssh",
+    Either(&[Text, Mapping(&[DESTINATION, SSH])]),
+    "The SSH settings for the host, or only `user@address`.",
+)];
 pub(super) const DESTINATION: &[Key] = &[Key("destination", Text, "`user@address` (default: the host's name).")];
 
 pub(super) const SSH: &[Key] = &[
@@ -82,7 +89,7 @@ pub(super) const SSH: &[Key] = &[
     Key("config", Text, "Another configuration file of ssh."),
     Key("user", Text, "The user to log in as."),
     Key("port", Count, "The port of sshd."),
-    Key("become", Choice(|| words(&BECOME)), "How commands become root (default: `sudo`; `none` for root)."),
+    Key("become", Choice(|| choice_names(&BECOME)), "How commands become root (default: `sudo`; `none` for root)."),
 ];
 
 pub(super) const TLS: &[Key] = &[
@@ -92,10 +99,14 @@ pub(super) const TLS: &[Key] = &[
 ];
 
 pub(super) const SERVICE: &[Key] = &[
-    Key("kind", Choice(|| words(&ServiceKind::NAMES)), "How etcd runs (default: found on the host)."),
+    Key("kind", Choice(|| choice_names(&ServiceKind::NAMES)), "How etcd runs (default: found on the host)."),
     Key("unit", Text, "The unit of systemd (default: etcd)."),
     Key("container", Text, "The name of a container that no unit starts, as with docker compose."),
-    Key("engine", Choice(|| words(&Engine::NAMES)), "The engine of that container (default: found on the host)."),
+    Key(
+        "engine",
+        Choice(|| choice_names(&Engine::NAMES)),
+        "The engine of that container (default: found on the host).",
+    ),
     Key("env_file", Text, "The file with the unit's settings (default: found in the unit)."),
     Key("process_dir", Text, "For the kind `process`: the directory of the playground's host."),
 ];
@@ -169,7 +180,7 @@ pub(super) const COPY: &[Key] = &[
     Key("instance_role", Bool, "Use the credentials of this machine's role."),
 ];
 
-fn words<T>(choices: &[(&'static str, T)]) -> Vec<&'static str> {
+fn choice_names<T>(choices: &[(&'static str, T)]) -> Vec<&'static str> {
     choices.iter().map(|(word, _)| *word).collect()
 }
 

@@ -209,9 +209,9 @@ impl<'a> InventoryReader<'a> {
         let text = self.text(node)?;
         let found = choices.iter().find(|(word, _)| *word == text);
         if found.is_none() {
-            let words: Vec<&str> = choices.iter().map(|(word, _)| *word).collect();
-            let hint = nearest(&text, words.iter().copied()).map(|near| format!("did you mean `{near}`?"));
-            self.refuse(node, format!("`{text}` is not one of {}", words.join(", ")), hint);
+            let names: Vec<&str> = choices.iter().map(|(word, _)| *word).collect();
+            let hint = nearest(&text, names.iter().copied()).map(|near| format!("did you mean `{near}`?"));
+            self.refuse(node, format!("`{text}` is not one of {}", names.join(", ")), hint);
         }
         found.map(|(_, value)| *value)
     }

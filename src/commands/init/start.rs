@@ -69,7 +69,7 @@ fn as_host(from: &str) -> Option<&str> {
 pub(super) fn repeat(context: &Context, args: &InitArgs, target: Option<&str>, without: &[&str]) -> Command {
     let global = &context.global;
     let path = |path: Option<&PathBuf>| path.map(|path| path.display().to_string());
-    let list = |words: &[String]| (!words.is_empty()).then(|| words.join(","));
+    let list = |values: &[String]| (!values.is_empty()).then(|| values.join(","));
     let flags = [
         ("--config", path(global.config.as_ref())),
         ("--cluster", global.cluster.clone()),

@@ -51,8 +51,8 @@ impl<'a> Restore<'a> {
 
     /// The command that does the restore alone.
     pub(super) fn command(&self, backup: Option<&str>) -> String {
-        let words = ["etcdops", "recover", "--from-backup"].into_iter().chain(backup).map(str::to_owned);
-        join(words.chain(self.args.repeated_flags(&self.hosts)))
+        let argv = ["etcdops", "recover", "--from-backup"].into_iter().chain(backup).map(str::to_owned);
+        join(argv.chain(self.args.repeated_flags(&self.hosts)))
     }
 
     /// Whether only the plan of the first run is printed or saved.

@@ -72,8 +72,8 @@ impl RecoverArgs {
 
     /// The flags that a command must repeat to continue a recovery of several runs. `hosts` are those that it restores.
     pub(super) fn repeated_flags(&self, hosts: &[String]) -> Vec<String> {
-        let mut words = Vec::new();
-        let mut add = |flag: &str, value: Option<String>| words.extend(std::iter::once(flag.to_owned()).chain(value));
+        let mut argv = Vec::new();
+        let mut add = |flag: &str, value: Option<String>| argv.extend(std::iter::once(flag.to_owned()).chain(value));
         if !hosts.is_empty() {
             add(Flag::Members.name(), Some(hosts.join(",")));
         }
@@ -93,7 +93,7 @@ impl RecoverArgs {
                 add(flag, Some(value.clone()));
             }
         }
-        words
+        argv
     }
 
     /// The hosts of the new cluster, by `--members` or `--host-map`, or else `usual`. Empty: the runbook chooses.

@@ -79,9 +79,9 @@ fn link_backup(chosen: &Rehearsed, place: &Workspace) -> std::io::Result<()> {
 
 async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, place: &Workspace) -> Result<(), String> {
     let is_silent = context.ui.is_json() || context.ui.manner.quiet;
-    let words = arguments(settings, chosen, is_silent);
+    let argv = arguments(settings, chosen, is_silent);
     let environment = environment(&context.surroundings().environment, &chosen.programs, place);
-    let child = process::again(&words, &environment, is_silent).map_err(|error| error.to_string())?;
+    let child = process::again(&argv, &environment, is_silent).map_err(|error| error.to_string())?;
     let ended = child.wait_with_output().await.map_err(|error| error.to_string())?;
     if ended.status.success() {
         return Ok(());
@@ -91,19 +91,19 @@ async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, pla
 }
 
 fn arguments(settings: &Settings, chosen: &Rehearsed, is_silent: bool) -> Vec<String> {
-    let mut words = Vec::new();
+    let mut argv = Vec::new();
     if let Some(identity) = &settings.cluster.backups.encrypt.identity {
         let whole = std::path::absolute(identity).unwrap_or_else(|_| identity.clone());
-        words.extend(["--identity".to_owned(), whole.display().to_string()]);
+        argv.extend(["--identity".to_owned(), whole.display().to_string()]);
     }
     if is_silent {
-        words.push("--quiet".to_owned());
+        argv.push("--quiet".to_owned());
     }
     // The backup is another cluster's, whose members do serve elsewhere: that is what these two would refuse.
     let name = &chosen.kept.manifest.name;
     let recover = ["recover", "--from-backup", name, "--yes", "--accept", "backup", "--accept", "strangers"];
-    words.extend(recover.map(str::to_owned));
-    words
+    argv.extend(recover.map(str::to_owned));
+    argv
 }
 
 /// The environment of this process, with the temporary directories and with the chosen binaries first on `$PATH`.

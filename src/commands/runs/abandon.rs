@@ -70,7 +70,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
         && let Some(later) = adopt::ended_elsewhere(&run, &transport).await?
     {
         pins::release(context, &stored.plan).await;
-        context.ui.say(&adopt::end_in_words(&later));
+        context.ui.say(&adopt::describe_remote_completion(&later));
         return Ok(Exit::Done);
     }
     let restarts = Restarts::find(stored, &transport).await;

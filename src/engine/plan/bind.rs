@@ -286,7 +286,7 @@ const MOST_NAMES: u8 = 16;
 /// Accepts a single name or a list of names.
 pub fn names(value: Value) -> Result<Vec<String>, String> {
     match plain(value) {
-        Value::String(word) => Ok(vec![word]),
+        Value::String(name) => Ok(vec![name]),
         Value::Array(items) => items
             .iter()
             .map(|item| item.as_str().map(str::to_owned).ok_or_else(|| format!("`{item}` is not a name")))

@@ -39,7 +39,7 @@ fn gone(request: &Request<'_>, observed: &Observed, members: &[&Member], known: 
     if carriers.is_empty() || carriers.contains(&None) {
         return Vec::new();
     }
-    let is_named = |host: &str| request.words().any(|word| word == host) || request.is_dead(host);
+    let is_named = |host: &str| request.parameter_values().any(|word| word == host) || request.is_dead(host);
     let hosts = config.hosts.iter().map(|host| host.name.as_str());
     let gone = hosts.filter(|host| !carriers.contains(&Some(*host)) && is_away(known, host) && !is_named(host));
     gone.map(str::to_owned).collect()
@@ -51,7 +51,7 @@ pub(super) fn taken(request: &Request<'_>, observed: &Observed, known: &Observat
     let is_taken = |host: &&Host| {
         let data_dir = known.peek::<DataDirState>(&Query::on_host(&host.name, op::ReadDataDir));
         data_dir.is_some_and(|data_dir| footprint.is_taken(host, data_dir))
-            && request.words().all(|word| word != host.name)
+            && request.parameter_values().all(|word| word != host.name)
     };
     request.cluster.hosts.iter().filter(is_taken).map(|host| host.name.clone()).collect()
 }

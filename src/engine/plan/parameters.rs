@@ -280,12 +280,12 @@ fn known_member(name: &str, text: &str, model: &Model) -> Result<Value, Refusal>
     })?;
     if let Some(member) = found {
         let id = member.id.map(|id| id.to_string());
-        return Ok(Value::String(id.unwrap_or_else(|| scope::word(member))));
+        return Ok(Value::String(id.unwrap_or_else(|| scope::member_label(member))));
     }
-    let words: Vec<String> = model.members.iter().map(scope::word).collect();
-    let other = format!(" (members: {})", words.join(", "));
+    let names: Vec<String> = model.members.iter().map(scope::member_label).collect();
+    let other = format!(" (members: {})", names.join(", "));
     let what = format!("member `{text}` not found");
-    Err(no_such(what, nearest_host(text, words.iter().map(String::as_str)), &other).into())
+    Err(no_such(what, nearest_host(text, names.iter().map(String::as_str)), &other).into())
 }
 
 #[cfg(test)]

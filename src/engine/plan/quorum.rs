@@ -1,6 +1,6 @@
 //! Simulates a step on the model: its effect, and whether the cluster has a quorum before, during and after it.
 
-use super::scope::word;
+use super::scope::member_label;
 use crate::base::counted::and_list;
 use crate::cluster::model::Model;
 use crate::engine::runbook::types::Allow;
@@ -46,7 +46,7 @@ pub fn simulate(
     if model.voter_count() == 1 || allow.contains(&Allow::QuorumLoss) {
         return Ok(Simulated { after, outage: Some(text) });
     }
-    let down: Vec<String> = model.voters().filter(|member| !member.up).map(word).collect();
+    let down: Vec<String> = model.voters().filter(|member| !member.up).map(member_label).collect();
     let already = match down.as_slice() {
         [] => String::new(),
         [only] => format!(", because {only} is also down"),

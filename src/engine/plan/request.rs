@@ -28,7 +28,7 @@ pub struct Request<'a> {
 
 impl Request<'_> {
     /// All string values of the parameters. Lists such as `etcd-1,etcd-2` are split into their items.
-    pub fn words(&self) -> impl Iterator<Item = &str> {
+    pub fn parameter_values(&self) -> impl Iterator<Item = &str> {
         let values = self.parameters.values().flat_map(|value| match value {
             Value::Array(list) => list.as_slice(),
             one => std::slice::from_ref(one),

@@ -77,7 +77,7 @@ fn cached<T: Clone>(known: &RefCell<BTreeMap<String, T>>, name: &str, compute: i
 }
 
 /// The name of a member in questions and messages: its host if the inventory has it, otherwise its name, otherwise its ID.
-pub fn word(member: &ModelMember) -> String {
+pub fn member_label(member: &ModelMember) -> String {
     if let Some(host) = &member.host {
         return host.clone();
     }
@@ -252,14 +252,14 @@ impl ExpressionCache<'_> {
             "endpoint": state.map(|state| &state.endpoint),
             "db_free_percent": state.and_then(MemberState::free_percent).unwrap_or(100),
         });
-        let stands_for = member.id.map_or_else(|| word(member), |id| id.to_string());
+        let stands_for = member.id.map_or_else(|| member_label(member), |id| id.to_string());
         standing_for(&stands_for, fields)
     }
 
     /// A member that etcd no longer lists.
-    fn gone(&self, word: &str) -> Value {
-        let host = self.sources.config.host(word).map(|host| host.name.clone());
-        let mut gone = self.member(&ModelMember { name: word.to_owned(), host, ..ModelMember::default() });
+    fn gone(&self, name: &str) -> Value {
+        let host = self.sources.config.host(name).map(|host| host.name.clone());
+        let mut gone = self.member(&ModelMember { name: name.to_owned(), host, ..ModelMember::default() });
         gone["is_member"] = Value::Bool(false);
         gone
     }

@@ -77,7 +77,8 @@ fn hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal>
     }
     let is_needed = |state: &&MemberState| {
         state.symptom() == Some(Symptom::ForwardingDisabled)
-            && (!observed.member_list_known || request.words().any(|word| state.host.as_deref() == Some(word)))
+            && (!observed.member_list_known
+                || request.parameter_values().any(|word| state.host.as_deref() == Some(word)))
     };
     let cause = observed.members.iter().find(is_needed)?.cause.as_ref()?;
     Some(refusal(cause.message.clone(), ALLOW_FORWARDING))
@@ -86,7 +87,8 @@ fn hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal>
 /// The service queries for hosts that the parameters name. They are always needed, so they can start before the cluster
 /// responds.
 fn named_hosts(request: &Request<'_>) -> Vec<Query> {
-    let hosts = request.words().filter(|word| request.cluster.host(word).is_some() && !request.is_dead(word));
+    let hosts =
+        request.parameter_values().filter(|word| request.cluster.host(word).is_some() && !request.is_dead(word));
     hosts.map(Query::service).collect()
 }
 

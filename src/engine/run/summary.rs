@@ -156,8 +156,8 @@ fn declared_dead(plan: &Plan, state: &State) -> Vec<UnfencedHost> {
 
 /// The host of the member that the call removes, if that host was unreachable and is not declared dead.
 fn removed(plan: &Plan, call: &PlannedCall) -> Option<UnfencedHost> {
-    let word = call.action.with["member"].as_str().filter(|_| call.action.name == "member.remove")?;
-    let member = plan.baseline.model.find(word).ok()??;
+    let name = call.action.with["member"].as_str().filter(|_| call.action.name == "member.remove")?;
+    let member = plan.baseline.model.find(name).ok()??;
     let host = member.host.as_ref()?;
     let is_fenced = plan.calls().any(|(_, call)| fences(call) && call.host.as_ref() == Some(host));
     let is_known = is_fenced || plan.dead.contains(host) || was_inspected(plan, host);

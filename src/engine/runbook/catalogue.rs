@@ -110,23 +110,23 @@ impl Catalogue {
     }
 
     /// Treats the argument as a path if it contains `/` or has a YAML extension.
-    pub fn find(&mut self, word: &str) -> Result<&CatalogueEntry, CatalogueError> {
-        let path = PathBuf::from(word);
-        if self.parts.contains_key(word) && !path.exists() {
-            return Err(CatalogueError::Part { name: word.to_owned() });
+    pub fn find(&mut self, name_or_path: &str) -> Result<&CatalogueEntry, CatalogueError> {
+        let path = PathBuf::from(name_or_path);
+        if self.parts.contains_key(name_or_path) && !path.exists() {
+            return Err(CatalogueError::Part { name: name_or_path.to_owned() });
         }
-        if word.contains('/') || is_yaml(&path) {
+        if name_or_path.contains('/') || is_yaml(&path) {
             let name = self.add(&path, RunbookOrigin::Path(path.clone()))?;
             self.redirect_misfits(&name);
             self.redirect_invalid();
             return self.entry(&name);
         }
-        self.entry(word)
+        self.entry(name_or_path)
     }
 
     /// Like [`Catalogue::find`], but also finds parts, which can be shown but not run.
-    pub fn find_or_part(&mut self, word: &str) -> Result<&CatalogueEntry, CatalogueError> {
-        if self.parts.contains_key(word) { self.entry(word) } else { self.find(word) }
+    pub fn find_or_part(&mut self, name_or_path: &str) -> Result<&CatalogueEntry, CatalogueError> {
+        if self.parts.contains_key(name_or_path) { self.entry(name_or_path) } else { self.find(name_or_path) }
     }
 
     /// Returns a parsed runbook. A path is found only after [`Catalogue::find`] has read it.

@@ -61,7 +61,7 @@ pub struct RunbookCommand {
 
 impl RunbookCommand {
     /// Splits a name such as `debug-log on` into command and subcommand.
-    pub fn words(&self) -> (&str, Option<&str>) {
+    pub fn split_name(&self) -> (&str, Option<&str>) {
         let name = self.header.name.as_str();
         name.split_once(' ').map_or((name, None), |(group, own)| (group, Some(own)))
     }

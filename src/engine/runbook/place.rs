@@ -55,10 +55,10 @@ impl CheckedFile<'_> {
             Some(start) if !text.is_empty() => value.start + start + part.start..value.start + start + part.end,
             // Offsets do not apply to an escaped or folded string, so search for a unique match.
             _ => {
-                let words = text.get(part).unwrap_or_default();
-                match (words.is_empty(), written.find(words), written.rfind(words)) {
+                let fragment = text.get(part).unwrap_or_default();
+                match (fragment.is_empty(), written.find(fragment), written.rfind(fragment)) {
                     (false, Some(first), Some(last)) if first == last => {
-                        value.start + first..value.start + first + words.len()
+                        value.start + first..value.start + first + fragment.len()
                     }
                     _ => self.first_line(value),
                 }

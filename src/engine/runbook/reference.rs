@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::scope::Type;
-use super::shape::{fixed_texts, is_size, is_span, word_for};
+use super::shape::{describe_json_type, fixed_texts, is_size, is_span};
 use crate::engine::registry::{ACTIONS, CONDITIONS};
 use crate::step::condition::kind::ConditionKind;
 use crate::step::kind::ActionKind;
@@ -93,7 +93,7 @@ pub fn of_condition(kind: &ConditionKind) -> ReferencePage {
 }
 
 fn output(field: &Output) -> OutputPage {
-    let gives = if field.of == OutputType::Object { "an object" } else { Type::of_output(field.of).words() };
+    let gives = if field.of == OutputType::Object { "an object" } else { Type::of_output(field.of).description() };
     OutputPage { name: field.name, gives, doc: field.doc }
 }
 
@@ -159,10 +159,10 @@ fn takes(of: &Value, root: &Value, depth: u8) -> String {
         _ => None,
     };
     match inner {
-        Some((words, inner)) => format!("{words} {}", takes(inner, root, depth + 1)),
+        Some((prefix, inner)) => format!("{prefix} {}", takes(inner, root, depth + 1)),
         None if is_span(of) => "a duration".to_owned(),
         None if is_size(of) => "bytes, or a size such as `1GiB`".to_owned(),
-        None => word_for(name).unwrap_or("a value").to_owned(),
+        None => describe_json_type(name).unwrap_or("a value").to_owned(),
     }
 }
 

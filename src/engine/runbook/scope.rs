@@ -80,7 +80,7 @@ impl Type {
     }
 
     /// The name in messages, such as `a list of hosts`.
-    pub fn words(self) -> &'static str {
+    pub fn description(self) -> &'static str {
         match self {
             Self::Text => "text",
             Self::Number => "a number",

@@ -236,17 +236,20 @@ impl<'a> Shape<'a> {
             }),
         };
         if !branches.iter().any(fits) {
-            let wanted = words(branches);
-            let message = format!("expected {wanted}, found {}", of.words());
+            let wanted = describe_types(branches);
+            let message = format!("expected {wanted}, found {}", of.description());
             self.found.push(self.place.at_value(pointer, message));
         }
     }
 
     fn wrong_type(&mut self, value: &Value, branches: &[&'a Value], pointer: &str) {
-        let wanted = words(branches);
+        let wanted = describe_types(branches);
         let is_text_wanted = branches.iter().any(|branch| json_types(branch).contains(&"string"));
-        let mut types =
-            branches.iter().flat_map(|branch| json_types(branch)).filter(|name| word_for(name).is_some()).peekable();
+        let mut types = branches
+            .iter()
+            .flat_map(|branch| json_types(branch))
+            .filter(|name| describe_json_type(name).is_some())
+            .peekable();
         let is_secret_wanted = types.peek().is_some() && types.all(|name| name == "secret");
         let hint = match value {
             Value::Number(_) | Value::Bool(_) if is_text_wanted => Some("put it in quotes".to_owned()),
@@ -314,10 +317,10 @@ fn has_type(value: &Value, schema: &Value) -> bool {
     schema != &Value::Bool(false) && (names.is_empty() || names.iter().any(is))
 }
 
-fn words(branches: &[&Value]) -> String {
+fn describe_types(branches: &[&Value]) -> String {
     let mut found: Vec<&str> = Vec::new();
     for name in branches.iter().flat_map(|branch| json_types(branch)) {
-        if let Some(word) = word_for(name)
+        if let Some(word) = describe_json_type(name)
             && !found.contains(&word)
         {
             found.push(word);
@@ -326,7 +329,7 @@ fn words(branches: &[&Value]) -> String {
     if found.is_empty() { "another value".to_owned() } else { found.join(" or ") }
 }
 
-pub(super) fn word_for(json_type: &str) -> Option<&'static str> {
+pub(super) fn describe_json_type(json_type: &str) -> Option<&'static str> {
     Some(match json_type {
         "string" => "text",
         "boolean" => "true or false",

@@ -86,5 +86,8 @@ fn entries(table: &[(&str, &str)]) -> Vec<TopicEntry> {
 }
 
 fn fields(table: &[Field]) -> Vec<TopicEntry> {
-    table.iter().map(|field| TopicEntry { gives: Some(field.of.words()), ..entry(field.name, field.doc) }).collect()
+    table
+        .iter()
+        .map(|field| TopicEntry { gives: Some(field.of.description()), ..entry(field.name, field.doc) })
+        .collect()
 }

@@ -112,7 +112,7 @@ pub enum ParameterType {
 
 impl ParameterType {
     /// As written in a runbook: the name in lower case.
-    pub fn word(self) -> String {
+    pub fn name(self) -> String {
         format!("{self:?}").to_lowercase()
     }
 

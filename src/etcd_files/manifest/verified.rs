@@ -54,7 +54,7 @@ pub enum Proof {
 
 impl Proof {
     /// The end of a sentence about the verification.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         match self {
             Self::Booted { version, v2_keys: None } => format!(", etcd {version} starts from it"),
             Self::Booted { version, v2_keys: Some(keys) } => {

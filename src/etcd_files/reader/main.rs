@@ -25,7 +25,7 @@ mod summary;
 mod wal;
 
 fn main() {
-    match judge::Task::from_words(std::env::args().skip(1)) {
+    match judge::Task::from_argv(std::env::args().skip(1)) {
         Some(task) => println!("{}", task.run().json()),
         // This call only checks that the program runs here.
         None => println!("ready"),

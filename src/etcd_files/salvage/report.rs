@@ -66,7 +66,7 @@ impl Salvaged {
     }
 
     /// A sentence for the question before it is restored.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         let mut text = format!("it was salvaged from damaged data ({}): {}", self.from.join(", "), self.short());
         let ranges: Vec<String> = self.revisions.iter().take(SHOWN).map(range).collect();
         if !ranges.is_empty() {
@@ -132,7 +132,7 @@ mod tests {
         salvaged.keys = vec!["a\u{1b}[31m".to_owned()];
         salvaged.parts = vec!["users".to_owned()];
         assert_eq!(
-            salvaged.words(),
+            salvaged.describe(),
             "it was salvaged from damaged data (etcd-1): about 1,204 keys or more missing, 2 uncertain; unreadable: revision 5, revisions 7 to 9, \
              whatever came after revision 89; missing or outdated: a\\u{1b}[31m; uncertain: b, c; users could not be read, so that the new cluster needs no \
              log-in until you set users up again"

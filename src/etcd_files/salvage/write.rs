@@ -167,9 +167,9 @@ fn small_buckets(replicas: &[Replica<'_>], parts: &mut Vec<String>) -> BTreeMap<
             found.insert(name.to_vec(), SmallBucket::default());
         }
     }
-    for (name, words) in [(&b"lease"[..], "leases"), (b"members", "members")] {
+    for (name, label) in [(&b"lease"[..], "leases"), (b"members", "members")] {
         if lost(&found, name) {
-            parts.push(words.to_owned());
+            parts.push(label.to_owned());
         }
     }
     // The alarms are dropped: this file is neither full nor corrupt, and etcd raises them again if necessary.

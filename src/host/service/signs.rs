@@ -88,25 +88,25 @@ impl ServiceState {
 }
 
 /// Whether the line has all these words.
-pub fn has_words(line: &str, words: &[&str]) -> bool {
-    words.iter().all(|word| line.contains(word))
+pub fn contains_all(line: &str, fragments: &[&str]) -> bool {
+    fragments.iter().all(|word| line.contains(word))
 }
 
 /// The messages that an inspection keeps from the log of the last start.
-pub fn words_since_start() -> String {
+pub fn startup_patterns() -> String {
     let others = [READY, START_TIMED_OUT, STOP_TIMED_OUT].into_iter().chain(STOPPING);
-    list(SIGNS.iter().map(|sign| sign.words), others)
+    list(SIGNS.iter().map(|sign| sign.fragments), others)
 }
 
 /// The messages that an inspection keeps however old they are.
-pub fn lasting_words() -> String {
-    list(SIGNS.iter().filter(|sign| sign.when == When::Always).map(|sign| sign.words), [RAFT_STATE])
+pub fn persistent_patterns() -> String {
+    list(SIGNS.iter().filter(|sign| sign.when == When::Always).map(|sign| sign.fragments), [RAFT_STATE])
 }
 
 /// The messages that are searched in the recent log of a running member.
-pub fn words_while_running() -> String {
-    let own = SIGNS.iter().filter(|sign| sign.when.includes_running()).map(|sign| sign.words);
-    let links = LINK_SIGNS.iter().map(|sign| sign.words);
+pub fn runtime_patterns() -> String {
+    let own = SIGNS.iter().filter(|sign| sign.when.includes_running()).map(|sign| sign.fragments);
+    let links = LINK_SIGNS.iter().map(|sign| sign.fragments);
     list(own.chain(links), [READY, PEER_ACTIVE, RAFT_STATE].into_iter().chain(HAS_LEADER))
 }
 
@@ -115,7 +115,8 @@ fn list(
     signs: impl Iterator<Item = &'static [&'static str]>,
     others: impl IntoIterator<Item = &'static str>,
 ) -> String {
-    let all: Vec<String> = signs.map(|words| words.join("\t")).chain(others.into_iter().map(str::to_owned)).collect();
+    let all: Vec<String> =
+        signs.map(|fragments| fragments.join("\t")).chain(others.into_iter().map(str::to_owned)).collect();
     all.join("\n")
 }
 

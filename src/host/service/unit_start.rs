@@ -44,13 +44,13 @@ impl ServiceState {
     /// The log line that says why systemd dropped the last start job without running etcd.
     pub fn start_not_attempted(&self) -> Option<&str> {
         let lines = self.last_log.iter().filter(|_| !self.is_active() && !self.has_job);
-        lines.map(String::as_str).rfind(|line| NOT_ATTEMPTED.iter().any(|words| line.contains(words)))
+        lines.map(String::as_str).rfind(|line| NOT_ATTEMPTED.iter().any(|fragment| line.contains(fragment)))
     }
 
     /// If the last start ended with an exit status of systemd itself, such as `200/CHDIR`: the log line with that
     /// status, and the line with the most detail.
     pub fn setup_failure(&self) -> Option<(&str, &str)> {
-        let last_with = |words: &&str| self.last_finished_log().iter().rfind(|line| line.contains(*words));
+        let last_with = |fragment: &&str| self.last_finished_log().iter().rfind(|line| line.contains(*fragment));
         let line = last_with(&EXITED).filter(|_| self.main_pid.is_none() || self.has_just_crashed())?;
         let status: u8 = line.split_once("status=")?.1.split('/').next()?.parse().ok()?;
         let reason = SETUP_ERRORS.iter().find_map(last_with).unwrap_or(line);

@@ -15,7 +15,7 @@ pub(super) use self::wrapper::Channel;
 pub use self::wrapper::Wrapper;
 use super::{Setting, SettingFrom, escape_for_command, variable_of};
 use crate::cluster::version::Version;
-use crate::host::systemd::{Word, flags, words, write};
+use crate::host::systemd::{Word, flags, split_words, write};
 
 /// Programs with the options of `docker run`.
 const ENGINES: [&str; 3] = ["podman", "docker", "nerdctl"];
@@ -169,7 +169,7 @@ impl Container {
 
     /// The words of a command line, and the position of the image among them.
     fn parts(&self, command: &str) -> Option<(Vec<Word>, usize)> {
-        let all = words(command)?;
+        let all = split_words(command)?;
         let texts: Vec<&str> = all.iter().map(|word| word.text.as_str()).collect();
         let is_image = |at: &usize| texts[*at] == self.image_word;
         let read = read(&texts, &|_| None).map(|line| line.rest - 1).filter(is_image);

@@ -29,7 +29,7 @@ struct PodContainer {
     /// Its JSON pointer in the manifest.
     at: String,
     /// `command:`, then `args:`.
-    words: Vec<ManifestWord>,
+    argv: Vec<ManifestWord>,
     volumes: Volumes,
 }
 
@@ -40,17 +40,17 @@ impl PodContainer {
         let containers = pod.get("spec")?.get("containers")?.as_sequence()?;
         let found = containers.iter().enumerate().map(|(number, value)| {
             let at = pointer(["spec", "containers", &number.to_string()]);
-            let words = ["command", "args"].into_iter().flat_map(|list| words(value, &at, list));
-            Self { words: words.collect(), value: value.clone(), at: at.clone(), volumes: Volumes::of(&pod, value) }
+            let words = ["command", "args"].into_iter().flat_map(|list| read_argv(value, &at, list));
+            Self { argv: words.collect(), value: value.clone(), at: at.clone(), volumes: Volumes::of(&pod, value) }
         });
         found.into_iter().find(|container| {
-            let program = container.words.first();
+            let program = container.argv.first();
             program.is_some_and(|program| file_name(&program.text) == "etcd")
         })
     }
 
     fn flags(&self) -> Vec<Flag<'_, ManifestWord>> {
-        flags(&self.words, |word| &word.text)
+        flags(&self.argv, |word| &word.text)
     }
 
     /// How many times kubelet checks whether etcd has started, and the seconds between two checks.
@@ -75,7 +75,7 @@ impl PodContainer {
     }
 }
 
-fn words(container: &Value, at: &str, list: &str) -> Vec<ManifestWord> {
+fn read_argv(container: &Value, at: &str, list: &str) -> Vec<ManifestWord> {
     let listed = container.get(list).and_then(Value::as_sequence);
     let listed = listed.into_iter().flatten().enumerate();
     let found = listed.filter_map(|(number, word)| {
@@ -135,7 +135,7 @@ pub fn read(
             }),
         }
     }
-    let arguments: Vec<Argument> = container.words.iter().map(|word| literal(&word.text)).collect();
+    let arguments: Vec<Argument> = container.argv.iter().map(|word| literal(&word.text)).collect();
     let (pod, mut unread) = (container.volumes.container(), Vec::new());
     let (mut inside, _) = settings(&environment, &arguments, version, Some(&pod), file, &mut unread);
     pod.resolve_data_dir(&mut inside);
@@ -220,7 +220,7 @@ fn set_value(text: &str, key: &str, value: &str) -> Option<String> {
             let variable = container.variables().into_iter().find(|(other, ..)| *other == name);
             match variable {
                 Some((_, _, at)) => edit::set(text, &at, value),
-                None => edit::add_behind(text, &container.words.last()?.at, &format!("--{key}={value}")),
+                None => edit::add_behind(text, &container.argv.last()?.at, &format!("--{key}={value}")),
             }
         }
     }

@@ -322,9 +322,9 @@ pub fn variable_of(key: &str) -> String {
 
 /// etcd parses flags and variables with Go's `strconv.ParseBool`, and its config file as YAML.
 pub fn is_true(value: &str, from: &SettingFrom) -> bool {
-    let words: &[&str] = match from {
+    let spellings: &[&str] = match from {
         SettingFrom::ConfigFile(_) => &["true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON", "y", "Y"],
         _ => &["1", "t", "T", "true", "True", "TRUE"],
     };
-    words.contains(&value.trim())
+    spellings.contains(&value.trim())
 }

@@ -70,7 +70,7 @@ pub fn read(sources: &Sources<'_>) -> ConfigState {
         }
     }
     for line in systemd::list(&lines, "UnsetEnvironment") {
-        for word in systemd::words(&line).unwrap_or_default() {
+        for word in systemd::split_words(&line).unwrap_or_default() {
             reading.environment.remove(&word.text);
         }
     }
@@ -88,8 +88,8 @@ impl UnitReading<'_> {
     }
 
     fn unit_environment(&mut self, lines: &[String]) {
-        let resolved = systemd::words(self.sources.resolved).unwrap_or_default();
-        let words = lines.iter().flat_map(|line| systemd::words(line).unwrap_or_default());
+        let resolved = systemd::split_words(self.sources.resolved).unwrap_or_default();
+        let words = lines.iter().flat_map(|line| systemd::split_words(line).unwrap_or_default());
         for word in words {
             let Some((name, written)) = word.text.split_once('=') else {
                 continue;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::container::{file_name, is_engine};
 use super::{Doubt, Place, literal, variable_of};
 use crate::host::systemd::env_file::About;
-use crate::host::systemd::{Argument, words};
+use crate::host::systemd::{Argument, split_words};
 
 /// Shells that take a text with `-c`.
 const SHELLS: [&str; 6] = ["sh", "bash", "dash", "ash", "ksh", "zsh"];
@@ -173,7 +173,7 @@ impl StartLine {
             match variable {
                 Some("@" | "*") => self.arguments.extend(given.iter().cloned()),
                 Some(name) if context.environment.contains_key(name) => {
-                    let parts = words(&context.environment[name]).unwrap_or_default();
+                    let parts = split_words(&context.environment[name]).unwrap_or_default();
                     self.arguments.extend(
                         parts.into_iter().map(|part| Argument { text: part.text, variable: Some(name.to_owned()) }),
                     );

@@ -43,7 +43,7 @@ impl UnitPaths {
         let last = |key: &str| systemd::list(&lines, key).pop();
         let words = |key: &str| -> Vec<String> {
             let values = systemd::list(&lines, key);
-            let words = values.iter().flat_map(|value| systemd::words(value).unwrap_or_default());
+            let words = values.iter().flat_map(|value| systemd::split_words(value).unwrap_or_default());
             words.filter_map(|word| expand(&word.text)).collect()
         };
         let writable = [words("ReadWritePaths"), words("ReadWriteDirectories")].concat();

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::{Word, words};
+use super::{Word, split_words};
 
 /// One flag as written.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub fn set(text: &str, key: &str, value: &str) -> Option<(Range<usize>, String)>
 
 /// One more flag for the end of `text`.
 pub fn add(text: &str, key: &str, value: &str) -> Option<String> {
-    words(text)?;
+    split_words(text)?;
     let blank = if text.is_empty() || text.ends_with(char::is_whitespace) { "" } else { " " };
     Some(format!("{blank}--{key}={}", quoted(value, None)?))
 }
@@ -57,7 +57,7 @@ pub fn is_value(word: &str) -> bool {
 }
 
 fn find(text: &str, key: &str) -> Option<Vec<WrittenFlag>> {
-    let all = words(text)?;
+    let all = split_words(text)?;
     let mut found = Vec::new();
     for (index, word) in all.iter().enumerate() {
         let Some(flag) = word.text.strip_prefix("--").or_else(|| word.text.strip_prefix('-')) else {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::env_file::line_number;
-use super::{Word, words};
+use super::{Word, split_words};
 
 /// One `Key=value` of a unit file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -159,7 +159,7 @@ pub fn variable(text: &str, name: &str) -> Option<(Directive, Word)> {
         .map_or(0, |reset| reset + 1);
     let in_force = entries.into_iter().skip(begin).rev();
     in_force.filter(|entry| entry.is("Environment")).find_map(|entry| {
-        let all = words(&entry.value)?;
+        let all = split_words(&entry.value)?;
         let word = all.into_iter().rfind(|word| assigned(word, name).is_some())?;
         Some((entry, word))
     })
@@ -214,7 +214,7 @@ pub fn take_variable_out(text: &str, name: &str) -> Option<String> {
     let mut changed = text.to_owned();
     while let Some((entry, word)) = variable(&changed, name) {
         let comment = format!("# Environment={}\n", entry.value.get(word.start..word.end)?.replace('\\', " "));
-        if words(&entry.value)?.len() == 1 {
+        if split_words(&entry.value)?.len() == 1 {
             changed.replace_range(entry.lines.clone(), &comment);
             continue;
         }

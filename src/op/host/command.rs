@@ -29,7 +29,7 @@ impl Command {
     /// The command as shell text.
     pub(super) fn text(&self) -> String {
         match self {
-            Self::Argv(words) => join(words),
+            Self::Argv(argv) => join(argv),
             Self::Script(text) => text.clone(),
             Self::Secretly { command, .. } => command.text(),
         }

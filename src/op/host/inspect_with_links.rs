@@ -50,8 +50,11 @@ impl InspectWithLinks {
 
     /// The URLs for the script: index, scheme, address and port of each.
     fn targets(&self) -> String {
-        let targets =
-            self.peer_urls.iter().enumerate().filter_map(|(index, url)| Some(format!("{index} {}", words(url)?)));
+        let targets = self
+            .peer_urls
+            .iter()
+            .enumerate()
+            .filter_map(|(index, url)| Some(format!("{index} {}", format_target(url)?)));
         targets.collect::<Vec<_>>().join(" ")
     }
 
@@ -65,7 +68,7 @@ impl InspectWithLinks {
             let prefix = format!("{index} ");
             let found = lines.lines().find_map(|line| read(url, line.strip_prefix(&prefix)?, service));
             found.unwrap_or_else(|| {
-                let reply = match words(url) {
+                let reply = match format_target(url) {
                     Some(_) => PeerReply::Unknown("the host reported no result".to_owned()),
                     None => PeerReply::Untestable("the peer URL is not a TCP address".to_owned()),
                 };
@@ -77,7 +80,7 @@ impl InspectWithLinks {
 }
 
 /// The scheme, address and port of a URL. The member list is untrusted, and the address becomes an argument of tools.
-fn words(url: &str) -> Option<String> {
+fn format_target(url: &str) -> Option<String> {
     let place = parse_url(url)?;
     let is_plain = place.host.chars().all(|c| c.is_ascii_alphanumeric() || "._:-".contains(c));
     let scheme = if place.is_https { "https" } else { "http" };

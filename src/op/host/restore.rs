@@ -134,7 +134,7 @@ fn typed(restore: &Restore) -> Vec<String> {
         return lines;
     }
     let made = if restore.pack { format!("{}.part", restore.into) } else { restore.into.clone() };
-    let mut words = vec![
+    let mut argv = vec![
         restore.tool.clone(),
         "snapshot".to_owned(),
         "restore".to_owned(),
@@ -145,12 +145,12 @@ fn typed(restore: &Restore) -> Vec<String> {
         format!("--initial-cluster-token={}", restore.token),
         format!("--initial-advertise-peer-urls={}", restore.peer_urls),
     ];
-    words.extend(restore.wal_into.iter().map(|path| format!("--wal-dir={path}")));
+    argv.extend(restore.wal_into.iter().map(|path| format!("--wal-dir={path}")));
     if restore.bump > 0 {
-        words.extend([format!("--bump-revision={}", restore.bump), "--mark-compacted".to_owned()]);
+        argv.extend([format!("--bump-revision={}", restore.bump), "--mark-compacted".to_owned()]);
     }
     // Never skip the hash check for a snapshot. It is the only integrity check in a manual restore.
-    let restored = format!("{}  # for a bare database, add --skip-hash-check", join(words));
+    let restored = format!("{}  # for a bare database, add --skip-hash-check", join(argv));
     if restore.pack {
         let packed = join(["tar", "-C", &made, "-cf", &restore.into, "./member"]);
         return vec![restored, packed, join(["rm", "-r", &made])];

@@ -62,12 +62,12 @@ impl Op for SearchLog {
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let functions = [manager(host).script(), FUNCTIONS, include_str!("search_log.sh")];
-        let words = if self.streams {
+        let patterns = if self.streams {
             format!("{}\n{}", STREAM_READER.join("\t"), FAILED_PROBE.join("\n"))
         } else {
-            signs::words_while_running()
+            signs::runtime_patterns()
         };
-        Ok(Script::new(&functions, "op_search_log").with("since", self.within).with("sign_words", words))
+        Ok(Script::new(&functions, "op_search_log").with("since", self.within).with("sign_words", patterns))
     }
 
     fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {

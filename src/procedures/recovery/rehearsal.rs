@@ -57,7 +57,7 @@ impl Rehearsal {
     }
 
     /// When it was, for `health`.
-    pub fn words(&self, now: Timestamp) -> String {
+    pub fn describe(&self, now: Timestamp) -> String {
         let age = self.age(now);
         match &self.failure {
             Some(_) => format!("The last rehearsal of a recovery was {age} ago, and failed."),
@@ -128,7 +128,10 @@ pub mod tests {
     fn a_good_one_is_a_line_and_a_bad_or_old_one_a_warning() {
         let now: Timestamp = "2026-11-20T12:00:00Z".parse().unwrap();
         let ago = |days: i64| sample(now - SignedDuration::from_hours(24 * days));
-        assert_eq!(ago(6).words(now), "A recovery was last rehearsed 6 days ago: 41 s, 9.2 s of them without service.");
+        assert_eq!(
+            ago(6).describe(now),
+            "A recovery was last rehearsed 6 days ago: 41 s, 9.2 s of them without service."
+        );
         assert_eq!(ago(6).problems(now), []);
         let old = ago(41).problems(now);
         assert_eq!(

@@ -64,8 +64,8 @@ clusters:
 ";
 
     /// The selected cluster's name, endpoints and CA, and the notes.
-    fn meant(variables: &[(&str, &str)], words: &[&str]) -> (String, Vec<String>, Option<String>, Vec<String>) {
-        let settings = World::new(INVENTORY).with(variables).resolve(words).unwrap();
+    fn meant(variables: &[(&str, &str)], argv: &[&str]) -> (String, Vec<String>, Option<String>, Vec<String>) {
+        let settings = World::new(INVENTORY).with(variables).resolve(argv).unwrap();
         let authority = settings.cluster.tls.ca.map(|path| path.display().to_string());
         (settings.cluster.name, settings.cluster.endpoints, authority, settings.notes)
     }
@@ -75,12 +75,12 @@ clusters:
         let production = [("ETCDCTL_ENDPOINTS", "https://p1:2379"), ("ETCDCTL_CACERT", "/prod-ca")];
         let by_name = [production[0], production[1], ("ETCDOPS_CLUSTER", "staging")];
         let ours = [("ETCDOPS_ENDPOINTS", "https://p1:2379"), ("ETCDOPS_CACERT", "/prod-ca")];
-        for (variables, words, by) in [
+        for (variables, argv, by) in [
             (&production[..], &["--cluster", "staging"][..], "--cluster"),
             (&by_name, &[], "$ETCDOPS_CLUSTER"),
             (&ours, &["--cluster", "staging"], "--cluster"),
         ] {
-            let (name, endpoints, authority, notes) = meant(variables, words);
+            let (name, endpoints, authority, notes) = meant(variables, argv);
             assert_eq!((name.as_str(), endpoints), ("staging", vec!["https://s1:2379".to_owned()]));
             assert_eq!(authority.as_deref(), Some("/staging-ca"));
             let (first, second) = (variables[0].0, variables[1].0);

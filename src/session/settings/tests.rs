@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 #[derive(Parser)]
-struct Words {
+struct TestCli {
     #[command(flatten)]
     global: GlobalOptions,
 }
@@ -53,17 +53,17 @@ impl World {
         self
     }
 
-    pub(super) fn global(words: &[&str]) -> GlobalOptions {
-        let words = ["etcdops"].into_iter().chain(words.iter().copied());
-        Words::try_parse_from(words).unwrap().global
+    pub(super) fn global(argv: &[&str]) -> GlobalOptions {
+        let argv = ["etcdops"].into_iter().chain(argv.iter().copied());
+        TestCli::try_parse_from(argv).unwrap().global
     }
 
-    pub(super) fn resolve(&self, words: &[&str]) -> Result<Settings, Failure> {
-        wait(resolve(&Self::global(words), &self.surroundings))
+    pub(super) fn resolve(&self, argv: &[&str]) -> Result<Settings, Failure> {
+        wait(resolve(&Self::global(argv), &self.surroundings))
     }
 
-    fn fail(&self, words: &[&str]) -> (Exit, String) {
-        let failure = self.resolve(words).unwrap_err();
+    fn fail(&self, argv: &[&str]) -> (Exit, String) {
+        let failure = self.resolve(argv).unwrap_err();
         let exhibit = failure.exhibit.unwrap_or_default();
         let causes = failure.causes.join(" / ");
         let hint = failure.hint.unwrap_or_default();
@@ -166,7 +166,7 @@ fn endpoints_select_the_cluster_that_has_them() {
 
 #[test]
 fn errors_name_the_malformed_flag_or_variable() {
-    for (words, variables, part) in [
+    for (argv, variables, part) in [
         (&["--endpoints", "https://a"][..], &[][..], "--endpoints: `https://a` has no port"),
         (&["--endpoints=-oProxyCommand=x:1"], &[], "`-`"),
         (&[], &[("ETCDCTL_ENDPOINTS", "http://a b:1")], "$ETCDCTL_ENDPOINTS"),
@@ -180,9 +180,9 @@ fn errors_name_the_malformed_flag_or_variable() {
         (&["--discovery-srv", "x.test"], &[("ETCDOPS_RESOLVER", "nowhere")], "$ETCDOPS_RESOLVER"),
         (&["--config", "/nonexistent/etcdops.yaml"], &[], "check the path in --config"),
     ] {
-        let (exit, text) = World::new(ONE).with(variables).fail(words);
+        let (exit, text) = World::new(ONE).with(variables).fail(argv);
         assert_eq!(exit, Exit::Usage, "{text}");
-        assert!(text.contains(part), "{words:?}: {text}");
+        assert!(text.contains(part), "{argv:?}: {text}");
     }
 }
 

@@ -68,11 +68,11 @@ pub(super) async fn check_without_agent(
         return Ok(());
     }
     let flags = backup.iter().rposition(|word| word == "backup").unwrap_or(backup.len());
-    let mut words = vec!["env", "-u", AGENT];
-    words.extend(backup[..flags].iter().map(String::as_str));
-    words.push("members");
+    let mut argv = vec!["env", "-u", AGENT];
+    argv.extend(backup[..flags].iter().map(String::as_str));
+    argv.push("members");
     ui.status(Some("Checking the members without this shell's ssh agent"));
-    let ended = process::run(&words, &[], COMMAND_TIMEOUT).await;
+    let ended = process::run(&argv, &[], COMMAND_TIMEOUT).await;
     ui.status(None);
     if ended.is_ok_and(|ended| ended.code == Some(0)) {
         return Ok(());

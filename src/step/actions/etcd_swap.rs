@@ -112,7 +112,7 @@ pub(super) fn replace_cluster(
 
 impl Action for EtcdSwap {
     fn describe(&self, context: &StepContext<'_>) -> String {
-        let words: Vec<String> = self
+        let descriptions: Vec<String> = self
             .places(context)
             .iter()
             .map(|place| {
@@ -120,7 +120,7 @@ impl Action for EtcdSwap {
                 format!("keep {} as {old}, put {new} in its place", place.path)
             })
             .collect();
-        format!("{} (of a mount point: its contents)", words.join("; "))
+        format!("{} (of a mount point: its contents)", descriptions.join("; "))
     }
 
     fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {

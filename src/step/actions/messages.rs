@@ -101,7 +101,7 @@ pub fn fold(named: &mut Named) {
     }
 }
 
-macro_rules! only_words {
+macro_rules! message_action {
     ($kind:ty, $describe:expr) => {
         impl Action for $kind {
             fn risk(&self) -> Risk {
@@ -109,8 +109,8 @@ macro_rules! only_words {
             }
 
             fn describe(&self, _context: &StepContext<'_>) -> String {
-                let words: fn(&$kind) -> String = $describe;
-                words(self)
+                let describe: fn(&$kind) -> String = $describe;
+                describe(self)
             }
 
             fn probe(
@@ -125,9 +125,9 @@ macro_rules! only_words {
     };
 }
 
-only_words!(Wait, |_| "wait".to_owned());
-only_words!(Confirm, |confirm| format!("asked before the start: {}", confirm.text()));
-only_words!(Note, Note::text);
+message_action!(Wait, |_| "wait".to_owned());
+message_action!(Confirm, |confirm| format!("asked before the start: {}", confirm.text()));
+message_action!(Note, Note::text);
 
 #[cfg(test)]
 mod tests {

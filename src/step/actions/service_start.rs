@@ -189,12 +189,12 @@ mod tests {
     #[test]
     fn a_restart_loop_fails_the_start_with_its_reason() {
         let before = json!({ "invocation": "old" });
-        for (line, restarts, fails, words) in
+        for (line, restarts, fails, expected) in
             [(CHDIR, 0, true, "200/CHDIR"), ("odd", 1, false, "odd"), ("odd", MOST_RESTARTS, true, "odd")]
         {
             match probed(&looping(line, restarts), &before, 1) {
-                Err(Undone::Conflict(why)) if fails => assert!(why.contains(words), "{why}"),
-                Err(Undone::NotYet(why)) if !fails => assert!(why.contains(words), "{why}"),
+                Err(Undone::Conflict(why)) if fails => assert!(why.contains(expected), "{why}"),
+                Err(Undone::NotYet(why)) if !fails => assert!(why.contains(expected), "{why}"),
                 other => panic!("{line}: {other:?}"),
             }
         }

@@ -6,7 +6,7 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::op::Observations;
 use crate::step::condition::progress::{WaitProgress, Watch};
-use crate::step::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
+use crate::step::condition::{Condition, ConditionKind, Verdict, enabled_labels, refuse};
 use crate::step::{StepContext, observation};
 
 /// Checks the cluster's health, quorum or leader.
@@ -25,7 +25,7 @@ pub const KIND: ConditionKind = ConditionKind::of::<ClusterIs>("cluster");
 
 impl Condition for ClusterIs {
     fn text(&self, _context: &StepContext<'_>) -> String {
-        let parts = words_of(&[
+        let parts = enabled_labels(&[
             (self.healthy, "every voter is healthy"),
             (self.quorum, "the cluster has quorum"),
             (self.leader, "a leader is known"),

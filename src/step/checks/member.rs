@@ -8,7 +8,7 @@ use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::cluster::upgrade::WantedVersion;
 use crate::op::Observations;
 use crate::step::condition::progress::Watch;
-use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, WaitProgress, refuse, words_of};
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, WaitProgress, enabled_labels, refuse};
 use crate::step::{Deferred, StepContext, observation};
 
 /// Checks the state of one member.
@@ -55,7 +55,7 @@ impl MemberIs {
 
 impl Condition for MemberIs {
     fn text(&self, context: &StepContext<'_>) -> String {
-        let mut parts = words_of(&[
+        let mut parts = enabled_labels(&[
             (self.gone, "is no longer a member"),
             (self.started, "has started"),
             (self.healthy, "is healthy"),

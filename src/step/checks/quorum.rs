@@ -39,7 +39,7 @@ pub const ELSEWHERE: &str =
     "etcdops config check; if only the hosts can reach etcd's ports: `api: ssh` in the inventory";
 
 impl QuorumSurvives {
-    fn word<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
+    fn target_member<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
         self.of.as_ref().and_then(Deferred::known).map_or_else(|| context.host_name(), String::as_str)
     }
 
@@ -56,7 +56,7 @@ impl QuorumSurvives {
             return refuse(saw, "etcdops recover");
         }
         let mut after = model.clone();
-        let word = if self.survives == Change::Add { "" } else { self.word(context) };
+        let word = if self.survives == Change::Add { "" } else { self.target_member(context) };
         let meant = match model.find_at(word) {
             Ok(meant) => meant,
             Err(twice) => return refuse(twice.to_string(), twice.hint()),
@@ -97,7 +97,8 @@ impl Condition for QuorumSurvives {
             Change::Remove => "the removal",
             Change::Promote => "the promotion",
         };
-        let of = if self.survives == Change::Add { String::new() } else { format!(" of {}", self.word(context)) };
+        let of =
+            if self.survives == Change::Add { String::new() } else { format!(" of {}", self.target_member(context)) };
         format!("quorum survives {change}{of}")
     }
 

@@ -51,8 +51,8 @@ pub(crate) fn hosts<'a>(named: &'a [String], context: &'a StepContext<'_>) -> Ve
 }
 
 /// Returns the labels whose flag is true.
-pub(crate) fn words_of<'w>(parameters: &[(bool, &'w str)]) -> Vec<&'w str> {
-    parameters.iter().filter(|(is_set, _)| *is_set).map(|(_, words)| *words).collect()
+pub(crate) fn enabled_labels<'w>(parameters: &[(bool, &'w str)]) -> Vec<&'w str> {
+    parameters.iter().filter(|(is_set, _)| *is_set).map(|(_, label)| *label).collect()
 }
 
 pub trait Condition: Send + Sync {

@@ -143,7 +143,7 @@ impl<'a> Case<'a> {
 
     /// The subject's recent lines since it last had a leader, newest first.
     pub(super) fn unresolved(&self) -> impl Iterator<Item = &'a RecentLine> + use<'a> {
-        let resolves = |line: &RecentLine| HAS_LEADER.iter().chain(&[READY]).any(|words| line.text.contains(words));
+        let resolves = |line: &RecentLine| HAS_LEADER.iter().chain(&[READY]).any(|pattern| line.text.contains(pattern));
         self.since_start(self.subject.log).rev().take_while(move |line| !resolves(line))
     }
 

@@ -1,7 +1,7 @@
 //! Reads single lines of etcd's log.
 
 use crate::base::printable::one_line;
-use crate::host::service::signs::{SIGNS, Side, Sign, When, has_words};
+use crate::host::service::signs::{SIGNS, Side, Sign, When, contains_all};
 
 /// The longest quote from a log, in characters.
 const LONGEST: usize = 400;
@@ -18,7 +18,7 @@ const ABOUT_REQUESTS: [&str; 7] = [
 ];
 
 pub(super) fn is_about_request(line: &str) -> bool {
-    ABOUT_REQUESTS.iter().any(|words| line.contains(words))
+    ABOUT_REQUESTS.iter().any(|pattern| line.contains(pattern))
 }
 
 /// Matches a line against the known faults of the member itself. While `is_starting`, incoming connections are from
@@ -27,7 +27,7 @@ pub(super) fn sign_in(line: &str, is_starting: bool) -> Option<&'static Sign> {
     if is_about_request(line) {
         return None;
     }
-    let sign = SIGNS.iter().find(|sign| has_words(line, sign.words))?;
+    let sign = SIGNS.iter().find(|sign| contains_all(line, sign.fragments))?;
     let is_own = match Side::of(line) {
         None => true,
         // The other end has rejected the certificate of this member.

@@ -4,7 +4,7 @@ use super::case::FRESH;
 use super::line::{is_about_request, plain};
 use super::{Case, Explanation, HOST, Party, Reason};
 use crate::base::hint::{Command, Hint, etcdops};
-use crate::host::service::signs::{CLIENT, LINK_SIGNS, PEER_ACTIVE, SERVER, Side, has_words, start};
+use crate::host::service::signs::{CLIENT, LINK_SIGNS, PEER_ACTIVE, SERVER, Side, contains_all, start};
 use crate::op::host::search_log::RecentLine;
 
 /// A member retries many times a second. Fewer rejected connections than this may be those of a health check or a port scan.
@@ -97,7 +97,8 @@ fn about<'l>(
     for line in lines.iter().copied().filter(|line| is_about(line) && !is_about_request(&line.text)) {
         is_connected |= line.text.contains(PEER_ACTIVE);
         let side = Side::of(&line.text).filter(|_| !is_connected);
-        let sign = LINK_SIGNS.iter().position(|sign| Some(sign.side) == side && has_words(&line.text, sign.words));
+        let sign =
+            LINK_SIGNS.iter().position(|sign| Some(sign.side) == side && contains_all(&line.text, sign.fragments));
         found.extend(sign.map(|sign| (sign, line)));
     }
     let is_repeated = |sign: usize| found.iter().filter(|(other, _)| *other == sign).count() >= rejections;

@@ -134,17 +134,17 @@ const LINES: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn etcds_last_words_are_understood() {
+fn every_known_log_message_has_a_hint() {
     let mut understood: BTreeSet<&[&str]> = BTreeSet::new();
     for (line, command) in LINES {
         let starting = ServiceState { active: "activating".to_owned(), ..with_log(&["starting", line]) };
         let found = explained(&starting, "etcd-2", "e2", false).unwrap();
         assert!(found.hint.to_string().contains(command), "{line}: {}", found.hint);
-        let means = |sign: &&Sign| sign.words.iter().all(|word| line.contains(word));
-        understood.extend(SIGNS.iter().find(means).map(|sign| sign.words));
+        let means = |sign: &&Sign| sign.fragments.iter().all(|word| line.contains(word));
+        understood.extend(SIGNS.iter().find(means).map(|sign| sign.fragments));
     }
     for sign in SIGNS {
-        assert!(understood.contains(sign.words), "no line for {:?}", sign.words);
+        assert!(understood.contains(sign.fragments), "no line for {:?}", sign.fragments);
     }
 }
 
@@ -197,8 +197,8 @@ fn a_panic_counts_and_not_the_last_line_of_its_stack() {
     let known = with_log(&["panic: assertion failed: Page expected to be: 45", stack[0], stack[1]]);
     let found = explained(&known, "etcd-2", "e2", false).unwrap();
     assert!(found.reason.is_lost() && found.text.contains("corrupt"), "{found:?}");
-    for words in ["panic: an unknown message", r#"{"level":"fatal","msg":"an unknown message"}"#] {
-        let unknown = explained(&with_log(&[words, stack[0], stack[1]]), "etcd-2", "e2", false).unwrap();
+    for line in ["panic: an unknown message", r#"{"level":"fatal","msg":"an unknown message"}"#] {
+        let unknown = explained(&with_log(&[line, stack[0], stack[1]]), "etcd-2", "e2", false).unwrap();
         assert!(unknown.text.ends_with("an unknown message"), "{unknown:?}");
     }
 }
@@ -258,7 +258,7 @@ fn what_ended_it_is_told_with_its_meaning_and_without_a_stack_trace() {
 
 /// With `Restart=always`, the unit counts as active between restarts.
 #[test]
-fn an_etcd_that_ends_over_and_over_is_told_with_its_words() {
+fn crash_loop_quotes_the_log() {
     let looping = ServiceState {
         active: "activating".to_owned(),
         sub: "auto-restart".to_owned(),

@@ -98,7 +98,7 @@ fn denied_after_quorum(error: &Error) -> bool {
 
 pub(super) fn token_expired(error: &CallError) -> bool {
     let expired = ["invalid auth token", "revision of auth store is old", "revision in header is old"];
-    error.fault == Fault::Auth && expired.iter().any(|words| error.message.contains(words))
+    error.fault == Fault::Auth && expired.iter().any(|fragment| error.message.contains(fragment))
 }
 
 /// The endpoint is a learner, which does not support the call.

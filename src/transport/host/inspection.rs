@@ -77,8 +77,8 @@ impl HostCall<'_> {
             let known = lock(&self.state.programs).clone();
             let inspect = Script::new(&functions, "op_inspect")
                 .with("dirs", dirs.join("\n"))
-                .with("sign_words", signs::words_since_start())
-                .with("lasting_words", signs::lasting_words())
+                .with("sign_words", signs::startup_patterns())
+                .with("lasting_words", signs::persistent_patterns())
                 .flag("for_upgrade", for_upgrade)
                 .maybe("tool_probes", (!known.meets_requirements).then(requirements::build_probes))
                 .with("programs_then", known.files)

@@ -33,7 +33,7 @@ fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, service: Option<&S
         && let Shell::Ssh { destination, .. } = &host.shell
     {
         let put = as_root(host, &join(["tee", path]));
-        let ssh = ssh_words(host).unwrap_or_else(|| quote(destination));
+        let ssh = ssh_command(host).unwrap_or_else(|| quote(destination));
         let put = quote(&put);
         let in_backup_store = cluster.backup_store_dir().is_some_and(|dir| Path::new(local).starts_with(dir));
         if in_backup_store && Path::new(local).extension().is_some_and(|ending| ending == "age") {
@@ -76,7 +76,7 @@ fn packed(data_dir: &str, wal_dir: Option<&str>) -> String {
 fn typed(host: &Host, lines: Vec<String>) -> String {
     let lines: Vec<String> = lines
         .into_iter()
-        .map(|line| match ssh_words(host) {
+        .map(|line| match ssh_command(host) {
             _ if line.starts_with('#') => format!("{line} (on {})", host.name),
             Some(ssh) => format!("{ssh} {}", quote(&as_root(host, &line))),
             None => line,
@@ -86,18 +86,18 @@ fn typed(host: &Host, lines: Vec<String>) -> String {
 }
 
 /// `ssh …` up to the command; `None`: the host is this machine.
-fn ssh_words(host: &Host) -> Option<String> {
+fn ssh_command(host: &Host) -> Option<String> {
     let Shell::Ssh { destination, user, port, config } = &host.shell else {
         return None;
     };
     let config = config.as_ref().map(|path| path.display().to_string());
     let port = port.map(|port| port.to_string());
-    let mut words = vec!["ssh".to_owned()];
+    let mut argv = vec!["ssh".to_owned()];
     for (flag, value) in [("-F", config), ("-p", port), ("-l", user.clone())] {
-        words.extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
+        argv.extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
     }
-    words.extend([destination.clone(), "--".to_owned()]);
-    Some(join(words))
+    argv.extend([destination.clone(), "--".to_owned()]);
+    Some(join(argv))
 }
 
 fn as_root(host: &Host, line: &str) -> String {
@@ -109,7 +109,7 @@ fn as_root(host: &Host, line: &str) -> String {
     }
 }
 
-fn tls_words(tls: &TlsFiles) -> Vec<String> {
+fn tls_args(tls: &TlsFiles) -> Vec<String> {
     [("--cacert", &tls.ca), ("--cert", &tls.cert), ("--key", &tls.key)]
         .into_iter()
         .filter_map(|(flag, path)| path.as_ref().map(|path| format!("{flag}={}", path.display())))
@@ -121,8 +121,8 @@ fn etcdctl(cluster: &ClusterConfig, endpoint: &str, op: &EtcdOp) -> String {
     let Some(verb) = op.by_hand(cluster) else { return String::new() };
     match op {
         EtcdOp::Compact { revision: 0 } => compact(cluster, endpoint),
-        EtcdOp::LogEntries { count } => format!("# {count} times: {}", etcdctl_words(cluster, endpoint, &verb)),
-        _ => etcdctl_words(cluster, endpoint, &verb),
+        EtcdOp::LogEntries { count } => format!("# {count} times: {}", etcdctl_command(cluster, endpoint, &verb)),
+        _ => etcdctl_command(cluster, endpoint, &verb),
     }
 }
 
@@ -136,7 +136,7 @@ fn compact(cluster: &ClusterConfig, endpoint: &str) -> String {
     format!("{compact} \"$({status} | {revision})\"{remark}")
 }
 
-fn etcdctl_words(cluster: &ClusterConfig, endpoint: &str, verb: &[String]) -> String {
+fn etcdctl_command(cluster: &ClusterConfig, endpoint: &str, verb: &[String]) -> String {
     let (call, remark) = etcdctl_call(cluster, endpoint, verb);
     format!("{call}{remark}")
 }
@@ -144,25 +144,25 @@ fn etcdctl_words(cluster: &ClusterConfig, endpoint: &str, verb: &[String]) -> St
 /// The command, and a comment for the end of its line.
 fn etcdctl_call(cluster: &ClusterConfig, endpoint: &str, verb: &[String]) -> (String, String) {
     let tls = cluster.host_of_url(endpoint).map_or(&cluster.tls, |host| cluster.tls_for(host));
-    let mut words = vec!["etcdctl".to_owned(), format!("--endpoints={endpoint}")];
-    words.extend(tls_words(tls));
-    words.extend(UrlPolicy::of(cluster).user_for(endpoint).map(|user| format!("--user={user}")));
-    words.extend_from_slice(verb);
+    let mut argv = vec!["etcdctl".to_owned(), format!("--endpoints={endpoint}")];
+    argv.extend(tls_args(tls));
+    argv.extend(UrlPolicy::of(cluster).user_for(endpoint).map(|user| format!("--user={user}")));
+    argv.extend_from_slice(verb);
     let old = "  # etcdctl 3.3: with ETCDCTL_API=3";
     let password = if cluster.auth.user.is_some() { ", asks for the password" } else { "" };
-    (join(words), format!("{old}{password}"))
+    (join(argv), format!("{old}{password}"))
 }
 
 fn curl(cluster: &ClusterConfig, request: &HttpRequest) -> String {
-    let mut words = vec!["curl".to_owned(), "-X".to_owned(), request.method.clone()];
+    let mut argv = vec!["curl".to_owned(), "-X".to_owned(), request.method.clone()];
     if request.cluster_tls {
-        for word in tls_words(&cluster.tls) {
-            words.extend(word.splitn(2, '=').map(str::to_owned));
+        for word in tls_args(&cluster.tls) {
+            argv.extend(word.splitn(2, '=').map(str::to_owned));
         }
     }
     if let Some(body) = &request.body {
-        words.extend(["-d".to_owned(), body.clone()]);
+        argv.extend(["-d".to_owned(), body.clone()]);
     }
-    words.push(request.url.clone());
-    join(words)
+    argv.push(request.url.clone());
+    join(argv)
 }

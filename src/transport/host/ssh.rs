@@ -72,14 +72,14 @@ impl SshTarget {
 
     /// The arguments with which `ssh` connects there.
     fn arguments(&self) -> Vec<String> {
-        let mut words = Vec::new();
+        let mut argv = Vec::new();
         let config = self.config.as_ref().map(|config| config.to_string_lossy().into_owned());
         let port = self.port.map(|port| port.to_string());
         for (flag, value) in [("-F", config), ("-l", self.user.clone()), ("-p", port)] {
-            words.extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
+            argv.extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
         }
-        words.extend(["--".to_owned(), self.destination.clone()]);
-        words
+        argv.extend(["--".to_owned(), self.destination.clone()]);
+        argv
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) fn hint(said: &str, password: bool) -> &'static str {
         "add `Defaults:USER !requiretty` to sudoers on the host"
     } else if ["is not allowed to execute", "not in the sudoers", "I'm afraid I can't do that"]
         .iter()
-        .any(|words| said.contains(words))
+        .any(|fragment| said.contains(fragment))
     {
         "add `USER ALL=(ALL) ALL` to sudoers on the host (a list of commands is not enough)"
     } else if password {

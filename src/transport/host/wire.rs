@@ -130,8 +130,8 @@ impl Exchange<'_> {
     pub(super) fn command_line(&self) -> String {
         let head = self.head();
         let bootstrap = portable(BOOTSTRAP);
-        let words = ["sh", "-c", DECODE, "etcdops", &bootstrap];
-        let shell = join(words.into_iter().chain(head.iter().map(String::as_str)));
+        let argv = ["sh", "-c", DECODE, "etcdops", &bootstrap];
+        let shell = join(argv.into_iter().chain(head.iter().map(String::as_str)));
         match self.sudo {
             Sudo::No => shell,
             // ssh passes on the language of this machine, and etcdops has to recognise sudo's messages.

@@ -4,7 +4,7 @@ use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::ui::text::one_line;
 
 /// A description of each action that changes something. For the missing ones, the text in the runbook is used.
-const WORDS: &[(&str, &str)] = &[
+const DESCRIPTIONS: &[(&str, &str)] = &[
     ("service.stop", "stop etcd"),
     ("side.fence", "stop and fence etcd"),
     ("service.start", "start etcd"),
@@ -80,8 +80,8 @@ pub(super) fn brief(step: &PlannedStep, call: &PlannedCall) -> String {
         }
         _ => {}
     }
-    match WORDS.iter().find(|(known, _)| *known == name) {
-        Some((_, words)) => (*words).to_owned(),
+    match DESCRIPTIONS.iter().find(|(known, _)| *known == name) {
+        Some((_, description)) => (*description).to_owned(),
         // A title of these is about a whole group, or repeats the host.
         None if matches!(name, "member.remove" | "leader.move" | "keys.restore") => one_line(&call.describe),
         None => one_line(step.title.as_ref().unwrap_or(&call.describe)),
@@ -159,14 +159,14 @@ mod tests {
     ];
 
     #[test]
-    fn every_action_that_changes_something_has_words() {
+    fn every_mutating_action_has_a_description() {
         for kind in ACTIONS {
             let name = kind.name;
             let is_query = kind.doc().contains("Read-only") || name.ends_with("inspect") || name == "etcd.survey";
-            let has_words = WORDS.iter().any(|(known, _)| *known == name);
-            assert!(is_query || has_words != DESCRIBED.contains(&name), "{name}");
+            let has_description = DESCRIPTIONS.iter().any(|(known, _)| *known == name);
+            assert!(is_query || has_description != DESCRIBED.contains(&name), "{name}");
         }
-        for (name, _) in WORDS {
+        for (name, _) in DESCRIPTIONS {
             assert!(ACTIONS.iter().any(|kind| kind.name == *name), "{name}");
         }
     }

@@ -6,7 +6,7 @@ use crate::engine::plan::impact::OpenStep;
 use crate::engine::plan::types::Plan;
 use crate::engine::runbook::types::MOST_PHASES;
 use crate::step::Risk;
-use crate::ui::step_words::in_one_line;
+use crate::ui::step_description::in_one_line;
 use crate::ui::text::{self, one_line};
 
 pub(super) struct Outline {
@@ -54,7 +54,7 @@ fn digest(plan: &Plan, open: &[OpenStep<'_>]) -> Vec<Item> {
         let checks = open.iter().map(|(start, step)| StepGroup {
             start: *start,
             places: vec![Vec::new()],
-            words: vec![in_one_line(plan, step)],
+            descriptions: vec![in_one_line(plan, step)],
         });
         groups = checks.collect();
     }
@@ -66,7 +66,7 @@ fn digest(plan: &Plan, open: &[OpenStep<'_>]) -> Vec<Item> {
         hosts.sort_unstable();
         hosts.dedup();
         let place = if hosts.is_empty() { String::new() } else { format!(" on {}", hosts.join(", ")) };
-        let steps: usize = rest.iter().map(|group| group.words.len() * group.places.len()).sum();
+        let steps: usize = rest.iter().map(|group| group.descriptions.len() * group.places.len()).sum();
         items.push(item(format!("Run {steps} more steps{place}"), first.start));
     }
     items
@@ -77,12 +77,12 @@ struct StepGroup<'p> {
     start: usize,
     /// Hosts at the same time; several if the same is done on one after another.
     places: Vec<Vec<&'p str>>,
-    words: Vec<String>,
+    descriptions: Vec<String>,
 }
 
 impl StepGroup<'_> {
     fn text(&self) -> String {
-        let words = self.words.join(", ");
+        let words = self.descriptions.join(", ");
         let places: Vec<String> = self.places.iter().map(|hosts| hosts.join(", ")).collect();
         if places.iter().all(String::is_empty) {
             let mut letters = words.chars();
@@ -102,17 +102,17 @@ fn groups<'p>(plan: &'p Plan, open: &[OpenStep<'p>]) -> Vec<StepGroup<'p>> {
         let words = brief(step, call);
         match groups.last_mut() {
             Some(group) if group.places[0] == hosts || continues(call) && !group.places[0].is_empty() => {
-                if !group.words.contains(&words) {
-                    group.words.push(words);
+                if !group.descriptions.contains(&words) {
+                    group.descriptions.push(words);
                 }
             }
-            _ => groups.push(StepGroup { start, places: vec![hosts], words: vec![words] }),
+            _ => groups.push(StepGroup { start, places: vec![hosts], descriptions: vec![words] }),
         }
     }
     let mut merged: Vec<StepGroup<'p>> = Vec::new();
     for group in groups {
         match merged.last_mut() {
-            Some(before) if before.words == group.words => before.places.extend(group.places),
+            Some(before) if before.descriptions == group.descriptions => before.places.extend(group.places),
             _ => merged.push(group),
         }
     }

@@ -5,7 +5,7 @@ use super::{View, during, section};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::step::{ReleaseWhen, Risk};
 use crate::ui::paint::Tone;
-use crate::ui::step_words::{in_one_line, only_waits, wording};
+use crate::ui::step_description::{in_one_line, only_waits, wording};
 use crate::ui::text::{self, harmless};
 
 /// The commands to type for a call of a step; empty if there are none.

@@ -7,7 +7,7 @@ use crate::base::counted::and_list;
 use crate::engine::plan::impact::{DataLoss, OpenStep};
 use crate::engine::plan::types::{DECLARED_DEAD, Plan};
 use crate::step::Risk;
-use crate::ui::step_words::{in_one_line, note, warning};
+use crate::ui::step_description::{in_one_line, note, warning};
 use crate::ui::text::{self, one_line};
 
 /// Replaces the host's name where sentences are compared. No text contains this character.

@@ -55,8 +55,8 @@ fn cells(data_dir: &DataDirState, verbose: bool) -> Vec<Cell> {
         MemberRole::Unknown => Some("role unknown"),
     };
     let running = (data_dir.running && verbose).then_some("running");
-    let words = [Some(state), role.filter(|_| data_dir.there), running, data_dir.fenced.then_some("fenced")];
-    let mut cells = vec![Cell::toned(words.into_iter().flatten().collect::<Vec<_>>().join(", "), tone)];
+    let labels = [Some(state), role.filter(|_| data_dir.there), running, data_dir.fenced.then_some("fenced")];
+    let mut cells = vec![Cell::toned(labels.into_iter().flatten().collect::<Vec<_>>().join(", "), tone)];
     if data_dir.there {
         cells.push(Cell::new(revision(data_dir)));
     }

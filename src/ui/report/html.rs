@@ -32,7 +32,7 @@ pub(super) fn page(title: &str, outcome: &RunSummary, parts: &[ReportPart]) -> S
          <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<title>{title}</title>\n\
          <style>\n{STYLE}</style>\n</head>\n<body>\n<h1>{title} <span class=\"{class}\">{}</span></h1>\n",
-        escaped(outcome.words)
+        escaped(outcome.label)
     );
     out.extend(parts.iter().map(written));
     out.push_str("</body>\n</html>\n");

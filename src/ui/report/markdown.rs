@@ -29,7 +29,7 @@ fn escaped(text: &str) -> String {
 }
 
 pub(super) fn page(title: &str, outcome: &RunSummary, parts: &[ReportPart]) -> String {
-    let mut out = format!("# {}: {}\n", escaped(title), escaped(outcome.words));
+    let mut out = format!("# {}: {}\n", escaped(title), escaped(outcome.label));
     for part in parts {
         out.push('\n');
         write(&mut out, part);

@@ -5,7 +5,7 @@ use super::{facts, messages};
 use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::plan::types::Plan;
 use crate::engine::run::store::Stored;
-use crate::ui::step_words::{in_one_line, note};
+use crate::ui::step_description::{in_one_line, note};
 use crate::ui::text::{self, harmless};
 use crate::ui::{Ui, closing, runs_view, step_output};
 
@@ -16,7 +16,7 @@ const UNDER_STEP: &str = "                ";
 pub fn render(stored: &Stored, ui: &Ui) -> String {
     let (plan, paint) = (&stored.plan, ui.paint());
     let mut page = Page { ui, plan, lines: Vec::new() };
-    let (state, tone) = runs_view::standing(&stored.state).words();
+    let (state, tone) = runs_view::standing(&stored.state).label();
     page.lines.push(format!("{}: {}\n", paint.bold(&harmless(&plan.title)), paint.tone(tone, state)));
     let facts = facts(stored);
     let widest = facts.iter().map(|(name, _)| name.len()).max().unwrap_or_default();

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::run::store::Stored;
-use crate::ui::step_words::{in_one_line, message};
+use crate::ui::step_description::{in_one_line, message};
 
 pub(super) struct CallRow {
     /// The step's place in the plan, from 1.

@@ -30,9 +30,9 @@ impl Lab {
             let menu = self.document("recover");
             step.choose(&menu).unwrap_or_else(|| panic!("recover has no option: {menu:#}"))
         });
-        let words = Step::confirmed(&option.as_ref().unwrap_or(step).argv);
-        let ran = self.etcdops(&[&words[1..], &["--timeout", "30s"]].concat());
-        assert_eq!(ran.code, Some(0), "{words:?} {ran:#?}");
+        let argv = Step::confirmed(&option.as_ref().unwrap_or(step).argv);
+        let ran = self.etcdops(&[&argv[1..], &["--timeout", "30s"]].concat());
+        assert_eq!(ran.code, Some(0), "{argv:?} {ran:#?}");
     }
 
     /// Runs the commands of the first hint until no problem is left. Returns the problem that came first.

@@ -151,9 +151,11 @@ impl Builder<'_> {
             let hint = Some(match host {
                 _ if self.responds(host) => "test the connection: etcdops config check".to_owned(),
                 // The command targets this host, so `--dead` would not help.
-                _ if self.request.words().any(|word| word == host) && self.model.on_host(host).is_some() => format!(
-                    "test the connection: etcdops config check\nif {host} is powered off, start it\nif it is gone for good: etcdops replace-member {host}"
-                ),
+                _ if self.request.parameter_values().any(|name| name == host) && self.model.on_host(host).is_some() => {
+                    format!(
+                        "test the connection: etcdops config check\nif {host} is powered off, start it\nif it is gone for good: etcdops replace-member {host}"
+                    )
+                }
                 _ => {
                     format!("test the connection: etcdops config check\nif {host} is gone for good, add: --dead {host}")
                 }
@@ -229,7 +231,7 @@ impl Builder<'_> {
         }
         let no_list = self.model.members.is_empty();
         let homeless = self.model.voters().filter(|member| member.up && member.host.is_none());
-        let homeless: Vec<String> = homeless.map(scope::word).collect();
+        let homeless: Vec<String> = homeless.map(scope::member_label).collect();
         let out_of_sight = self.model.is_out_of_sight();
         if !no_list && !out_of_sight && (homeless.is_empty() || !self.model.has_quorum()) {
             return;
@@ -291,7 +293,7 @@ impl Builder<'_> {
             return Ok(());
         }
         let moved = self.moved_from.as_deref();
-        if moved.and_then(|word| self.model.find_at(word).ok()?) == Some(member) {
+        if moved.and_then(|name| self.model.find_at(name).ok()?) == Some(member) {
             return Ok(());
         }
         Err(format!("a step that stops {host} needs `leader.move: {{away_from: {host}}}` right before it"))

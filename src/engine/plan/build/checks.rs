@@ -91,7 +91,7 @@ impl Builder<'_> {
                 continue;
             }
             let kind = self.request.cluster.host(host).map(|host| host.service.kind);
-            let is_named = self.request.words().any(|word| word == host);
+            let is_named = self.request.parameter_values().any(|word| word == host);
             let has_unit = kind != Some(ServiceKind::Process);
             if is_named && has_unit && !self.is_prepared(host) && !self.inaccessible.contains_key(host) {
                 self.check(&planned.path, "service", json!({ "on": host, "exists": true }));

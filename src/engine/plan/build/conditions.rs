@@ -41,8 +41,8 @@ impl Builder<'_> {
         let with = if with.is_null() { Value::Object(serde_json::Map::new()) } else { with.clone() };
         let mut with = scope.value(&with)?;
         for field in host_fields(name) {
-            if let Some(words) = with.get_mut(field) {
-                self.name_hosts(words);
+            if let Some(value) = with.get_mut(field) {
+                self.name_hosts(value);
             }
         }
         let mut named = Named { name: name.clone(), with };
@@ -52,14 +52,14 @@ impl Builder<'_> {
     }
 
     /// Members without a known host are left unchanged.
-    fn name_hosts(&self, words: &mut Value) {
-        match words {
+    fn name_hosts(&self, value: &mut Value) {
+        match value {
             Value::Array(items) => items.iter_mut().for_each(|item| self.name_hosts(item)),
-            Value::String(word) if self.request.cluster.host(word).is_none() => {
-                if let Ok(Some(member)) = self.model.find(word)
+            Value::String(name) if self.request.cluster.host(name).is_none() => {
+                if let Ok(Some(member)) = self.model.find(name)
                     && let Some(host) = member.host.clone()
                 {
-                    *word = host;
+                    *name = host;
                 }
             }
             _ => {}
@@ -206,7 +206,7 @@ impl Builder<'_> {
             !hosts.is_empty() && hosts.iter().all(|host| inaccessible.contains_key(host))
         };
         // Keep the condition's hint, because it lists more recovery options than the host's.
-        let repeated = self.refusals.iter().find(|refusal| is_repeated(refusal) && self.takes_the_word_for_dead());
+        let repeated = self.refusals.iter().find(|refusal| is_repeated(refusal) && self.supports_dead_hosts());
         if let Some(Refusal { hint, detail, .. }) = repeated.cloned() {
             for index in detail.silent_hosts.iter().filter_map(|host| inaccessible.get(host)) {
                 self.refusals[*index].hint.clone_from(&hint);
@@ -221,7 +221,7 @@ impl Builder<'_> {
         if let Some(dead) = hosts.iter().copied().find(|host| self.request.is_dead(host)) {
             return Some(format!("{dead} is declared dead, so leave it out of the arguments"));
         }
-        if self.takes_the_word_for_dead() {
+        if self.supports_dead_hosts() {
             return Some(self.without(&hosts));
         }
         Some("test the connection: etcdops config check".to_owned())

@@ -46,7 +46,7 @@ impl Builder<'_> {
         let mute: Vec<&str> = mute.map(String::as_str).collect();
         let first = *mute.first()?;
         let chosen = &self.request.runbook.parameters;
-        if self.takes_the_word_for_dead() {
+        if self.supports_dead_hosts() {
             return Some(self.without(&mute));
         }
         let check = "test the connection: etcdops config check";
@@ -79,7 +79,7 @@ impl Builder<'_> {
     }
 
     /// Whether the runbook supports `--dead`, and verifies that those hosts are unreachable.
-    pub(super) fn takes_the_word_for_dead(&self) -> bool {
+    pub(super) fn supports_dead_hosts(&self) -> bool {
         let checks = |keyed: &Keyed| keyed.contains_key("dead") || keyed.contains_key("newest");
         let requires = &self.request.runbook.requires;
         let mut parts = requires.iter().flat_map(Keyed::keys).filter(|name| is_part(name));

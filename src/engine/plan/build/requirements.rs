@@ -39,7 +39,8 @@ impl Builder<'_> {
         let changes = self.steps.iter().filter(|step| step.risk > Risk::ReadOnly).flat_map(|step| &step.calls);
         let mut on_host = changes.filter(|call| call.host.as_deref() == Some(host));
         // A refusal can end the planning before the host's first step.
-        let is_involved = self.observed.on_host(host).is_some() || self.request.words().any(|word| word == host);
+        let is_involved =
+            self.observed.on_host(host).is_some() || self.request.parameter_values().any(|word| word == host);
         let is_refused = is_involved && self.refusals.iter().any(|refusal| refusal.accept.is_none());
         on_host.any(|call| requirement.is_needed_by(&call.action.name)) || requirement.is_essential() && is_refused
     }

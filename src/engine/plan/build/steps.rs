@@ -316,16 +316,16 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn known_hosts(&self, words: &[String]) -> Result<Vec<String>, String> {
+    fn known_hosts(&self, names: &[String]) -> Result<Vec<String>, String> {
         let mut hosts = Vec::new();
-        for word in words {
-            let host = match self.request.cluster.host(word) {
+        for name in names {
+            let host = match self.request.cluster.host(name) {
                 Some(host) => Some(&host.name),
                 None => {
-                    self.model.find(word).map_err(|twice| twice.to_string())?.and_then(|member| member.host.as_ref())
+                    self.model.find(name).map_err(|twice| twice.to_string())?.and_then(|member| member.host.as_ref())
                 }
             };
-            let host = host.ok_or_else(|| format!("`{word}` is not a host in the inventory"))?;
+            let host = host.ok_or_else(|| format!("`{name}` is not a host in the inventory"))?;
             if !hosts.contains(host) {
                 hosts.push(host.clone());
             }

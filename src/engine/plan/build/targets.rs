@@ -74,7 +74,7 @@ impl Builder<'_> {
             data_dir.peer_url().unwrap_or("unknown peer URL")
         );
         // Operators reuse the hosts of retired clusters.
-        if !data_dir.running && !footprint.has_host(host) && self.request.words().any(|word| word == name) {
+        if !data_dir.running && !footprint.has_host(host) && self.request.parameter_values().any(|word| word == name) {
             self.summary.warnings.push(format!("Check the host: {found}."));
             return None;
         }

@@ -167,7 +167,7 @@ impl<'a> Checker<'a> {
                     Type::List(Type::Member) => "write `… | map(attribute='host')`, or use `cluster.hosts`",
                     _ => "give a host or a list of hosts",
                 };
-                self.wrong_value(pointer, format!("expected hosts, found {}", of.words()), hint);
+                self.wrong_value(pointer, format!("expected hosts, found {}", of.description()), hint);
             }
             Value::Array(items) => {
                 for (index, item) in items.iter().enumerate() {

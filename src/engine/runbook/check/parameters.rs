@@ -65,7 +65,7 @@ impl Checker<'_> {
                 let hint = "name its source instead: `env:NAME` or `file:PATH`";
                 self.wrong_value(pointer, "a runbook must not contain a secret", hint);
             } else if !fits {
-                let message = format!("{item} is not a value of the type `{}`", parameter.kind.word());
+                let message = format!("{item} is not a value of the type `{}`", parameter.kind.name());
                 self.found.push(self.place.at_value(pointer, message));
             }
         }
@@ -98,7 +98,7 @@ impl Checker<'_> {
             (wanted, of) => wanted == of,
         };
         if !fits {
-            let message = format!("expected {} for `{name}`, found {}", wanted.words(), of.words());
+            let message = format!("expected {} for `{name}`, found {}", wanted.description(), of.description());
             self.found.push(self.place.at_value(pointer, message));
         }
     }

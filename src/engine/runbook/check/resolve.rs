@@ -207,7 +207,7 @@ impl VisibleNames<'_> {
             if let Type::List(item) = of {
                 for attribute in attributes_of(filter) {
                     let parts: Vec<&str> = attribute.split('.').collect();
-                    fields(*item, &parts, item.words().to_owned())?;
+                    fields(*item, &parts, item.description().to_owned())?;
                 }
             }
             of = filtered(of, filter);
@@ -271,7 +271,7 @@ fn fields(mut of: Type, below: &[&str], mut owner: String) -> Result<Type, NoRef
         let Some(field) = known.iter().find(|field: &&Field| field.name == *name) else {
             let names: Vec<&str> = known.iter().map(|field| field.name).collect();
             let message = if names.is_empty() {
-                format!("{owner} is {} and has no `{name}`", of.words())
+                format!("{owner} is {} and has no `{name}`", of.description())
             } else {
                 format!("{owner} has no field `{name}`")
             };

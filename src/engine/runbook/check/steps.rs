@@ -184,7 +184,7 @@ impl<'a> Checker<'a> {
             Type::List(item) => *item,
             Type::Any => Type::Any,
             other => {
-                let message = format!("expected a list for `for_each`, found {}", other.words());
+                let message = format!("expected a list for `for_each`, found {}", other.description());
                 self.found.push(self.place.at_value(&at, message));
                 Type::Any
             }
@@ -204,7 +204,7 @@ impl<'a> Checker<'a> {
         if !matches!(of, Type::Bool | Type::Any) {
             let hint =
                 if matches!(of, Type::List(_)) { "write `… | length > 0`" } else { "compare it with something" };
-            self.wrong_value(pointer, format!("expected true or false for `when`, found {}", of.words()), hint);
+            self.wrong_value(pointer, format!("expected true or false for `when`, found {}", of.description()), hint);
         }
     }
 

@@ -133,7 +133,7 @@ impl VisibleNames<'_> {
                 Type::Secret => SECRET.to_owned(),
                 _ => continue,
             };
-            let message = format!("`{}` is {}, which cannot be used in text", expr.as_str().trim(), of.words());
+            let message = format!("`{}` is {}, which cannot be used in text", expr.as_str().trim(), of.description());
             let range = start..start + expr.as_str().len();
             found.push(self.place.within(pointer, text, range, message).hint(hint));
         }

@@ -26,7 +26,7 @@ pub(crate) fn differences(value: &Value, of: Type, path: &str) -> Vec<String> {
                 Type::Bool => value.is_boolean(),
                 _ => true,
             };
-            return if fits { Vec::new() } else { vec![format!("{path} is not {}", of.words())] };
+            return if fits { Vec::new() } else { vec![format!("{path} is not {}", of.description())] };
         }
     };
     let Some(object) = value.as_object() else {

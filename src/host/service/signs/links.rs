@@ -36,15 +36,15 @@ impl Side {
 /// The words that identify a log line, and its meaning. The texts may contain `{client}` and `{server}`.
 pub struct LinkSign {
     pub side: Side,
-    pub words: &'static [&'static str],
+    pub fragments: &'static [&'static str],
     pub text: &'static str,
     pub hint: fn() -> Hint,
     /// Whether the fault stays until someone repairs it.
     pub is_permanent: bool,
 }
 
-const fn outgoing(words: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> LinkSign {
-    LinkSign { side: Side::Client, words, text, hint, is_permanent: true }
+const fn outgoing(fragments: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> LinkSign {
+    LinkSign { side: Side::Client, fragments, text, hint, is_permanent: true }
 }
 
 const fn incoming(words: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> LinkSign {

@@ -5,7 +5,7 @@ use crate::base::hint::{Hint, etcdops};
 
 /// The words that identify a log line, and its meaning. The texts may contain `{host}` and `{member}`.
 pub struct Sign {
-    pub words: &'static [&'static str],
+    pub fragments: &'static [&'static str],
     pub text: &'static str,
     pub hint: fn() -> Hint,
     pub reason: Reason,
@@ -52,9 +52,9 @@ fn correct_initial_cluster() -> Hint {
 }
 
 /// A sign of unusable data.
-const fn lost(words: &'static [&'static str], text: &'static str) -> Sign {
+const fn lost(fragments: &'static [&'static str], text: &'static str) -> Sign {
     Sign {
-        words,
+        fragments,
         text,
         hint: || replace().into(),
         reason: Reason::DataLost,
@@ -65,21 +65,21 @@ const fn lost(words: &'static [&'static str], text: &'static str) -> Sign {
 }
 
 /// A sign of corrupt pages in the database.
-const fn damaged(words: &'static [&'static str]) -> Sign {
+const fn damaged(fragments: &'static [&'static str]) -> Sign {
     let text = "the database is corrupt, possibly after a power failure or a disk fault";
-    Sign { reason: Reason::DatabaseCorrupt, ..lost(words, text) }
+    Sign { reason: Reason::DatabaseCorrupt, ..lost(fragments, text) }
 }
 
 /// A sign of a member that was removed from the cluster.
-const fn removed(words: &'static [&'static str]) -> Sign {
+const fn removed(fragments: &'static [&'static str]) -> Sign {
     let text = "the member was removed from the cluster. Its data directory must not be reused";
     let hint = || etcdops("add-member").arg(SINGLE_HOST).into();
-    Sign { hint, reason: Reason::Removed, when: When::Always, ..lost(words, text) }
+    Sign { hint, reason: Reason::Removed, when: When::Always, ..lost(fragments, text) }
 }
 
 /// A sign of intact data.
-const fn fixable(words: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
-    Sign { hint, reason: Reason::CannotStart, rules_out_host: true, ..lost(words, text) }
+const fn fixable(fragments: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
+    Sign { hint, reason: Reason::CannotStart, rules_out_host: true, ..lost(fragments, text) }
 }
 
 /// A sign of a fault that the start checks find for as long as it exists, or that a recovery repairs.
@@ -89,36 +89,38 @@ const fn rechecked(mut sign: Sign) -> Sign {
 }
 
 /// A sign of a fault that may be gone at the next start.
-const fn transient(words: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
-    Sign { is_permanent: false, ..fixable(words, text, hint) }
+const fn transient(fragments: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
+    Sign { is_permanent: false, ..fixable(fragments, text, hint) }
 }
 
 /// A sign of a fault between members that keeps a start from finishing.
-const fn blocks_start(words: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
-    Sign { when: When::Starting, ..transient(words, text, hint) }
+const fn blocks_start(fragments: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
+    Sign { when: When::Starting, ..transient(fragments, text, hint) }
 }
 
 /// A sign of a setting that etcd rejects.
-const fn invalid(words: &'static [&'static str]) -> Sign {
-    fixable(words, "etcd rejects its configuration", || {
+const fn invalid(fragments: &'static [&'static str]) -> Sign {
+    fixable(fragments, "etcd rejects its configuration", || {
         Hint::when("Find the invalid setting", logs()).line(then_start("Fix the setting on {host}"))
     })
 }
 
 /// A sign of a certificate or key that etcd cannot load.
-const fn unusable_certificate(words: &'static [&'static str]) -> Sign {
-    fixable(words, "a certificate or key is missing or invalid", || {
+const fn unusable_certificate(fragments: &'static [&'static str]) -> Sign {
+    fixable(fragments, "a certificate or key is missing or invalid", || {
         Hint::when("Find the file", etcdops("certs")).line(then_start("Fix the TLS files on {host}"))
     })
 }
 
-const fn out_of_memory(words: &'static [&'static str]) -> Sign {
-    transient(words, "etcd ran out of memory", || then_start("Free memory on {host} or raise the memory limit of etcd"))
+const fn out_of_memory(fragments: &'static [&'static str]) -> Sign {
+    transient(fragments, "etcd ran out of memory", || {
+        then_start("Free memory on {host} or raise the memory limit of etcd")
+    })
 }
 
 /// A sign of intact data that only another version can read.
-const fn other_version(words: &'static [&'static str], text: &'static str) -> Sign {
-    fixable(words, text, || then_start("Reinstall the version that the other members run on {host}"))
+const fn other_version(fragments: &'static [&'static str], text: &'static str) -> Sign {
+    fixable(fragments, text, || then_start("Reinstall the version that the other members run on {host}"))
 }
 
 pub const SIGNS: &[Sign] = &[

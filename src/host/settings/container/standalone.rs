@@ -57,8 +57,8 @@ impl Standalone {
         let recreate = match &self.compose {
             Some(Compose { project, service, files }) => {
                 let files = files.iter().flat_map(|file| ["-f", file.as_str()]);
-                let words = [engine, "compose", "-p", project.as_str()].into_iter().chain(files);
-                join(words.chain(["up", "--no-start", "--no-deps", service.as_str()]))
+                let argv = [engine, "compose", "-p", project.as_str()].into_iter().chain(files);
+                join(argv.chain(["up", "--no-start", "--no-deps", service.as_str()]))
             }
             None => {
                 format!("{engine} rm {0}, then {engine} create --name {0} with the same volumes", quote(&self.name))
@@ -113,16 +113,16 @@ pub fn read(
     let environment: Variables =
         variables.map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::UnitEnvironment))).collect();
     let program = text(found, "/Path");
-    let mut words: Vec<&str> = items(found, "/Args").filter_map(Value::as_str).collect();
+    let mut argv: Vec<&str> = items(found, "/Args").filter_map(Value::as_str).collect();
     // podman repeats a command that has no arguments, and lists its init process.
-    let is_listed = words.first() == Some(&program) || program.ends_with("-init");
+    let is_listed = argv.first() == Some(&program) || program.ends_with("-init");
     if is_listed {
-        words.retain(|word| *word != "--");
+        argv.retain(|word| *word != "--");
     } else {
-        words.insert(0, program);
+        argv.insert(0, program);
     }
-    let arguments: Vec<Argument> = words.iter().copied().map(literal).collect();
-    let other = words.first().filter(|program| !program.ends_with("etcd"));
+    let arguments: Vec<Argument> = argv.iter().copied().map(literal).collect();
+    let other = argv.first().filter(|program| !program.ends_with("etcd"));
     let doubt = other.map(|other| {
         Doubt::of_all(format!("the container starts {other}, and what that starts etcd with is not known"))
     });

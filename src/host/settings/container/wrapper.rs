@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Container;
 use crate::base::quote::quote;
 use crate::host::settings::{ConfigState, Place, SettingFrom, variable_of};
-use crate::host::systemd::{command_of, words};
+use crate::host::systemd::{command_of, split_words};
 
 /// A script around `docker run` or `podman run`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -111,7 +111,7 @@ impl Wrapper {
         let marks = Some(&exec[..exec.len() - command.len()]).filter(|marks| !marks.contains('@'))?;
         let interpreter = self.text.lines().next()?.strip_prefix("#!")?.trim();
         let Some(path) = &self.path else { return Some(format!("{marks}{interpreter} {copy}")) };
-        let own = words(command)?.into_iter().find(|word| word.text == *path)?;
+        let own = split_words(command)?.into_iter().find(|word| word.text == *path)?;
         let before = if own.start == 0 { interpreter } else { command[..own.start].trim_end() };
         Some(format!("{marks}{before} {copy}{}", &command[own.end..]))
     }

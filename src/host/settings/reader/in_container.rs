@@ -9,10 +9,10 @@ use crate::host::systemd::{self, Argument};
 impl UnitReading<'_> {
     /// Returns etcd's arguments in the container. There it has the variables that the engine passes, not the unit's.
     pub(super) fn in_container(&mut self, mut arguments: Vec<Argument>) -> Vec<Argument> {
-        let words: Vec<&str> = arguments.iter().map(|argument| argument.text.as_str()).collect();
-        let Some(line) = container::read(&words, self.sources.volume) else {
-            if words.first().is_some_and(|program| container::is_engine(program)) {
-                let why = format!("`{}` starts a container whose settings are elsewhere", words.join(" "));
+        let argv: Vec<&str> = arguments.iter().map(|argument| argument.text.as_str()).collect();
+        let Some(line) = container::read(&argv, self.sources.volume) else {
+            if argv.first().is_some_and(|program| container::is_engine(program)) {
+                let why = format!("`{}` starts a container whose settings are elsewhere", argv.join(" "));
                 self.config.doubts.push(Doubt::of_all(why));
             }
             return arguments;
@@ -56,8 +56,8 @@ impl UnitReading<'_> {
         let written = self.config.command.as_ref()?;
         let (command, expand) = systemd::command_of(written);
         let values_of = values_of(&self.environment);
-        let mut words = systemd::words(command)?.into_iter();
-        let word = words.find(|word| {
+        let mut argv = systemd::split_words(command)?.into_iter();
+        let word = argv.find(|word| {
             let (expanded, _) = self.specifiers().expand(&word.text);
             let found = systemd::arguments(&expanded, expand, &values_of).unwrap_or_default();
             matches!(found.as_slice(), [one] if one.text == text)

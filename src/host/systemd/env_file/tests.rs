@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::*;
-use crate::host::systemd::words;
+use crate::host::systemd::split_words;
 
 fn pairs(text: &str) -> Vec<(String, String)> {
     let values = read(text).values;
@@ -45,7 +45,7 @@ fn quoting_differs_from_the_shell() {
     // A shell reads `--token 'x'`; systemd keeps the quotes that follow the escape.
     assert_eq!(one(r"A='--token '\''x'\'' y'"), "--token ''x''' y'");
     assert_eq!(
-        words("--token ''x'' y").unwrap().into_iter().map(|word| word.text).collect::<Vec<_>>(),
+        split_words("--token ''x'' y").unwrap().into_iter().map(|word| word.text).collect::<Vec<_>>(),
         ["--token", "x", "y"]
     );
 }

@@ -82,7 +82,7 @@ impl Action for BackupSend {
             return not_yet(format!("{place} lacks the newest backup"));
         }
         let count = |place: &str| record.places.get(place).map_or(0, |known| known.backups.len() as u64);
-        let (mut deleted, mut words) = (Deletions::new(), Vec::new());
+        let (mut deleted, mut summaries) = (Deletions::new(), Vec::new());
         for place in places(context) {
             let mut text = format!("{} in {place}", counted(count(place), "copy", "copies"));
             // Before the first call, the record describes the deletions of another run.
@@ -92,9 +92,9 @@ impl Action for BackupSend {
                 text.push_str(&format!(" (deleted {})", known.deleted.join(", ")));
                 deleted.insert(place.to_owned(), known.deleted.clone());
             }
-            words.push(text);
+            summaries.push(text);
         }
-        Ok(json!({ "copies": places(context).map(count).sum::<u64>(), "deleted": deleted, SAYS: words.join(", ") }))
+        Ok(json!({ "copies": places(context).map(count).sum::<u64>(), "deleted": deleted, SAYS: summaries.join(", ") }))
     }
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {

@@ -53,7 +53,7 @@ impl Action for BackupVerify {
                 let boot = verified.boot.as_ref().filter(|_| self.boot);
                 let mut output = output(kept);
                 let digest = verified.digest.map_or_else(String::new, |digest| format!(", {} matches", digest.name()));
-                let boot = boot.map_or_else(String::new, Proof::words);
+                let boot = boot.map_or_else(String::new, Proof::describe);
                 output[SAYS] = json!(format!("all pages intact{digest}{boot}{}", alarm_note(manifest)));
                 Ok(output)
             }

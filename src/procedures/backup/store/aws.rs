@@ -281,13 +281,13 @@ mod tests {
 
     #[tokio::test]
     async fn missing_credentials_are_reported_with_advice() {
-        for (name, words) in [
+        for (name, fragment) in [
             ("nobody", "no credentials for profile nobody: put them into ~/.aws/credentials"),
             ("broken", "gave no credentials: locked"),
             ("role", "export-credentials --profile role"),
         ] {
             let why = found(profile(name), &[]).await.unwrap_err();
-            assert!(why.contains(words), "{why}");
+            assert!(why.contains(fragment), "{why}");
         }
     }
 

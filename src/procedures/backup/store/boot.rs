@@ -43,9 +43,9 @@ impl BootFailure {
     }
 
     /// Classifies the failure of a binary by its output.
-    fn said(program: &str, words: &str, last: &str) -> Self {
+    fn said(program: &str, output: &str, last: &str) -> Self {
         let why = format!("{program}: {last}");
-        if !says_full(words) && CORRUPT.iter().any(|mark| words.contains(mark)) {
+        if !says_full(output) && CORRUPT.iter().any(|mark| output.contains(mark)) {
             Self::Damage(why)
         } else {
             Self::failed(why)
@@ -56,8 +56,8 @@ impl BootFailure {
 /// Parts of the messages with which etcd and its tools report a digest or checksum that does not match.
 const CORRUPT: &[&str] = &["expected sha256", "crc mismatch", "checksum error", "invalid database"];
 
-fn says_full(words: &str) -> bool {
-    words.contains("no space left on device") || words.contains("No space left on device")
+fn says_full(output: &str) -> bool {
+    output.contains("no space left on device") || output.contains("No space left on device")
 }
 
 impl BackupStore {

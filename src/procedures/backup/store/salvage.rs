@@ -160,8 +160,8 @@ impl HostCopier<'_> {
     }
 
     async fn names(&self, dir: &str) -> Result<Vec<String>, CallError> {
-        let words = ["ls", "-1", "--", dir].map(str::to_owned);
-        let op = op::RunQuery { command: Command::Argv(words.to_vec()), become_root: true };
+        let argv = ["ls", "-1", "--", dir].map(str::to_owned);
+        let op = op::RunQuery { command: Command::Argv(argv.to_vec()), become_root: true };
         let output = self.hosts.ask(self.host, op, PART_TIMEOUT, self.watch).await?;
         Ok(segments(output.stdout.lines().map(str::to_owned)))
     }

@@ -24,7 +24,7 @@ fn serving(evidence: &Evidence) -> Option<&MemberState> {
 }
 
 /// Builds an etcdctl command that targets a serving member.
-pub(super) fn command(evidence: &Evidence, cluster: &ClusterConfig, words: &str) -> String {
+pub(super) fn command(evidence: &Evidence, cluster: &ClusterConfig, arguments: &str) -> String {
     let configured = || cluster.endpoints.first().map(String::as_str);
     let endpoint = serving(evidence).map(|state| state.endpoint.as_str()).or_else(configured);
     let endpoint = endpoint.unwrap_or_default();
@@ -46,5 +46,5 @@ pub(super) fn command(evidence: &Evidence, cluster: &ClusterConfig, words: &str)
     // Up to 3.3 etcdctl uses the old API by default.
     let mut versions = rows.iter().filter_map(|state| state.version);
     let api = if versions.any(|version| version < Version::new(3, 4, 0)) { "ETCDCTL_API=3 " } else { "" };
-    format!("{api}etcdctl {}{words}", flags.collect::<String>())
+    format!("{api}etcdctl {}{arguments}", flags.collect::<String>())
 }

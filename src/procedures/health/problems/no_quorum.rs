@@ -76,7 +76,7 @@ pub(super) fn without_quorum(hint: &Hint) -> Hint {
     let hint = hint
         .map(str::to_owned, |command| if is_premature(command.name()) { etcdops("recover") } else { command.clone() });
     // A later line could only repeat that command under another condition.
-    let is_last = |line: &Hint| line.commands().any(|command| command.words() == ["recover"]);
+    let is_last = |line: &Hint| line.commands().any(|command| command.name_and_args() == ["recover"]);
     let count = hint.lines().position(|line| is_last(&line)).map_or(usize::MAX, |at| at + 1);
     hint.lines().take(count).collect()
 }

@@ -52,7 +52,7 @@ impl<'a> QuotaUse<'a> {
         u64::try_from(u128::from(part) * 100 / u128::from(self.quota)).unwrap_or(u64::MAX)
     }
 
-    fn quota_in_words(&self) -> String {
+    fn describe_quota(&self) -> String {
         let quota = bytes(self.quota);
         if self.assumed { format!("an assumed default quota of {quota}") } else { format!("the quota of {quota}") }
     }
@@ -102,7 +102,7 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
             make_room(),
         ));
     };
-    let sizes = format!("{} of {}", bytes(room.size), room.quota_in_words());
+    let sizes = format!("{} of {}", bytes(room.size), room.describe_quota());
     if raised_by.is_some() && !room.assumed && room.percent(room.size) <= NEARLY {
         return Some(critical(
             Code::AlarmStale,
@@ -145,7 +145,7 @@ pub(super) fn nearly_full(evidence: &Evidence) -> Option<Problem> {
             and_list(&names),
             bytes(fullest.size),
             bytes(fullest.in_use),
-            fullest.quota_in_words(),
+            fullest.describe_quota(),
         ),
         hint,
     ))

@@ -226,7 +226,7 @@ fn a_host_that_is_off_is_named_if_it_is_enough_for_a_quorum() {
     evidence.observed.members[0] = refused(1);
     evidence.services.insert("h1".to_owned(), Ok(service("inactive", &[])));
     let health = judge(&evidence);
-    assert_eq!(health.problems()[0].hint.first_step().unwrap().words(), ["recover"], "{}", hints(&health));
+    assert_eq!(health.problems()[0].hint.first_step().unwrap().name_and_args(), ["recover"], "{}", hints(&health));
 }
 
 #[test]

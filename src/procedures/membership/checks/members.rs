@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberState, Observed, OwnList};
 use crate::op::Observations;
-use crate::step::condition::{Condition, ConditionKind, Verdict, refuse, words_of};
+use crate::step::condition::{Condition, ConditionKind, Verdict, enabled_labels, refuse};
 use crate::step::{Deferred, StepContext, membership};
 
 /// Checks the member list.
@@ -114,7 +114,7 @@ fn disagreement(observed: &Observed) -> Option<String> {
         let member = state.member.as_ref()?;
         let whose = state.host.as_ref().unwrap_or(&member.name);
         match &state.own_list {
-            OwnList::Other(words) => Some(format!("the member list of {whose} differs: {words}")),
+            OwnList::Other(difference) => Some(format!("the member list of {whose} differs: {difference}")),
             // Older versions have no list from a learner.
             OwnList::Unknown if !member.learner => Some(format!("{whose} does not report its own member list")),
             OwnList::Unknown | OwnList::Same => None,
@@ -129,7 +129,7 @@ impl Condition for Members {
         parts.extend(self.voters.map(|count| format!("there are {count} voters")));
         parts.extend(self.no_name.as_ref().map(|name| format!("no member is called {name}")));
         parts.extend(self.no_peer_url.as_ref().map(|url| format!("no member has the peer URL {url}")));
-        let texts = words_of(&[
+        let texts = enabled_labels(&[
             (self.distinct, "no two members have one name"),
             (self.no_learner, "there is no learner"),
             (self.agree, "all members agree on the leader, the cluster ID and the member list"),

@@ -90,7 +90,7 @@ impl MemberOrder {
             let why = format!("{name} is removed first ({down}): {why}");
             return Ok(Order { add_first: false, why });
         }
-        let in_words = |tolerance: Option<usize>| match tolerance {
+        let describe_tolerance = |tolerance: Option<usize>| match tolerance {
             None => "loses quorum".to_owned(),
             Some(0) => "tolerates no failure".to_owned(),
             Some(1) => "tolerates 1 failure".to_owned(),
@@ -99,16 +99,16 @@ impl MemberOrder {
         if old.up && add_first >= remove_first || add_first > remove_first {
             let why = format!(
                 "The new member joins first ({up}). This order {}, and the opposite order {}",
-                in_words(add_first),
-                in_words(remove_first)
+                describe_tolerance(add_first),
+                describe_tolerance(remove_first)
             );
             return Ok(Order { add_first: true, why });
         }
         let reason = if old.up { "is running" } else { "is down" };
         let why = format!(
             "{name} {reason} and is removed first ({down}). This order {}, and the opposite order {}",
-            in_words(remove_first),
-            in_words(add_first)
+            describe_tolerance(remove_first),
+            describe_tolerance(add_first)
         );
         Ok(Order { add_first: false, why })
     }

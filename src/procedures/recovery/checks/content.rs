@@ -146,13 +146,13 @@ mod tests {
             keys: Some(3),
         };
         assert!(judged(&content, &[(1, 3, 7), (1, 3, 9)]).is_ok());
-        for (stores, words) in [
+        for (stores, fragment) in [
             ([(1, 3, 7), (2, 3, 7)], "holds something else"),
             ([(1, 3, 7), (1, 2, 7)], "has 2 keys, not 3"),
             ([(1, 3, 6), (1, 3, 7)], "at revision 6, before 7"),
         ] {
             let Err(Unmet::No { saw, .. }) = judged(&content, &stores) else { panic!("{stores:?} passed") };
-            assert!(saw.contains(words), "{saw}");
+            assert!(saw.contains(fragment), "{saw}");
         }
     }
 

@@ -128,8 +128,8 @@ fn is_remote(address: &str) -> bool {
 
 /// Tries to connect from a host.
 fn connect(address: &str, port: u16) -> op::RunQuery {
-    let words = ["timeout", TIMEOUT, "bash", "-c", "exec 3<>\"/dev/tcp/$0/$1\"", address, &port.to_string()];
-    let command = Command::Argv(words.map(str::to_owned).to_vec());
+    let argv = ["timeout", TIMEOUT, "bash", "-c", "exec 3<>\"/dev/tcp/$0/$1\"", address, &port.to_string()];
+    let command = Command::Argv(argv.map(str::to_owned).to_vec());
     op::RunQuery { command, become_root: false }
 }
 

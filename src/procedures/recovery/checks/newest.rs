@@ -171,10 +171,10 @@ fn remembered_leader(member: &str, election_timeout: Option<&str>) -> Verdict {
 
 /// Where the log on a host ends.
 fn log_end(data_dirs: &DataDirs<'_>, host: &str) -> String {
-    let words = |data_dir: &DataDirState| {
+    let describe = |data_dir: &DataDirState| {
         format!("{}, its last entry {} of term {}", data_dir.position(), data_dir.last_index, data_dir.last_term)
     };
-    data_dirs.on(host).map(words).unwrap_or_default()
+    data_dirs.on(host).map(describe).unwrap_or_default()
 }
 
 /// The refusal because of voters whose data directories were not read. `unread`: their hosts.

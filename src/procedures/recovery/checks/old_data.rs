@@ -195,7 +195,7 @@ mod tests {
             let linked = [stat("dir"), holds(Some("/var/lib/etcd is a symbolic link")), holds(None)];
             let dead = ["etcd-4".to_owned()];
             let without = &StepContext { dead: &dead, ..*context };
-            for (context, condition, answers, words) in [
+            for (context, condition, answers, fragment) in [
                 (context, &condition, &[stat("")][..], "etcd-4:/srv/old does not exist"),
                 (context, &condition, &[stat("file")][..], "is not a directory"),
                 (context, &condition, &[stat("link")][..], "is a symbolic link"),
@@ -206,9 +206,9 @@ mod tests {
                 (context, &at("/var/lib/etcd/old"), &good, "etcd's own directory"),
             ] {
                 let Err(Unmet::No { saw, .. }) = condition.judged(context, answers) else {
-                    panic!("{words}: it passed");
+                    panic!("{fragment}: it passed");
                 };
-                assert!(saw.contains(words), "{saw}");
+                assert!(saw.contains(fragment), "{saw}");
             }
             assert!(at("/var/lib/etcd-old").judged(context, &good).is_ok());
         });

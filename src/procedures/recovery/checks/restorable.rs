@@ -219,7 +219,7 @@ mod tests {
         // Run: a snapshot of 3.6 on 3.5.35.
         let of_3_6 = Restorable { version: Some("3.6.0".to_owned()), ..plain.clone() };
         assert!(judged(&[observation(&[("etcdutl", "3.5.35")], "3.5.35")], &of_3_6).is_ok());
-        for (tools, etcd, condition, words) in [
+        for (tools, etcd, condition, fragment) in [
             (&[][..], "3.7.3", &plain, "neither etcdutl nor etcdctl: install etcdutl there"),
             (&[], "3.4.23", &plain, "install etcdctl there"),
             (&[("etcdctl", "3.6.16")], "3.6.16", &plain, "no etcdutl"),
@@ -227,9 +227,9 @@ mod tests {
             (&[("etcdctl", "3.4.23")], "3.4.23", &bumped, "cannot raise the revision"),
         ] {
             let Err(Unmet::No { saw, .. }) = judged(&[observation(tools, etcd)], condition) else {
-                panic!("{words}: it passed")
+                panic!("{fragment}: it passed")
             };
-            assert!(saw.contains(words) && saw.contains("etcd-1"), "{saw}");
+            assert!(saw.contains(fragment) && saw.contains("etcd-1"), "{saw}");
         }
     }
 
@@ -256,16 +256,16 @@ mod tests {
             panic!("etcd-2 can");
         };
         assert_eq!(said, "etcd-1: etcd-2 restores for it with etcdutl 3.5.16");
-        for (tool, version, words) in [
+        for (tool, version, fragment) in [
             ("etcdutl", "3.6.16", "etcd-2 cannot restore for it"),
             ("etcdctl", "3.4.23", "on etcd-2 cannot raise the revision"),
             ("etcdctl", "3.6.16", "etcd-2 has no etcdutl"),
         ] {
             let helper = observation(&[(tool, version)], version);
             let Err(Unmet::No { saw, .. }) = judged(&[bare.clone(), helper], &condition) else {
-                panic!("{words}: it passed")
+                panic!("{fragment}: it passed")
             };
-            assert!(saw.contains(words), "{saw}");
+            assert!(saw.contains(fragment), "{saw}");
         }
     }
     #[test]

@@ -153,8 +153,8 @@ fn hosts_whose_unit_has_another_name_are_not_called_too_few() {
     assert_eq!(choices.recommended, None);
     for choice in choices.all {
         let refused = choice.refusal().unwrap();
-        let words = "unit that the inventory names does not exist on etcd-2 and etcd-3";
-        assert!(refused.contains(words) && refused.contains("service: {unit: …}"), "{refused}");
+        let fragment = "unit that the inventory names does not exist on etcd-2 and etcd-3";
+        assert!(refused.contains(fragment) && refused.contains("service: {unit: …}"), "{refused}");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::enable_auth::etcdctl_words;
+use super::enable_auth::etcdctl_argv;
 use super::remains::Remains;
 use crate::base::counted::{counted, grouped};
 use crate::base::quote::{join, quote};
@@ -87,7 +87,7 @@ impl<'a> Briefing<'a> {
                  connect has full access."
             ));
             let host = self.remains.hosts.first().map(|host| host.name);
-            let command = format!("ETCDCTL_API=3 {} auth enable", join(etcdctl_words(cluster, host)));
+            let command = format!("ETCDCTL_API=3 {} auth enable", join(etcdctl_argv(cluster, host)));
             self.next("Create the missing users and roles, then enable authentication", command);
         }
     }

@@ -7,7 +7,7 @@ use crate::cluster::host::ClusterConfig;
 /// Adds the steps that close the cluster again. `host`: a restored member. `v2_default`: its etcdctl defaults to the v2 API.
 pub(super) fn next_steps(briefing: &mut Briefing<'_>, cluster: &ClusterConfig, host: Option<&str>, v2_default: bool) {
     let api = if v2_default { "ETCDCTL_API=3 " } else { "" };
-    let etcdctl = format!("{api}{}", join(etcdctl_words(cluster, host)));
+    let etcdctl = format!("{api}{}", join(etcdctl_argv(cluster, host)));
     briefing.next("Set a new root password", format!("{etcdctl} user passwd root"));
     briefing.next("Enable authentication again", format!("{etcdctl} auth enable"));
     let is_root = cluster.auth.user.as_deref() == Some("root");
@@ -19,14 +19,14 @@ pub(super) fn next_steps(briefing: &mut Briefing<'_>, cluster: &ClusterConfig, h
 }
 
 /// etcdctl with the endpoint and certificates of a member, and without a user.
-pub(super) fn etcdctl_words(cluster: &ClusterConfig, host: Option<&str>) -> Vec<String> {
+pub(super) fn etcdctl_argv(cluster: &ClusterConfig, host: Option<&str>) -> Vec<String> {
     let host = host.and_then(|name| cluster.host(name));
     let endpoint = host.and_then(|host| host.client_url.as_ref()).or(cluster.endpoints.first());
     let tls = host.map_or(&cluster.tls, |host| cluster.tls_for(host));
-    let mut words = vec!["etcdctl".to_owned()];
-    words.extend(endpoint.map(|url| format!("--endpoints={url}")));
+    let mut argv = vec!["etcdctl".to_owned()];
+    argv.extend(endpoint.map(|url| format!("--endpoints={url}")));
     for (flag, file) in [("cacert", &tls.ca), ("cert", &tls.cert), ("key", &tls.key)] {
-        words.extend(file.as_ref().map(|file| format!("--{flag}={}", file.display())));
+        argv.extend(file.as_ref().map(|file| format!("--{flag}={}", file.display())));
     }
-    words
+    argv
 }

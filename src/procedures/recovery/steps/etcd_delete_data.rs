@@ -183,7 +183,7 @@ mod tests {
             };
             assert!(matches!(probe(true, &stopped, &whole), Err(Undone::NotYet(_))));
             assert!(probe(false, &stopped, &whole).is_ok());
-            for (service, stat, words) in [
+            for (service, stat, fragment) in [
                 (&fence_less, whole.clone(), "not fenced"),
                 (&stopped, PathState::default(), "does not exist"),
                 (&stopped, with(|stat| stat.size = 6), "not what was sent"),
@@ -191,9 +191,9 @@ mod tests {
                 (&stopped, with(|stat| stat.kind = Some("link".to_owned())), "does not exist"),
             ] {
                 let Err(Undone::Conflict(why)) = probe(true, service, &stat) else {
-                    panic!("{words}: it would be deleted");
+                    panic!("{fragment}: it would be deleted");
                 };
-                assert!(why.contains(words) && why.contains("nothing is deleted"), "{why}");
+                assert!(why.contains(fragment) && why.contains("nothing is deleted"), "{why}");
             }
             let late =
                 EtcdDeleteData { sha256: Deferred::Slot("${{ send@etcd-1#sha256 }}".to_owned()), ..action.clone() };

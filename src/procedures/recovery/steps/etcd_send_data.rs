@@ -160,7 +160,7 @@ mod tests {
                 action.probed(context, None, &host_observations(stat, service.clone()))
             };
             assert!(matches!(probe(PathState::default(), &stopped), Err(Undone::NotYet(_))));
-            for (service, words) in [
+            for (service, fragment) in [
                 (ServiceState { fenced: false, ..stopped.clone() }, "not fenced"),
                 (ServiceState { active: "active".to_owned(), ..stopped.clone() }, "may still be running"),
                 (ServiceState { holders: vec!["7 etcd".to_owned()], ..stopped.clone() }, "held by 7 etcd"),
@@ -168,9 +168,9 @@ mod tests {
                 (ServiceState { wal_dir: Some("/srv/wal".to_owned()), ..stopped.clone() }, "another directory"),
             ] {
                 let Err(Undone::Conflict(why)) = probe(PathState::default(), &service) else {
-                    panic!("{words}: it would be sent");
+                    panic!("{fragment}: it would be sent");
                 };
-                assert!(why.contains(words), "{why}");
+                assert!(why.contains(fragment), "{why}");
             }
             let there = PathState {
                 kind: Some("file".to_owned()),

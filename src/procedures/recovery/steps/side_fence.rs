@@ -120,15 +120,15 @@ mod tests {
     use crate::cluster::member::Id;
 
     fn check(hosts: &str, sides: &[&str]) -> Result<(), String> {
-        let words = |text: &str| text.split(' ').map(str::to_owned).collect();
+        let split = |text: &str| text.split(' ').map(str::to_owned).collect();
         let side = |places: &&str| ServingSide {
             cluster_id: Id(7),
             leader: Id(1),
-            places: words(places),
+            places: split(places),
             members: Vec::new(),
             revision: 1,
         };
-        SideFence { hosts: words(hosts) }.check(&sides.iter().map(side).collect::<Vec<_>>()).map_err(|risk| risk.hint)
+        SideFence { hosts: split(hosts) }.check(&sides.iter().map(side).collect::<Vec<_>>()).map_err(|risk| risk.hint)
     }
 
     #[test]

@@ -72,8 +72,8 @@ fn member(number: u64) -> Member {
 fn a_node_needs_no_inventory_and_no_ssh_to_itself() {
     let world = node("");
     write_database(&world, &[1, 2, 3]);
-    for words in [&[][..], &["--cluster", NAME]] {
-        let settings = world.resolve(words).unwrap();
+    for argv in [&[][..], &["--cluster", NAME]] {
+        let settings = world.resolve(argv).unwrap();
         let cluster = &settings.cluster;
         assert_eq!((cluster.name.as_str(), settings.file.as_ref(), settings.knows_hosts), (NAME, None, true));
         assert_eq!(
@@ -89,7 +89,7 @@ fn a_node_needs_no_inventory_and_no_ssh_to_itself() {
 
 #[test]
 fn every_explicit_source_and_a_playground_take_precedence() {
-    let name = |world: World, words: &[&str]| world.resolve(words).unwrap().cluster.name;
+    let name = |world: World, argv: &[&str]| world.resolve(argv).unwrap().cluster.name;
     assert_eq!(name(node("clusters: {prod: {endpoints: [https://p1:2379]}}"), &[]), "prod");
     assert_eq!(name(node(""), &["--endpoints", "https://127.0.0.12:2379"]), "127.0.0.12");
     assert_eq!(name(node("").with(&[("ETCDCTL_ENDPOINTS", "https://p1:2379")]), &[]), "p1");

@@ -73,7 +73,7 @@ impl HostCall<'_> {
             if !data_dir.running {
                 match verdict::refused_by_etcd(&dir.listing) {
                     Some(why) => data_dir.damage.push(why),
-                    None => data_dir.notes.extend(verdict::last_words(&dir.listing)),
+                    None => data_dir.notes.extend(verdict::describe_exit(&dir.listing)),
                 }
             }
             is_young = dir.covered() == 0;

@@ -63,7 +63,7 @@ impl HostCall<'_> {
             segments: names.iter().map(ToString::to_string).collect(),
         };
         let judge =
-            Script::new(&[read_data_dir::FUNCTIONS], "eval \"op_judge $words\"").with("words", join(task.words()));
+            Script::new(&[read_data_dir::FUNCTIONS], "eval \"op_judge $words\"").with("words", join(task.to_argv()));
         let frame = self.run(self.scripts().step(&judge, Feed::Bytes(reader.to_vec()))).await?;
         let answer = frame.text("judged").unwrap_or_default();
         let Ok(found) = serde_json::from_str::<Judged>(&answer) else {

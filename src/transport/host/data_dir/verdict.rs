@@ -214,7 +214,7 @@ pub(super) fn refused_by_etcd(listing: &Listing) -> Option<String> {
 }
 
 /// The message with which etcd ended, whatever the reason.
-pub(super) fn last_words(listing: &Listing) -> Option<String> {
+pub(super) fn describe_exit(listing: &Listing) -> Option<String> {
     let said = listing.why_ended.as_deref()?.trim();
     Some(format!("etcd ended with: {}", message(said)))
 }

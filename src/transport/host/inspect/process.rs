@@ -12,8 +12,8 @@ pub(super) fn read(service: &mut ServiceState, next: &ConfigState, frame: &Frame
         return;
     };
     // A process that has ended, and is still listed, has no command line.
-    let command = words(frame, "cmdline").filter(|words| !words.is_empty());
-    match words(frame, "environ").zip(command) {
+    let command = read_strings(frame, "cmdline").filter(|words| !words.is_empty());
+    match read_strings(frame, "environ").zip(command) {
         Some((environment, command)) => {
             let files = Files::of(frame);
             let file = |path: &str, kind| files.get(path, kind);
@@ -27,7 +27,7 @@ pub(super) fn read(service: &mut ServiceState, next: &ConfigState, frame: &Frame
     }
 }
 
-fn words(frame: &Frame, key: &str) -> Option<Vec<String>> {
+fn read_strings(frame: &Frame, key: &str) -> Option<Vec<String>> {
     let bytes = frame.bytes(key)?;
     let words = bytes.split(|byte| *byte == 0).filter(|word| !word.is_empty());
     Some(words.map(|word| String::from_utf8_lossy(word).into_owned()).collect())

@@ -1,6 +1,6 @@
 //! Calls to the backup store, as commands to type on this machine.
 
-use super::etcdctl_words;
+use super::etcdctl_command;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::ClusterConfig;
 use crate::op::BackupStoreOp;
@@ -15,7 +15,7 @@ pub(super) fn manual(cluster: &ClusterConfig, op: &BackupStoreOp) -> String {
     let save = ["snapshot".to_owned(), "save".to_owned(), file.clone()];
     [
         join(["mkdir", "-p", "-m", "0700", &own]),
-        etcdctl_words(cluster, &take.endpoint, &save),
+        etcdctl_command(cluster, &take.endpoint, &save),
         join(["sha256sum", &file]),
         format!("{}  # etcdctl up to 3.4", join(["etcdutl", "snapshot", "status", &file])),
     ]

@@ -198,9 +198,9 @@ async fn no_other_name_of_a_file_gets_its_new_owner() {
     let own = |name: &str| op::Own { path: planted.path(name), owner: ETCD.to_string(), mode: Some("666".to_owned()) };
     planted.link(&["link", "data/link"]);
     fs::hard_link(&planted.kept, planted.path("data/name")).unwrap();
-    for (name, words) in [("link", "is a link"), ("data", "has another name")] {
+    for (name, expected) in [("link", "is a link"), ("data", "has another name")] {
         let refused = planted.world.change(own(name).into(), name).await.unwrap_err();
-        assert!(refused.message.contains(words), "{refused}");
+        assert!(refused.message.contains(expected), "{refused}");
     }
     planted.untouched();
     fs::remove_file(planted.path("data/name")).unwrap();
@@ -249,8 +249,8 @@ async fn an_upgrade_replaces_all_programs_or_none_and_says_why() {
     };
     let failed = install("none").await;
     assert_eq!(failed.code, Some(1), "{}{}", failed.stdout, failed.stderr);
-    for words in ["the programs could not be replaced: the folder ", "/none is not there; etcd still runs"] {
-        assert!(failed.stdout.contains(words), "{}", failed.stdout);
+    for expected in ["the programs could not be replaced: the folder ", "/none is not there; etcd still runs"] {
+        assert!(failed.stdout.contains(expected), "{}", failed.stdout);
     }
     assert_eq!(fs::read_to_string(planted.path("etcd")).unwrap(), "older");
     assert!(!Path::new(&format!("{sent}/kept")).exists(), "what was kept for the way back takes room");

@@ -90,9 +90,9 @@ impl Old {
 }
 
 #[track_caller]
-fn refused(ended: Result<HostAnswer, CallError>, words: &str) {
-    let error = ended.expect_err(words);
-    assert!(error.message.contains(words), "{words}: {error}");
+fn refused(ended: Result<HostAnswer, CallError>, expected: &str) {
+    let error = ended.expect_err(expected);
+    assert!(error.message.contains(expected), "{expected}: {error}");
 }
 
 #[tokio::test]
@@ -230,7 +230,7 @@ async fn a_directory_that_may_not_be_etcds_is_left_alone() {
     write(world.path("state/c.fenced"), "");
     symlink(world.path("real"), world.path("link")).unwrap();
     let up = format!("{}/../", world.path("real"));
-    for (data_dir, wal_dir, words) in [
+    for (data_dir, wal_dir, expected) in [
         (world.path("link"), None, "is a symbolic link"),
         (world.path("foreign"), None, "not etcd's"),
         ("/".to_owned(), None, "not a plain path"),
@@ -242,12 +242,12 @@ async fn a_directory_that_may_not_be_etcds_is_left_alone() {
         let HostAnswer::OldData(state) = world.ask(query.into()).await.unwrap() else {
             panic!("another answer");
         };
-        assert!(state.refused.as_ref().is_some_and(|why| why.contains(words)), "{words}: {state:?}");
+        assert!(state.refused.as_ref().is_some_and(|why| why.contains(expected)), "{expected}: {state:?}");
         let kept = world.path("archive");
         write(&kept, "");
         let delete =
             op::DeleteData { data_dir, wal_dir, kept_on: "other".to_owned(), kept, sha256: sha256_hex(b""), size: 0 };
-        refused(world.change(delete.into(), words).await, words);
+        refused(world.change(delete.into(), expected).await, expected);
     }
     assert!(Path::new(&world.path("foreign/letter")).exists());
 }

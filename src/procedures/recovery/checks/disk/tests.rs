@@ -175,13 +175,13 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
             disk.judged(context, &answers)
         };
         assert!(judge(&disk, 400, 1400).is_ok());
-        for (one, room, words) in
+        for (one, room, fragment) in
             [(399, 1400, "etcd-1 has only 399 B free"), (400, 1399, "etcd-3 has only 1.4 KiB free for /srv/old")]
         {
             let Err(Unmet::No { saw, hint }) = judge(&disk, one, room) else {
-                panic!("{words}: it passed");
+                panic!("{fragment}: it passed");
             };
-            assert!(saw.contains(words) && hint.is_some_and(|hint| hint.ends_with("or so")), "{saw}");
+            assert!(saw.contains(fragment) && hint.is_some_and(|hint| hint.ends_with("or so")), "{saw}");
         }
         // A host that keeps the old data and is restored itself needs space for both.
         let both = DiskSpace {

@@ -99,7 +99,7 @@ fn nothing_is_created_in_place_of_a_volume() {
     let unit = |path: &str| format!("WorkingDirectory={path}\nExecStart=/usr/bin/etcd --data-dir {path}");
     let (declared, usual) = (place("/data/etcd", "/data"), place("/mnt/disk/etcd", "/mnt/disk"));
     let linked = "/data/etcd\n/disk/etcd\n/data\n\n/disk";
-    for (path, records, words) in [
+    for (path, records, expected) in [
         ("/data/etcd", &[("place", &*declared), ("unmounted", "/etc/fstab\n/data")][..], "`mount /data`"),
         ("/data/etcd", &[("place", &*declared), ("unmounted", "/etc/data.mount\n/data")][..], "start data.mount"),
         ("/mnt/disk/etcd", &[("place", &*usual)][..], "-o etcd /mnt/disk/etcd"),
@@ -108,7 +108,7 @@ fn nothing_is_created_in_place_of_a_volume() {
         let service = service_state(&unit(path), records);
         assert_eq!(created(&service), []);
         let remedy = service.directories.obstacle.unwrap().remedy("etcd");
-        assert!(remedy.contains(words), "{remedy}");
+        assert!(remedy.contains(expected), "{remedy}");
     }
     let unrelated = service_state(&unit("/data/etcd"), &[("place", &declared), ("unmounted", "/etc/fstab\n/dat")]);
     assert_eq!(created(&unrelated), [("/data/etcd", true)]);

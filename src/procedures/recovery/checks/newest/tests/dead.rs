@@ -18,7 +18,7 @@ fn dead_hosts_are_tried_at_the_urls_of_their_members() {
         let queries = condition.asks(context);
         let with = |port: &str, observation: Observation| {
             let knocks = |query: &Query| {
-                let command = |command: &Command| matches!(command, Command::Argv(words) if words.ends_with(&["etcd-2".to_owned(), port.to_owned()]));
+                let command = |command: &Command| matches!(command, Command::Argv(argv) if argv.ends_with(&["etcd-2".to_owned(), port.to_owned()]));
                 matches!(query, Query::Host { host, op: HostOp::RunQuery(op::RunQuery { command: asked, .. }) } if host == "etcd-1" && command(asked))
             };
             let mut observations = vec![no_members(), read(member_data(1, 9, (2, 9), 2))];
