@@ -91,7 +91,7 @@ fn build_reader(reader: &Path) -> Result<(), String> {
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    let first = said.lines().find(|line| line.contains("error")).unwrap_or("rustc failed");
+    let message = String::from_utf8_lossy(&output.stderr);
+    let first = message.lines().find(|line| line.contains("error")).unwrap_or("rustc failed");
     Err(first.to_owned())
 }

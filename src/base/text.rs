@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_as_its_mark_says_stays() {
+    fn undecodable_input_is_unchanged() {
         for bytes in [&b""[..], b"\xff", b"\xff\xfea", b"\xfe\xff\xd8\x00", b"\xfc"] {
             assert_eq!(plain(bytes), bytes);
         }

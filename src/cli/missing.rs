@@ -39,12 +39,12 @@ pub(super) fn ask(argv: &[OsString], error: &clap::Error, command: &Command) -> 
         _ => return None,
     };
     let Some(added) = added.ok()? else {
-        ui.say("declined; nothing was changed");
+        ui.info("declined; nothing was changed");
         return Some(Err(Exit::Declined));
     };
     let whole: Vec<OsString> = argv.iter().cloned().chain(added.into_iter().map(OsString::from)).collect();
     let shown = whole.iter().skip(1).map(|word| word.to_string_lossy().into_owned());
-    ui.say(&format!("\n$ etcdops {}\n", one_line(&join(shown))));
+    ui.info(&format!("\n$ etcdops {}\n", one_line(&join(shown))));
     Some(Ok(whole))
 }
 

@@ -144,7 +144,7 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
     context.ui.status(None);
     match result {
         Ok(FollowUp::Command(argv)) => {
-            context.ui.say(&format!("\n$ {}\n", quote::join(&argv)));
+            context.ui.info(&format!("\n$ {}\n", quote::join(&argv)));
             let argv: Vec<OsString> = argv.into_iter().map(OsString::from).collect();
             parse_and_run(argv, for_monitoring)
         }

@@ -60,7 +60,7 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
     if let [only] = stored.as_slice()
         && only.manifest.client_data().kubernetes
     {
-        context.ui.say("Backups lack the CA and keys of Kubernetes. Save /etc/kubernetes/pki separately.");
+        context.ui.info("Backups lack the CA and keys of Kubernetes. Save /etc/kubernetes/pki separately.");
     }
     // The losses of a recovery are computed from it.
     let evidence = observe_with_evidence(&settings.cluster, &transport, settings.query_timeout(), Depth::Brief).await;

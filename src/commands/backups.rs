@@ -275,7 +275,7 @@ impl<'a> BackupCommands<'a> {
             ui.json(&backups_view::list_json(cluster, &found, &copies));
             return Ok(Exit::Done);
         } else if found.backups.is_empty() {
-            ui.say(&format!("No backups found for cluster {}.", cluster.name));
+            ui.info(&format!("No backups found for cluster {}.", cluster.name));
             ui.hint("take a backup: etcdops backup");
         } else {
             ui.data(&backups_view::table(ui, &found.backups, self.context.now()));
@@ -308,7 +308,7 @@ impl<'a> BackupCommands<'a> {
         let op = BackupStoreOp::Copy { name: kept.manifest.name.clone(), to: dir.display().to_string() };
         self.perform(op).await.map_err(|error| Failure::of(Exit::Refused, &error))?;
         let copy = dir.join(&kept.manifest.name);
-        self.context.ui.say(&format!("Copied to {} (SHA-256 verified).", copy.display()));
+        self.context.ui.info(&format!("Copied to {} (SHA-256 verified).", copy.display()));
         Ok(Exit::Done)
     }
 }

@@ -152,14 +152,14 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
         ui.json(&certs_view::json(&settings.cluster.name, &overview, now));
     } else if overview.found.is_empty() {
         if overview.troubles.is_empty() {
-            ui.say(&format!("{} uses no certificates.", settings.cluster.name));
+            ui.info(&format!("{} uses no certificates.", settings.cluster.name));
         }
     } else {
         let soon = now.saturating_add(within).unwrap_or(jiff::Timestamp::MAX);
         let table = certs_view::table(&overview, now, soon, context.global.verbose > 0);
         ui.data(&table.render(ui.paint(), ui.screen.data_columns));
         if overview.is_of_kubeadm() {
-            ui.say("For the other Kubernetes certificates, run: kubeadm certs check-expiration");
+            ui.info("For the other Kubernetes certificates, run: kubeadm certs check-expiration");
         }
     }
     for trouble in &overview.troubles {

@@ -64,7 +64,7 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
     }
     let going: Vec<&CleanupDecision> = fates.iter().filter(|fate| fate.goes).collect();
     if going.is_empty() {
-        ui.say("Nothing to delete.");
+        ui.info("Nothing to delete.");
         return Ok(Exit::Done);
     }
     if args.plan {
@@ -105,7 +105,7 @@ pub(super) async fn offer(
     }
     match remove(context, settings, transport, (hosts, &going), false).await {
         Err(failure) if failure.exit == Exit::Declined => {
-            ui.say("Nothing was removed.");
+            ui.info("Nothing was removed.");
             Ok(())
         }
         ended => ended.map(drop),
@@ -127,7 +127,7 @@ async fn remove(
     }
     let going: Vec<&CleanupDecision> = going.iter().copied().filter(|fate| !(yes && fate.put_back)).collect();
     if going.is_empty() {
-        context.ui.say("Nothing was removed.");
+        context.ui.info("Nothing was removed.");
         return Ok(Exit::Done);
     }
     let total = going.iter().map(|fate| fate.data_dir.size).sum();
@@ -207,7 +207,7 @@ async fn delete(context: &Context, transport: &RealTransport, going: &[&CleanupD
     let failures: Vec<String> =
         join_all(removals).await.into_iter().filter_map(|ended| Some(ended.err()?.to_string())).collect();
     if failures.is_empty() {
-        context.ui.say(&format!("Deleted {}.", counted(going.len() as u64, "old copy", "old copies")));
+        context.ui.info(&format!("Deleted {}.", counted(going.len() as u64, "old copy", "old copies")));
         return Ok(Exit::Done);
     }
     let failure = Failure::new(Exit::Failed, "failed to delete some of the old data")

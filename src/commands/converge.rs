@@ -68,7 +68,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
         todo.push(("converge", given([("members", json!(members)), take_backup])));
     }
     if todo.is_empty() {
-        context.ui.say("All members already run this version; nothing to do.");
+        context.ui.info("All members already run this version; nothing to do.");
     }
     // `--plan` also answers the question whether anything differs.
     let is_drift_check = args.act.plan && !args.act.manual;
@@ -85,7 +85,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
         if args.act.only_shows() && plan.changes_anything() {
             // What would follow depends on this plan.
             if todo.peek().is_some() {
-                context.ui.say("The cluster is resized in a separate plan after the version change.");
+                context.ui.info("The cluster is resized in a separate plan after the version change.");
             }
             return Ok(if is_drift_check { Exit::Differs } else { Exit::Done });
         }

@@ -85,7 +85,7 @@ async fn check_records(
         return Err(Failure::usage(why).hint("use DNS names instead of addresses in the hosts' `peer_url`"));
     }
     let lines = needed(discovery, &peer_urls);
-    context.ui.say(&format!("Required DNS records:\n  {}", lines.join("\n  ")));
+    context.ui.info(&format!("Required DNS records:\n  {}", lines.join("\n  ")));
     let records = discovery.record_name("server", peer_urls.iter().any(|url| url.starts_with("https:")));
     let resolver = context.surroundings().resolver()?;
     let found = tokio::time::timeout(LONGEST, service_records(&records, resolver, LONGEST)).await;

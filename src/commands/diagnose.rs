@@ -71,7 +71,7 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     }
     if let Some(path) = &args.save {
         save(path, &samples, &Report::of(&cluster.name, &samples))?;
-        ui.say(&format!("\nSaved the diagnosis and its samples to {}.", path.display()));
+        ui.info(&format!("\nSaved the diagnosis and its samples to {}.", path.display()));
     }
     Ok(if samples.members.iter().any(MemberSamples::was_measured) { Exit::Done } else { Exit::Unknown })
 }

@@ -126,7 +126,7 @@ async fn once(
     if mode == Mode::Deep
         && let Some(same) = evidence.compared.as_ref().and_then(same_data)
     {
-        context.ui.say(&same);
+        context.ui.info(&same);
     }
     let notes = if mode == Mode::Again { Vec::new() } else { advice(context, settings, &evidence, &health, rounds) };
     show(context, settings, &evidence, &health, &notes, mode == Mode::Again);

@@ -123,7 +123,7 @@ pub(super) async fn save(context: &Context, settings: &Settings, transport: &Rea
         match call_backup_store(transport, BackupStoreOp::SaveHistory(take), cluster.call_timeout).await {
             Ok(_) => {
                 ui.status(None);
-                ui.say(&format!("Saved a snapshot, so compaction cannot remove this history.\nBackup: {name}\n\n"));
+                ui.info(&format!("Saved a snapshot, so compaction cannot remove this history.\nBackup: {name}\n\n"));
                 if !observed.quorum_proved {
                     let source = member.host.as_deref().unwrap_or(&member.endpoint);
                     ui.warn(&format!(

@@ -48,7 +48,7 @@ pub async fn run(context: &Context) -> Result<FollowUp, Failure> {
         return Ok(FollowUp::End(exit));
     }
     if offers.is_empty() {
-        context.ui.say(&context.ui.with_cluster_flags(USUAL));
+        context.ui.info(&context.ui.with_cluster_flags(USUAL));
         return Ok(FollowUp::End(exit));
     }
     // Whatever changes something shows its plan and asks.

@@ -135,12 +135,12 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
     let text = place.text(&draft)?;
     context.ui.data(&format!("\n{text}"));
     if let Some(files) = borrowed.summary() {
-        context.ui.say(&files);
+        context.ui.info(&files);
     }
     confirm_yes_no(context, place.question(&draft), Vec::new(), args.yes, "nothing was written").await?;
     borrowed.write()?;
     place.write(&draft)?;
-    context.ui.say(&format!("Wrote {}\n", place.file.display()));
+    context.ui.info(&format!("Wrote {}\n", place.file.display()));
     show_health(context, &place, &draft).await
 }
 
@@ -241,7 +241,7 @@ fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: 
         ]);
     }
     let ui = &context.ui;
-    ui.say(&format!("\n{}", table.render(ui.paint_talk(), ui.screen.talk_columns)));
+    ui.info(&format!("\n{}", table.render(ui.paint_talk(), ui.screen.talk_columns)));
     for failure in problems::of_sudo(found).into_iter().chain(problems::of_ssh(found)) {
         ui.warn(&failure.text());
         if let Some(hint) = failure.error.remedy() {

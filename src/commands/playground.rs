@@ -61,7 +61,7 @@ async fn up(context: &Context, args: &UpArgs, root: &Path) -> Result<Exit, Failu
         tls: false,
         timeout: context.global.timeout.map_or(TIMEOUT, |timeout| timeout.0),
     };
-    let tell = |text: &str| context.ui.say(text);
+    let tell = |text: &str| context.ui.info(text);
     let done = playground::up(root, &options, &tell).await.map_err(|error| failure(&error))?;
     if done.kind == UpKind::New {
         remembered::forget(layout::CLUSTER);
@@ -72,7 +72,7 @@ async fn up(context: &Context, args: &UpArgs, root: &Path) -> Result<Exit, Failu
         context.ui.data(&up_text(root, &done));
         if done.kind == UpKind::New {
             let width = context.ui.screen.talk_width();
-            context.ui.say(&wrap("", DIFFERENCES, width));
+            context.ui.info(&wrap("", DIFFERENCES, width));
         }
     }
     Ok(Exit::Done)

@@ -120,7 +120,7 @@ fn plan(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
 async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) -> Result<Exit, Failure> {
     let ui = &context.ui;
     let width = ui.screen.talk_width();
-    ui.say(&wrap("", &headline(context, settings, chosen), width));
+    ui.info(&wrap("", &headline(context, settings, chosen), width));
     let at = context.now();
     let place = Workspace::make(&chosen.parent).await?;
     let ended = tokio::select! {

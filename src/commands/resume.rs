@@ -38,7 +38,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     if matches!(stored.state.ended, Some(RunOutcome::Done)) {
         pins::release(context, &stored.plan).await;
         if !runs::abandon::clear_old_markers(context, stored).await? {
-            context.ui.say(&format!("Run {} is already done. Nothing to resume.", stored.id));
+            context.ui.info(&format!("Run {} is already done. Nothing to resume.", stored.id));
         }
         if args.write_inventory {
             let settings = context.settings_of(&stored.plan.cluster).await?;
@@ -63,7 +63,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         && let Some(later) = adopt::ended_elsewhere(&run, &transport).await?
     {
         pins::release(context, &stored.plan).await;
-        context.ui.say(&adopt::describe_remote_completion(&later));
+        context.ui.info(&adopt::describe_remote_completion(&later));
         if args.write_inventory {
             inventory_change::after(context, &settings, &transport, &later.plan, Update::WriteOnly).await?;
         }

@@ -109,7 +109,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     if rows.is_empty() {
-        ui.say("No runs found.");
+        ui.info("No runs found.");
         return Ok(Exit::Done);
     }
     ui.data(&runs_view::table(&rows).render(ui.paint(), ui.screen.data_columns));
@@ -139,7 +139,7 @@ async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Opti
             .hint(format!("etcdops runs report {} --to FILE", stored.id)));
     }
     write_private(file, page.as_bytes()).map_err(|error| Failure::of(Exit::Refused, &error))?;
-    context.ui.say(&format!("Wrote {}", file.display()));
+    context.ui.info(&format!("Wrote {}", file.display()));
     Ok(Exit::Done)
 }
 

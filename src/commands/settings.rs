@@ -106,7 +106,7 @@ async fn show(context: &Context, args: &SettingsArgs) -> Result<Exit, Failure> {
         ui.data(&format!("\n{lines}"));
     }
     if args.names.is_empty() && !args.all {
-        ui.say("\nFor names, URLs, paths and all defaults, add --all.");
+        ui.info("\nFor names, URLs, paths and all defaults, add --all.");
     }
     for warning in settings_view::warnings(&shown) {
         ui.warn(&warning);

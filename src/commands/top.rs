@@ -169,7 +169,7 @@ fn show(context: &Context, args: &TopArgs, usage: &SpaceUsage, before: Option<&W
     for (_, weight) in rows {
         all += weight;
     }
-    ui.say(&format!(
+    ui.info(&format!(
         "Total: {}, {}. Old revisions use {}.\nCompaction and defragmentation reclaim the space of old revisions.",
         text::count(usize::try_from(all.keys).unwrap_or(usize::MAX), "key"),
         text::bytes(all.bytes),

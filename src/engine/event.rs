@@ -96,7 +96,8 @@ pub enum EventKind {
         how: String,
     },
     /// A message for the operator, such as a host that stays frozen or fenced.
-    Said {
+    #[serde(rename = "said")]
+    Message {
         text: String,
     },
     Ended {
@@ -131,7 +132,7 @@ impl EventKind {
     /// The warnings to show for this event. Broken promises that fail the run are reported with its error instead.
     pub fn warnings(&self) -> Vec<String> {
         match self {
-            Self::Said { text } | Self::HoldLost { text, .. } | Self::Reverting { text, .. } => vec![text.clone()],
+            Self::Message { text } | Self::HoldLost { text, .. } | Self::Reverting { text, .. } => vec![text.clone()],
             Self::Verified { enforced, broken, unverified, .. } => {
                 let broken = broken.iter().filter(|_| !enforced).map(|one| ("Broken promise", one));
                 let all = broken.chain(unverified.iter().map(|one| ("Not verified", one)));

@@ -214,7 +214,7 @@ impl LastKnown {
     }
 
     /// Whether only the timestamps differ, by less than `REWRITE_INTERVAL`. If so, the file need not be rewritten.
-    pub fn says_the_same(&self, before: &Self) -> bool {
+    pub fn is_equivalent_to(&self, before: &Self) -> bool {
         let time = |record: &Self| record.at.parse::<jiff::Timestamp>().ok();
         let recent = match (time(before), time(self)) {
             (Some(before), Some(now)) => now.duration_since(before).abs() < LONG_AGO,
@@ -294,8 +294,8 @@ mod tests {
     #[test]
     fn only_news_and_old_records_are_worth_writing() {
         let before = record("2026-11-20T12:00:00Z", 7);
-        assert!(record("2026-11-20T12:00:59Z", 7).says_the_same(&before));
-        assert!(!record("2026-11-20T12:01:00Z", 7).says_the_same(&before));
-        assert!(!record("2026-11-20T12:00:01Z", 8).says_the_same(&before));
+        assert!(record("2026-11-20T12:00:59Z", 7).is_equivalent_to(&before));
+        assert!(!record("2026-11-20T12:01:00Z", 7).is_equivalent_to(&before));
+        assert!(!record("2026-11-20T12:00:01Z", 8).is_equivalent_to(&before));
     }
 }

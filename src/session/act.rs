@@ -210,7 +210,7 @@ pub(crate) async fn make_plan(
             check_agreed_loss(options, &plan)?;
             // A plan without changes runs without being shown.
             if !overrides.is_empty() && !plan.changes_anything() && !options.only_shows() {
-                context.ui.say(&overrides.join("\n"));
+                context.ui.info(&overrides.join("\n"));
             }
             let takeover = find_takeover(context, options, &plan, transport).await?.list_warnings(&plan);
             plan.summary.warnings.extend(takeover.into_iter().chain(overrides));
@@ -282,7 +282,7 @@ pub(crate) async fn show(
         write_private(path, json()?.as_bytes()).map_err(|error| Failure::of(Exit::Usage, &error))?;
         let file = quote(&path.to_string_lossy());
         let apply = format!("Saved the plan to {}. To run it: etcdops apply {file}", path.display());
-        ui.say(&ui.with_cluster_flags(&apply));
+        ui.info(&ui.with_cluster_flags(&apply));
     }
     let print = |view: &View<'_>| ui.data(&ui.with_cluster_flags(&plan_view::render(plan, view)));
     let view = || View::new(ui.screen.prose_width(), ui.paint());

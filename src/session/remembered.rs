@@ -70,7 +70,7 @@ pub(crate) fn catch_up(context: &Context, settings: &Settings, current: &Current
 }
 
 pub(crate) fn save(context: &Context, before: Option<&LastKnown>, record: &LastKnown) {
-    if before.is_some_and(|before| record.says_the_same(before)) {
+    if before.is_some_and(|before| record.is_equivalent_to(before)) {
         return;
     }
     let mut record = record.clone();

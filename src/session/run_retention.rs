@@ -24,7 +24,7 @@ pub(crate) fn prune(context: &Context, settings: &Settings) {
     let old = own.skip(most).filter(|row| may_go(row));
     let gone = old.filter(|row| row.id.parse().is_ok_and(|run| store.forget(&run))).count();
     if gone > 0 {
-        context.ui.say(&format!(
+        context.ui.info(&format!(
             "Removed {} of {name} from this machine, keeping the newest {} (runs.keep in the inventory).",
             text::count(gone, "old run"),
             settings.keep_runs

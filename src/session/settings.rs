@@ -283,7 +283,7 @@ impl Context {
     pub async fn settings(&self) -> Result<Settings, Failure> {
         let settings = resolve(&self.global, &self.surroundings()).await?;
         for note in &settings.notes {
-            self.ui.say(note);
+            self.ui.info(note);
         }
         super::other_stores::warn_of_hidden_inventory(self, &settings);
         Ok(settings)

@@ -147,7 +147,7 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
     };
     let plural = task.plural();
     if work.files.iter().all(|file| file.now.is_none()) {
-        context.ui.say(&format!("There is no timer for {plural} of {cluster}."));
+        context.ui.info(&format!("There is no timer for {plural} of {cluster}."));
         return Ok(Exit::Done);
     }
     let question = format!("Remove the timer for {plural} of {cluster}?");
@@ -159,7 +159,7 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
         TimerTask::Backup => "taken",
         TimerTask::Rehearse => "made",
     };
-    context.ui.say(&format!("{}.timer is removed; {plural} of {cluster} are {by_hand} only by hand now.", work.name));
+    context.ui.info(&format!("{}.timer is removed; {plural} of {cluster} are {by_hand} only by hand now.", work.name));
     Ok(Exit::Done)
 }
 

@@ -215,7 +215,7 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     }
     let no_container = service.config.why_no_container().filter(|_| service.kind == ServiceKind::StandaloneContainer);
     if let Some(blocked) = service.config.blocked.as_ref().or(no_container.as_ref()) {
-        return Some(because(Reason::CannotStart, blocked.says.clone(), format!("On {{host}}: {}", blocked.remedy)));
+        return Some(because(Reason::CannotStart, blocked.message.clone(), format!("On {{host}}: {}", blocked.remedy)));
     }
     if let Some(unit) = &service.masked {
         return Some(because(

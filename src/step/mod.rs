@@ -34,7 +34,7 @@ use crate::op::{Call, CallError, Observations, Reply, To};
 pub use deferred::Deferred;
 pub use kind::ActionKind;
 use majority::DataRisk;
-pub use output::{Output, OutputType, SAYS};
+pub use output::{Output, OutputType, SUMMARY_KEY};
 
 /// The possible effect of a step on the cluster.
 #[derive(

@@ -1,7 +1,7 @@
 //! The fields of an action's output, which expressions read as `facts.NAME.FIELD` or `steps.ID.FIELD`.
 
 /// The output field that is shown to the operator when a step finishes.
-pub const SAYS: &str = "says";
+pub const SUMMARY_KEY: &str = "says";
 
 /// An output field. `runbooks check` rejects references to undeclared fields.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +22,7 @@ pub enum OutputType {
 }
 
 impl Output {
-    pub const SAYS: Self = Self::text(SAYS, "A summary for the operator.");
+    pub const SUMMARY: Self = Self::text(SUMMARY_KEY, "A summary for the operator.");
 
     pub const fn text(name: &'static str, doc: &'static str) -> Self {
         Self { name, of: OutputType::Text, doc }

@@ -161,18 +161,18 @@ mod tests {
     use crate::transport::tls::Tls;
 
     /// The result of a request to a port that sends this text and closes; `None`: it sends nothing.
-    async fn asked(says: Option<&'static str>, scheme: &str) -> Result<HttpAnswer, CallError> {
+    async fn asked(message: Option<&'static str>, scheme: &str) -> Result<HttpAnswer, CallError> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("{scheme}://localhost:{}/a?b", listener.local_addr().unwrap().port());
         let server = tokio::spawn(async move {
             loop {
                 let (mut socket, _) = listener.accept().await.unwrap();
                 tokio::spawn(async move {
-                    let Some(says) = says else { return pending().await };
+                    let Some(message) = message else { return pending().await };
                     let mut heard = [0; 1024];
                     let count = socket.read(&mut heard).await.unwrap_or_default();
                     let echoed = String::from_utf8_lossy(&heard[..count]).lines().next().unwrap_or("").to_owned();
-                    let _ = socket.write_all(says.replace("ECHO", &echoed).as_bytes()).await;
+                    let _ = socket.write_all(message.replace("ECHO", &echoed).as_bytes()).await;
                 });
             }
         });
@@ -186,7 +186,7 @@ mod tests {
         let dialer = Arc::new(Dialer::new(Tls::load(&TlsFiles::default()).unwrap(), Route::Direct, None));
         let http = Http::new(dialer.clone(), dialer);
         // A response may take long on a busy machine.
-        let timeout = Duration::from_secs(if says.is_some() { 30 } else { 2 });
+        let timeout = Duration::from_secs(if message.is_some() { 30 } else { 2 });
         let ended = http.perform(&request, timeout).await;
         server.abort();
         ended
@@ -201,7 +201,7 @@ mod tests {
 
     #[tokio::test]
     async fn each_failure_has_its_cause() {
-        for (says, scheme, fault, expected) in [
+        for (message, scheme, fault, expected) in [
             (Some("SSH-2.0-OpenSSH_9.2\r\n"), "http", Fault::Garbage, "does not speak HTTP"),
             (Some("SSH-2.0-OpenSSH_9.2\r\n"), "https", Fault::Tls, "(try http://)"),
             (Some("\u{15}\u{3}\u{1}"), "http", Fault::Tls, "this port speaks TLS"),
@@ -209,9 +209,9 @@ mod tests {
             (None, "http", Fault::Silent, "accepted, but no response within 2 s"),
             (None, "https", Fault::Silent, "accepted, but no response within 2 s"),
         ] {
-            let error = asked(says, scheme).await.unwrap_err();
-            assert_eq!(error.fault, fault, "{says:?} {scheme}: {error:?}");
-            assert!(error.message.contains(expected), "{says:?} {scheme}: {error:?}");
+            let error = asked(message, scheme).await.unwrap_err();
+            assert_eq!(error.fault, fault, "{message:?} {scheme}: {error:?}");
+            assert!(error.message.contains(expected), "{message:?} {scheme}: {error:?}");
         }
     }
 }

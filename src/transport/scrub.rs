@@ -75,9 +75,9 @@ mod tests {
             Ok(Reply::Http(HttpAnswer { status: 200, body: said() })),
             Err(CallError::new(Fault::Refused, said(), "h", said())),
         ];
-        for mut said in answers {
-            answer(&mut said);
-            let shown = format!("{said:?}");
+        for mut message in answers {
+            answer(&mut message);
+            let shown = format!("{message:?}");
             assert!(!shown.contains("hunter") && shown.contains("as root: ****"), "{shown}");
         }
         let lines = Lines::default();

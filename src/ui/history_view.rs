@@ -47,7 +47,7 @@ impl HistoryView<'_> {
         }
         self.show_omissions(ui);
         if oldest > 1 {
-            ui.say(&format!("\nThe history before revision {oldest} has been compacted."));
+            ui.info(&format!("\nThe history before revision {oldest} has been compacted."));
         }
         if let Some(older) = self.older {
             ui.hint(&format!("for earlier changes: {}", self.again(older, &[])));
@@ -91,7 +91,7 @@ impl HistoryView<'_> {
         ];
         let parts: Vec<String> = parts.into_iter().flatten().collect();
         if !parts.is_empty() {
-            ui.say(&format!("\nNot shown: {}.", and_list(&parts)));
+            ui.info(&format!("\nNot shown: {}.", and_list(&parts)));
             let flags: &[&str] = if omitted > 0 { &["--rows", "100"] } else { &["--all"] };
             ui.hint(&format!("to list more: {}", self.again(self.backup, flags)));
         }

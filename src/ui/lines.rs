@@ -115,7 +115,7 @@ impl Lines {
     }
 
     /// The lines that a successful call says. They are prefixed with `host` if it is given.
-    fn said(&self, output: &Value, host: Option<&str>) -> Vec<String> {
+    fn output_lines(&self, output: &Value, host: Option<&str>) -> Vec<String> {
         match &self.plan {
             Some(plan) if self.ui.manner.verbose == 0 => step_output::lines(plan, output, host),
             _ => step_output::all_lines(output, host),
@@ -124,7 +124,7 @@ impl Lines {
 
     /// A successful step in one line. If its calls have several messages, these follow below.
     pub(super) fn finished(&self, at: Timestamp, events: &[Event]) {
-        let mut said: Vec<String> = Vec::new();
+        let mut text: Vec<String> = Vec::new();
         let (mut title, mut took, mut all_before) = (String::new(), String::new(), true);
         let calls = events.iter().filter(|event| matches!(event.kind, EventKind::CallEnded { .. })).count();
         for event in events {
@@ -132,22 +132,22 @@ impl Lines {
                 EventKind::StepStarted { step } => (title, took) = (self.step_line(step), self.took(at, step)),
                 EventKind::CallEnded { host, end: CallEnd::Done { output, already }, .. } => {
                     all_before &= already;
-                    let message = self.said(output, host.as_deref().filter(|_| calls > 1)).join("\n");
-                    if !message.is_empty() && !said.contains(&message) {
-                        said.push(message);
+                    let message = self.output_lines(output, host.as_deref().filter(|_| calls > 1)).join("\n");
+                    if !message.is_empty() && !text.contains(&message) {
+                        text.push(message);
                     }
                 }
                 _ => {}
             }
         }
         let before = if all_before { " (already done)" } else { "" };
-        let (first, rest) = match said.as_slice() {
+        let (first, rest) = match text.as_slice() {
             [only] => only.split_once('\n').unwrap_or((only, "")),
             _ => ("", ""),
         };
         let first = if first.is_empty() || title.contains(first) { String::new() } else { format!(": {first}") };
         self.timed(at, &format!("{} {title}{first}{before}{took}", self.ui.paint().green("✓")));
-        let several = if said.len() > 1 { said.as_slice() } else { &[] };
+        let several = if text.len() > 1 { text.as_slice() } else { &[] };
         for line in several.iter().flat_map(|words| words.lines()).chain(rest.lines()) {
             self.put(&format!("{UNDER_TIME}  "), line);
         }
@@ -157,13 +157,13 @@ impl Lines {
         let (paint, on) = (self.ui.paint(), prefix(host));
         match end {
             CallEnd::Done { already: true, output } => {
-                let said = message(output).and_then(|said| said.lines().next());
-                let said = said.map_or_else(String::new, |said| format!(": {}", harmless(said)));
-                self.timed(at, &format!("  {}{on} already done{said}", paint.green("✓")));
+                let text = message(output).and_then(|message| message.lines().next());
+                let message = text.map_or_else(String::new, |message| format!(": {}", harmless(message)));
+                self.timed(at, &format!("  {}{on} already done{message}", paint.green("✓")));
             }
             CallEnd::Done { output, .. } => {
                 let took = self.took(at, &key(step, host));
-                let mut lines = self.said(output, None).into_iter();
+                let mut lines = self.output_lines(output, None).into_iter();
                 let first = lines.next().unwrap_or_else(|| "done".to_owned());
                 self.timed(at, &format!("  {}{on} {first}{took}", paint.green("✓")));
                 for line in lines {
@@ -280,7 +280,7 @@ impl Lines {
             && !matches!(
                 &event.kind,
                 EventKind::CallEnded { end: CallEnd::Failed { .. } | CallEnd::InDoubt { .. }, .. }
-                    | EventKind::Said { .. }
+                    | EventKind::Message { .. }
                     | EventKind::Verified { .. }
                     | EventKind::Reverting { .. }
                     | EventKind::Interrupted { .. }

@@ -226,7 +226,7 @@ impl Ui {
     }
 
     /// Prints a message on stderr, unless `--quiet` is set.
-    pub fn say(&self, text: &str) {
+    pub fn info(&self, text: &str) {
         if !self.manner.quiet {
             self.talk(text);
         }
@@ -241,7 +241,7 @@ impl Ui {
     /// Suggests the next command or action.
     pub fn hint(&self, hint: &(impl std::fmt::Display + ?Sized)) {
         let head = self.paint_talk().cyan("hint:");
-        self.say(&self.wrap_talk(&format!("{head} "), &hint.to_string()));
+        self.info(&self.wrap_talk(&format!("{head} "), &hint.to_string()));
     }
 
     /// Prints a message on stderr if `-v` is set.
@@ -341,7 +341,7 @@ mod tests {
                     write(&ui, "two");
                 }
                 assert_eq!(ui.data_lost(), !error.is_empty());
-                ui.say("still talking");
+                ui.info("still talking");
                 assert_eq!(talk.text(), format!("{error}still talking\n"));
             }
         }
@@ -352,7 +352,7 @@ mod tests {
         let manner = OutputOptions { quiet: true, ..OutputOptions::default() };
         let (ui, captured) = Ui::captured(manner, Screen::plain(80));
         ui.data("data");
-        ui.say("talk");
+        ui.info("talk");
         ui.hint("hint");
         ui.warn("careful");
         assert_eq!(captured.data(), "data\n");
@@ -364,7 +364,7 @@ mod tests {
         let screen = Screen { live: true, ..Screen::plain(80) };
         let (ui, captured) = Ui::captured(OutputOptions::default(), screen);
         ui.status(Some("waiting"));
-        ui.say("line");
+        ui.info("line");
         ui.status(None);
         let talk = captured.talk();
         let (before, after) = talk.split_once("line\n").unwrap();

@@ -225,7 +225,7 @@ impl Progress {
         self.last_wait = (at, String::new());
         if self.is_live() {
             if plan.changes_anything() {
-                self.ui.say("");
+                self.ui.info("");
             }
             self.ui.bars.heading(if plan.locks_hosts() { "Locking the hosts" } else { "Checking the cluster" });
         }
@@ -243,7 +243,7 @@ impl Progress {
         self.end_unfinished(at, in_doubt);
         self.ui.bars.end_all();
         if outcome != RunOutcome::Done && !self.state.calls.is_empty() {
-            self.ui.say("");
+            self.ui.info("");
         }
     }
 }

@@ -110,11 +110,11 @@ impl Ui {
             return;
         }
         let width = self.screen.talk_width();
-        self.say(&text::wrap("", &format!("{} ({})", entry.name, entry.origin), width));
-        self.say(&text::wrap("  ", &flowing(&runbook.description), width));
+        self.info(&text::wrap("", &format!("{} ({})", entry.name, entry.origin), width));
+        self.info(&text::wrap("  ", &flowing(&runbook.description), width));
         for (name, parameter) in &runbook.parameters {
             let given = if is_part(&entry.name) { format!("  {name}: … ") } else { format!("  --set {name}=… ") };
-            self.say(&text::wrap(&given, &describe_parameter(parameter), width));
+            self.info(&text::wrap(&given, &describe_parameter(parameter), width));
         }
         self.data(entry.source.text.trim_end());
     }
@@ -190,19 +190,19 @@ fn index(topics: &[Topic], pages: &[ReferencePage], width: usize) -> String {
 }
 
 fn describe_parameter(parameter: &Parameter) -> String {
-    let mut said = parameter.kind.name();
+    let mut message = parameter.kind.name();
     if parameter.many {
-        said.push_str(", comma-separated list");
+        message.push_str(", comma-separated list");
     }
     match &parameter.default {
-        Some(serde_json::Value::String(text)) => said.push_str(&format!(", default {text}")),
-        Some(default) => said.push_str(&format!(", default {default}")),
-        None => said.push_str(", required"),
+        Some(serde_json::Value::String(text)) => message.push_str(&format!(", default {text}")),
+        Some(default) => message.push_str(&format!(", default {default}")),
+        None => message.push_str(", required"),
     }
     if !parameter.help.is_empty() {
-        said.push_str(&format!(". {}", parameter.help));
+        message.push_str(&format!(". {}", parameter.help));
     }
-    said
+    message
 }
 
 #[cfg(test)]

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_run_says_what_it_still_holds() {
+    fn failed_run_lists_its_holds() {
         let row = row(&stored(sample::events()));
         assert_eq!(row.state, RunStanding::Failed);
         assert!(row.resumable);

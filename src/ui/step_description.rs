@@ -7,7 +7,7 @@ use super::text::harmless;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::step::actions::messages::{Confirm, Note};
-use crate::step::{Named, SAYS};
+use crate::step::{Named, SUMMARY_KEY};
 
 pub(super) fn in_one_line(plan: &Plan, step: &PlannedStep) -> String {
     waits_for(plan, step).unwrap_or_else(|| headline(step))
@@ -51,8 +51,8 @@ pub(super) fn printed(output: &Value) -> Option<&str> {
 
 /// The message in the output of a call, or what its command printed.
 pub(super) fn message(output: &Value) -> Option<&str> {
-    let said = output.get(SAYS).and_then(Value::as_str).or_else(|| printed(output))?;
-    Some(said).filter(|said| !said.trim().is_empty())
+    let message = output.get(SUMMARY_KEY).and_then(Value::as_str).or_else(|| printed(output))?;
+    Some(message).filter(|message| !message.trim().is_empty())
 }
 
 /// The text of a `confirm` action.

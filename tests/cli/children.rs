@@ -67,7 +67,7 @@ fn no_command_starts_ssh_with_no_ssh() {
     }
     let _ = run("runs list", &["--no-ssh"]).code(0);
     for command in ["logs", "certs", "backup --yes", "alarms disarm --yes", "restart --plan", "resume"] {
-        let _ = run(command, &["--no-ssh"]).code(2).says(&["cannot use --no-ssh"]);
+        let _ = run(command, &["--no-ssh"]).code(2).stderr_contains(&["cannot use --no-ssh"]);
     }
     assert!(!observed.exists());
 }

@@ -65,7 +65,7 @@ fn the_schema_and_the_reader_agree() {
 fn inventories_are_looked_for_in_order() {
     let mut cli = Cli::new();
     let named = |name: &str| ONE.replace("tools-k8s", name);
-    cli.run(["config", "show"]).code(2).says(&["no cluster is configured", "./etcdops.yaml", "--endpoints"]);
+    cli.run(["config", "show"]).code(2).stderr_contains(&["no cluster is configured", "./etcdops.yaml", "--endpoints"]);
     cli.write("../config/etcdops/etcdops.yaml", &named("of-the-user"));
     cli.run(["config", "show"]).code(0).shows(&["cluster of-the-user"]);
     cli.write("etcdops.yaml", &named("of-the-folder"));
@@ -77,7 +77,7 @@ fn inventories_are_looked_for_in_order() {
     cli.run(["config", "show", "--config", "flag.yaml"]).code(0).shows(&["cluster of-the-flag"]);
     cli.run(["config", "show", "--config", "none.yaml"])
         .code(2)
-        .says(&["cannot read the inventory none.yaml", "check the path in --config"]);
+        .stderr_contains(&["cannot read the inventory none.yaml", "check the path in --config"]);
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn an_inventory_that_others_may_have_planted_is_used_only_by_name() {
     cli.write("etcdops.yaml", ONE);
     let mode = |mode: u32| std::fs::set_permissions(cli.work(), std::fs::Permissions::from_mode(mode)).unwrap();
     mode(0o1777);
-    cli.run(["config", "show"]).code(2).says(&[
+    cli.run(["config", "show"]).code(2).stderr_contains(&[
         "cannot trust the inventory",
         "is world-writable",
         "--config ./etcdops.yaml",
@@ -103,7 +103,7 @@ fn every_mistake_of_a_file_is_shown_with_its_line_and_a_hint() {
         "etcdops.yaml",
         "clusters:\n  c:\n    endpoints: [https://a]\n    datadir: /x\n    hosts:\n      b: {ssh: -oProxyCommand=x}\n",
     );
-    cli.run(["config", "show"]).code(2).stdout("").says(&[
+    cli.run(["config", "show"]).code(2).stdout("").stderr_contains(&[
         "etcdops.yaml:3:17",
         "write for example `https://a:2379`",
         "etcdops.yaml:4:5",
@@ -118,7 +118,7 @@ fn every_mistake_of_a_file_is_shown_with_its_line_and_a_hint() {
         ("clusters: {c: {api: ssh, api: direct}}", "the key `api` appears twice"),
     ] {
         cli.write("etcdops.yaml", text);
-        cli.run(["config", "show"]).code(2).says(&[part]);
+        cli.run(["config", "show"]).code(2).stderr_contains(&[part]);
     }
 }
 
@@ -126,7 +126,7 @@ fn every_mistake_of_a_file_is_shown_with_its_line_and_a_hint() {
 fn an_unknown_cluster_is_told_with_the_nearest_name() {
     let cli = Cli::new();
     cli.write("etcdops.yaml", ONE);
-    cli.run(["config", "show", "--cluster", "tool-k8s"]).code(2).says(&[
+    cli.run(["config", "show", "--cluster", "tool-k8s"]).code(2).stderr_contains(&[
         "cluster `tool-k8s` not found",
         "clusters in ./etcdops.yaml: tools-k8s",
         "did you mean `--cluster tools-k8s`?",
@@ -139,7 +139,7 @@ fn secrets_are_refused_where_others_can_read_them() {
     cli.write("etcdops.yaml", ONE);
     let refused = cli.run(["config", "show", "--user", "root:hunter2"]).code(2);
     assert!(!refused.stderr.contains("hunter2"), "{}", refused.stderr);
-    let _ = refused.says(&["cannot take a password in --user", "--password-file"]);
+    let _ = refused.stderr_contains(&["cannot take a password in --user", "--password-file"]);
     let password = cli.write("password", "hunter2\n");
     std::fs::set_permissions(&password, std::fs::Permissions::from_mode(0o644)).unwrap();
     let words = ["--user", "root", "--password-file", "password", "--timeout", "2s"];

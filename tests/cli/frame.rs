@@ -28,7 +28,7 @@ fn a_leading_tilde_in_a_file_flag_is_the_home_directory() {
 #[test]
 fn no_words_at_all_lead_to_the_first_command() {
     let begin = ["No cluster is configured", "etcdops init", "etcdops --help"];
-    let _ = Cli::new().run([""; 0]).code(2).stdout("").says(&begin);
+    let _ = Cli::new().run([""; 0]).code(2).stdout("").stderr_contains(&begin);
 }
 
 #[test]
@@ -43,13 +43,13 @@ fn a_wrong_word_gets_the_nearest_right_one() {
         .run(["completion", "bash"])
         .code(2)
         .stdout("")
-        .says(&["unknown command `completion`", "`completions`"]);
-    let _ = Cli::new().run(["completions", "bash", "--timeout", "5"]).code(2).says(&[
+        .stderr_contains(&["unknown command `completion`", "`completions`"]);
+    let _ = Cli::new().run(["completions", "bash", "--timeout", "5"]).code(2).stderr_contains(&[
         "invalid value for --timeout",
         "`5` is not a duration",
         "`30s`",
     ]);
-    let _ = Cli::new().run(["completions", "tcsh"]).code(2).says(&["bash, zsh, fish"]);
+    let _ = Cli::new().run(["completions", "tcsh"]).code(2).stderr_contains(&["bash, zsh, fish"]);
 }
 
 #[test]
@@ -62,10 +62,10 @@ fn a_reader_that_goes_away_is_a_quiet_success() {
         .spawn()
         .unwrap();
     drop(child.stdout.take());
-    let mut said = String::new();
-    child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
+    let mut message = String::new();
+    child.stderr.take().unwrap().read_to_string(&mut message).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(0));
-    assert_eq!(said, "");
+    assert_eq!(message, "");
 }
 
 #[test]
@@ -74,9 +74,9 @@ fn results_that_a_full_disk_does_not_take_are_no_success() {
     let cli = Cli::new();
     let mut program = cli.program();
     let ended = program.args(["runbooks", "schema"]).stdout(full).output().unwrap();
-    let said = String::from_utf8_lossy(&ended.stderr).into_owned();
-    assert_eq!(ended.status.code(), Some(3), "{said}");
-    assert!(said.contains("the results cannot be written: No space left"), "{said}");
+    let message = String::from_utf8_lossy(&ended.stderr).into_owned();
+    assert_eq!(ended.status.code(), Some(3), "{message}");
+    assert!(message.contains("the results cannot be written: No space left"), "{message}");
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn an_unreadable_record_does_not_block_other_runs() {
     cli.write("../state/etcdops/runs/2026-11-20-1304-k3f9/journal.jsonl", "nonsense\n");
     cli.write("../state/etcdops/runs/2026-11-20-1305-k3f9/journal.jsonl", "{\"at\":");
     let ran = cli.run(["resume"]).code(2);
-    let _ = ran.says(&["skipping run 2026-11-20-1304-k3f9", "no run to resume"]);
+    let _ = ran.stderr_contains(&["skipping run 2026-11-20-1304-k3f9", "no run to resume"]);
     let listed = cli.run(["runs", "list"]).code(0);
     assert!(!listed.stdout.contains("1305"), "it never began: {}", listed.stdout);
 }
@@ -107,10 +107,10 @@ fn configured() -> Cli {
 
 /// Each: words, exit code, what must be said.
 fn is_taught(cli: &Cli, cases: &[(&[&str], i32, &[&str])]) {
-    for (words, code, said) in cases {
+    for (words, code, message) in cases {
         let ran = cli.run(*words).code(*code);
         assert!(!ran.stderr.contains("panicked") && !ran.stderr.contains("a bug"), "{words:?}: {}", ran.stderr);
-        let _ = ran.stdout("").says(said);
+        let _ = ran.stdout("").stderr_contains(message);
     }
 }
 
@@ -170,7 +170,7 @@ fn hostile_names_and_values_stay_what_they_are() {
         "etcdops.yaml",
         "clusters: {a: {endpoints: ['http://127.0.0.1:1'], hosts: {'-oProxyCommand=touch gotcha': {}}}}\n",
     );
-    let ran = cli.run(["config", "show"]).code(2).says(&["-oProxyCommand=touch gotcha"]);
+    let ran = cli.run(["config", "show"]).code(2).stderr_contains(&["-oProxyCommand=touch gotcha"]);
     assert!(ran.stdout.is_empty(), "{}", ran.stdout);
     let cli = configured();
     let value = "x'\"\n$(touch gotcha)`touch gotcha`";

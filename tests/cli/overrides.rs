@@ -44,7 +44,7 @@ fn an_unreadable_file_affects_only_its_own_runbook() {
     let cli = Cli::new();
     std::os::unix::fs::symlink("missing", runbook_directory(&cli).join("backup.yaml")).unwrap();
     assert_reported_and_harmless(&cli);
-    let _ = cli.run(["run", "backup"]).code(2).says(&["cannot read the file"]);
+    let _ = cli.run(["run", "backup"]).code(2).stderr_contains(&["cannot read the file"]);
 }
 
 #[test]

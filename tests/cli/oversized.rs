@@ -16,10 +16,10 @@ fn refused(cli: &Cli, arguments: &[&str], code: i32, words: &str) {
     // Each thread of the runtime counts with its whole stack.
     shell.env("TOKIO_WORKER_THREADS", "2").env("MALLOC_ARENA_MAX", "1");
     let ended = shell.args(["-c", limits]).arg(program_path()).args(arguments).output().unwrap();
-    let said = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
-    assert!(said.len() < 20_000, "{arguments:?}: {} bytes of output", said.len());
-    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(ended.status.code() == Some(code) && said.contains(words), "{arguments:?}: {}: {said}", ended.status);
+    let message = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
+    assert!(message.len() < 20_000, "{arguments:?}: {} bytes of output", message.len());
+    let message = message.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(ended.status.code() == Some(code) && message.contains(words), "{arguments:?}: {}: {message}", ended.status);
 }
 
 #[test]

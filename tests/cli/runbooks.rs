@@ -314,7 +314,7 @@ fn a_runbook_of_ones_own_is_begun_checked_and_wins() {
         .run(["runbooks", "new", "restart", "--from", "restart"])
         .code(0)
         .stdout("$ROOT/config/etcdops/runbooks/restart.yaml\n")
-        .says(&["overrides the built-in runbook", "etcdops runbooks check restart"]);
+        .stderr_contains(&["overrides the built-in runbook", "etcdops runbooks check restart"]);
     let text = std::fs::read_to_string(cli.dir("config").join("etcdops/runbooks/restart.yaml")).unwrap();
     assert!(text.starts_with("# yaml-language-server: $schema=./schema.json\ntitle: Restart"), "{text}");
     // Editors read the schema next to it, which an older version may have written.
@@ -327,14 +327,14 @@ fn a_runbook_of_ones_own_is_begun_checked_and_wins() {
     let _ = cli
         .run(["runbooks", "show", "restart"])
         .code(0)
-        .says(&["overrides the built-in runbook"])
+        .stderr_contains(&["overrides the built-in runbook"])
         .shows(&["leader.move"]);
-    let _ = cli.run(["runbooks", "new", "restart"]).code(2).says(&["already exists"]);
+    let _ = cli.run(["runbooks", "new", "restart"]).code(2).stderr_contains(&["already exists"]);
     let _ = cli
         .run(["runbooks", "new", "mine"])
         .code(0)
-        .says(&["etcdops runbooks check mine", "etcdops plan mine --set host=HOST"]);
-    let _ = cli.run(["runbooks", "new", "../x"]).code(2).says(&["invalid runbook name"]);
+        .stderr_contains(&["etcdops runbooks check mine", "etcdops plan mine --set host=HOST"]);
+    let _ = cli.run(["runbooks", "new", "../x"]).code(2).stderr_contains(&["invalid runbook name"]);
 }
 
 #[test]
@@ -353,18 +353,21 @@ fn runbooks_are_told_as_json_and_unknown_ones_with_the_nearest_name() {
     let _ = cli
         .run(["runbooks", "show", "restrat"])
         .code(2)
-        .says(&["runbook `restrat` not found", "did you mean `restart`?"]);
-    let _ = cli.run(["runbooks", "show", "/nowhere.yaml"]).code(2).says(&["cannot read /nowhere.yaml"]);
+        .stderr_contains(&["runbook `restrat` not found", "did you mean `restart`?"]);
+    let _ = cli.run(["runbooks", "show", "/nowhere.yaml"]).code(2).stderr_contains(&["cannot read /nowhere.yaml"]);
     let _ = cli.run(["runbooks", "reference", "service.stop"]).code(0).shows(&[
         "fence: true or false",
         "Output:",
         "data_dir: text. The data directory.",
     ]);
-    let part = cli.run(["runbooks", "show", "parts/await-member"]).code(0).says(&["host: …"]);
+    let part = cli.run(["runbooks", "show", "parts/await-member"]).code(0).stderr_contains(&["host: …"]);
     assert!(!part.stderr.contains("--set"), "{}", part.stderr);
+    let _ = cli
+        .run(["runbooks", "new", "mine", "--from", "parts/await-member"])
+        .code(2)
+        .stderr_contains(&["include it in a runbook"]);
     let _ =
-        cli.run(["runbooks", "new", "mine", "--from", "parts/await-member"]).code(2).says(&["include it in a runbook"]);
-    let _ = cli.run(["runbooks", "reference", "service.stpo"]).code(2).says(&["did you mean `service.stop`?"]);
+        cli.run(["runbooks", "reference", "service.stpo"]).code(2).stderr_contains(&["did you mean `service.stop`?"]);
     let ran = cli.run(["runbooks", "schema"]).code(0);
     assert!(ran.stdout.contains("action.service.stop"));
 }

@@ -53,7 +53,7 @@ fn files_are_written_moved_and_put_aside_and_a_member_is_asked_over_http() {
     // There is no answer: nothing is changed.
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let refused = world.0.run(arguments(&dir, &format!("http://{nobody}"))).code(3);
-    let _ = refused.says(&["connection refused", "nothing was changed"]);
+    let _ = refused.stderr_contains(&["connection refused", "nothing was changed"]);
     assert!(!dir.join("told").exists() && dir.join("old").exists());
 
     let _ = world.0.run(arguments(&dir, &member)).code(0);
@@ -69,7 +69,7 @@ fn files_are_written_moved_and_put_aside_and_a_member_is_asked_over_http() {
     fs::rename(dir.join("c"), dir.join("d")).unwrap();
     world.0.write("files/c", "somebody else's\n");
     let failed = world.0.run(arguments(&dir, &member)).code(1);
-    let _ = failed.says(&["are both there"]);
+    let _ = failed.stderr_contains(&["are both there"]);
     assert_eq!(text(&dir.join("c")), "somebody else's\n");
     assert_eq!(text(&dir.join("a b")), "it's\n$(x) `y`\n");
     what_manual_prints_can_be_typed(&world);
@@ -133,7 +133,7 @@ fn an_etcd_that_ends_at_its_start_is_told_at_once_and_started_at_resume() {
     let (at_once, later) = ("etcd exited after it started", "etcd on etcd-3 is inactive");
     let told = "another process is using an etcd port. Log: discovery failed: listen tcp";
     assert!([at_once, later].iter().any(|observed| shown.contains(&format!("{observed}: {told}"))), "{shown}");
-    let _ = failed.says(&["etcdops resume"]);
+    let _ = failed.stderr_contains(&["etcdops resume"]);
     drop(guest);
     let _ = world.0.run(["resume", "--yes"]).code(0);
     let _ = world.0.run(["health"]).code(0);

@@ -68,15 +68,15 @@ impl World {
 }
 
 /// It is refused, in these words.
-fn refused(world: &World, words: &[&str], said: &[&str]) {
-    ends(world, words, 3, said);
+fn refused(world: &World, words: &[&str], message: &[&str]) {
+    ends(world, words, 3, message);
 }
 
 /// It ends with this code and in these words, however they are wrapped.
-fn ends(world: &World, words: &[&str], code: i32, said: &[&str]) {
+fn ends(world: &World, words: &[&str], code: i32, message: &[&str]) {
     let ran = world.cli.run(words).code(code);
     let text = ran.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    for part in said {
+    for part in message {
         assert!(text.contains(part), "no `{part}` in: {text}");
     }
 }
@@ -187,12 +187,12 @@ fn markers_that_stand_before_any_host_has_the_record_are_taken_away_from_every_m
     }
     // That machine is lost.
     fs::rename(world.journal(), world.journal().with_extension("aside")).unwrap();
-    let said = [
+    let message = [
         "found on this machine or on any reachable host",
         &format!("etcdops resume {run} "),
         &format!("etcdops runs abandon {run} --from {from}"),
     ];
-    ends(&world, &["resume", run, "--from", from, "--yes"], 2, &said);
+    ends(&world, &["resume", run, "--from", from, "--yes"], 2, &message);
     refused(&world, &["runs", "abandon", run, "--from", from], &["not a terminal"]);
     assert!(marker(1).exists() && marker(2).exists());
     let abandon = ["runs", "abandon", run, "--from", from, "--yes"];

@@ -123,7 +123,7 @@ fn kubernetes_objects_are_found_by_name_and_described() {
         ("secret/token -n shop -o yaml", 3, "aescbc key key1"),
         ("service/front -o yaml", 3, "not a Kubernetes object"),
     ] {
-        let _ = get(words).code(code).stdout("").says(&[expected]);
+        let _ = get(words).code(code).stdout("").stderr_contains(&[expected]);
     }
     let _ = cli.run(["backups", "list", "-o", "yaml"]).code(2).stdout("");
 

@@ -35,8 +35,8 @@ fn what_others_made_is_taken_in_proved_by_boot_and_copied_and_a_changed_byte_is_
     assert_eq!(cli.run(["backups", "add", &file]).code, 3, "the name is taken");
     let live = etcds.nodes[0].dir.join("data/member/snap/db");
     let refused = cli.run(["backups", "add", &live.to_string_lossy()]).code(3);
-    let said = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("etcd runs on it") && said.contains("(etcdops backup)"), "{said}");
+    let message = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(message.contains("etcd runs on it") && message.contains("(etcdops backup)"), "{message}");
     let bare = etcds.path("bare.db");
     fs::copy(&live, &bare).unwrap();
     let bare = cli.run(["backups", "add", &bare.to_string_lossy()]);
@@ -90,9 +90,9 @@ fn damage_is_told_where_it_cannot_be_recorded(cli: &Cli) {
         let mut command = std::process::Command::new("bash");
         command.args(["-c", line]).arg(program_path()).args(["backups", "verify", name]);
         let output = command.env_clear().envs(cli.environment()).current_dir(cli.work()).output().unwrap();
-        let said = String::from_utf8_lossy(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
-        assert_eq!(output.status.code(), Some(1), "{said}");
-        said
+        let message = String::from_utf8_lossy(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(output.status.code(), Some(1), "{message}");
+        message
     };
     let own = cli.work().join("library/c/by-hand");
     fs::remove_dir_all(&own).unwrap();
@@ -172,7 +172,7 @@ fn a_changed_value_is_told_as_one_and_the_rest_can_be_salvaged() {
     change(&path, bytes.windows(6).rposition(|window| window == b"second").unwrap());
     let file = path.to_string_lossy().into_owned();
     let words = ["perhaps within values", "etcdops backups salvage"];
-    let _ = cli.run(["backups", "add", &file]).code(3).says(&words);
+    let _ = cli.run(["backups", "add", &file]).code(3).stderr_contains(&words);
     let _ = cli.run(["backups", "salvage", &file]).code(0);
 }
 
@@ -197,16 +197,19 @@ fn a_timer_is_shown_before_it_is_written_and_needs_nothing_that_it_will_not_have
     let _ = cli
         .run(["--config", "my etcdops.yaml", "backup", "--install-timer", "1m", "--plan"])
         .code(2)
-        .says(&["too often", "5m"]);
-    let _ = cli.run(["--config", "my etcdops.yaml", "backup", "--remove-timer"]).code(0).says(&["There is no timer"]);
+        .stderr_contains(&["too often", "5m"]);
+    let _ = cli
+        .run(["--config", "my etcdops.yaml", "backup", "--remove-timer"])
+        .code(0)
+        .stderr_contains(&["There is no timer"]);
     let unreadable = INVENTORY.replace("    backups", "    tls: {ca: none.crt}\n    backups");
     cli.write("my etcdops.yaml", &unreadable);
-    let _ = cli.run(plan).code(2).says(&["cannot read the CA bundle"]);
+    let _ = cli.run(plan).code(2).stderr_contains(&["cannot read the CA bundle"]);
     cli.write("my etcdops.yaml", INVENTORY);
     cli.set("ETCDOPS_USER", "root");
-    let _ = cli.run(plan).code(2).says(&["password of the etcd user root", "--password-file"]);
+    let _ = cli.run(plan).code(2).stderr_contains(&["password of the etcd user root", "--password-file"]);
     cli.set("ETCDOPS_PASSWORD", "hunter2-secret");
-    let refused = cli.run(plan).code(2).says(&["$ETCDOPS_PASSWORD, which the timer will not have"]);
+    let refused = cli.run(plan).code(2).stderr_contains(&["$ETCDOPS_PASSWORD, which the timer will not have"]);
     assert!(!refused.stderr.contains("hunter2"), "{refused:?}");
 }
 
@@ -222,7 +225,11 @@ fn a_timer_whose_way_to_the_members_needs_this_shells_agent_is_refused() {
     let plan = ["backup", "--install-timer", "6h", "--plan"];
     let _ = cli.run(plan).code(0);
     cli.set("SSH_AUTH_SOCK", "/nowhere/agent");
-    let _ = cli.run(plan).code(3).says(&["without this shell's ssh agent", "nothing was changed", "IdentityFile"]);
+    let _ = cli.run(plan).code(3).stderr_contains(&[
+        "without this shell's ssh agent",
+        "nothing was changed",
+        "IdentityFile",
+    ]);
 }
 
 /// A data directory in three forms, missing and changed parts, and the refusal of one with a running etcd.
@@ -309,5 +316,5 @@ fn an_empty_library_and_nonsense_are_told_with_the_next_command() {
         assert!(added.stderr.contains("nothing was added"), "{name}: {added:?}");
     }
     assert_eq!(cli.run(["backups", "add", "missing"]).code, 3);
-    let _ = cli.run(["backups", "add", "/dev/zero"]).code(3).says(&["neither a file nor a directory"]);
+    let _ = cli.run(["backups", "add", "/dev/zero"]).code(3).stderr_contains(&["neither a file nor a directory"]);
 }

@@ -79,7 +79,7 @@ fn what_is_in_the_way_of_a_boot_is_not_held_against_the_backup() {
         ("etcd", "kill -9 $$", "ended at its start"),
     ] {
         pretend(&cli, program, &format!("{version}\n{ends}"));
-        let told = cli.run(["backups", "verify", "b", "--boot"]).code(1).says(&[
+        let told = cli.run(["backups", "verify", "b", "--boot"]).code(1).stderr_contains(&[
             why,
             "cannot verify 1 backup",
             "no corruption was found",
@@ -88,7 +88,10 @@ fn what_is_in_the_way_of_a_boot_is_not_held_against_the_backup() {
         assert_eq!(manifest(&cli, "b"), before, "{why}");
         fs::remove_file(cli.work().join("bin").join(program)).unwrap();
     }
-    let _ = cli.run(["backups", "verify", "b", "--boot"]).code(0).says(&[&format!("etcd {USUAL} starts from it")]);
+    let _ = cli
+        .run(["backups", "verify", "b", "--boot"])
+        .code(0)
+        .stderr_contains(&[&format!("etcd {USUAL} starts from it")]);
 }
 
 /// Another etcd on the PATH proves nothing for the version that the cluster has.
@@ -103,7 +106,10 @@ fn the_programs_that_the_inventory_names_boot_the_backup() {
     cli.write("etcdops.yaml", &named);
     let file = snapshot_of(&etcds, "b.db");
     let _ = cli.run(["backups", "add", &file.to_string_lossy()]).code(0);
-    let _ = cli.run(["backups", "verify", "b", "--boot"]).code(0).says(&[&format!("etcd {USUAL} starts from it")]);
+    let _ = cli
+        .run(["backups", "verify", "b", "--boot"])
+        .code(0)
+        .stderr_contains(&[&format!("etcd {USUAL} starts from it")]);
 }
 
 /// Neither the etcd that runs on the backup's secrets nor its folder outlives the command.
@@ -154,7 +160,7 @@ fn what_etcd_says_of_the_data_is_held_against_the_backup() {
     let _ = cli
         .run(["backups", "verify", "corrupt", "--boot"])
         .code(1)
-        .says(&["1 backup failed verification", "crc mismatch"]);
+        .stderr_contains(&["1 backup failed verification", "crc mismatch"]);
     let _ = cli.run(["backups", "show", "corrupt"]).shows(&["DAMAGED"]);
     fs::remove_file(cli.work().join("bin/etcd")).unwrap();
 
@@ -166,7 +172,7 @@ fn what_etcd_says_of_the_data_is_held_against_the_backup() {
     let _ = cli
         .run(["backups", "verify", "other", "--boot"])
         .code(1)
-        .says(&["1 backup failed verification", "has the hash"]);
+        .stderr_contains(&["1 backup failed verification", "has the hash"]);
 }
 
 /// Up to the latest revision, and gone from the database when this returns.
@@ -188,8 +194,8 @@ fn a_store_whose_last_write_was_a_deletion_is_backed_up_after_a_compaction() {
         let cli = cli_with(version);
         cli.write("etcdops.yaml", &INVENTORY.replace("http://127.0.0.1:1", &etcds.url(0)));
         let _ = cli.run(["backup", "--yes"]).code(0);
-        let said = format!("etcd {version} starts from it");
-        let _ = cli.run(["backups", "verify", "--boot"]).code(0).says(&[&said]);
+        let message = format!("etcd {version} starts from it");
+        let _ = cli.run(["backups", "verify", "--boot"]).code(0).stderr_contains(&[&message]);
     }
 }
 
@@ -220,9 +226,9 @@ fn every_version_serves_the_hash_that_is_in_the_file() {
         for file in [&file, &secured] {
             let _ = cli.run(["backups", "add", &file.to_string_lossy()]).code(0);
         }
-        let said = format!("etcd {version} starts from it");
+        let message = format!("etcd {version} starts from it");
         let told = cli.run(["backups", "verify", "--all", "--boot"]).code(0);
-        assert_eq!(told.stderr.matches(&said).count(), 2, "{version}: {told:?}");
+        assert_eq!(told.stderr.matches(&message).count(), 2, "{version}: {told:?}");
     }
 }
 
@@ -243,14 +249,14 @@ fn a_cold_copy_is_booted_too() {
             let cli = cli_with(version);
             let _ = cli.run(["backups", "add", &data, "--name", "cold"]).code(0);
             let older = wrote == "3.7.3" && version == USUAL;
-            let said = match (v2, older) {
+            let message = match (v2, older) {
                 (true, _) if version == "3.7.3" => "boot test skipped: etcd 3.7.3 here reads no v2 data".to_owned(),
                 (_, true) => format!("boot test skipped: etcd {version} here is older than the backup's data"),
                 // A member goes from version to version, one minor at a time; the log of an older one is beyond it.
                 _ if wrote != version && version == "3.7.3" => "another version wrote the data".to_owned(),
                 _ => format!("etcd {version} starts from it"),
             };
-            let _ = cli.run(["backups", "verify", "--boot"]).code(0).says(&[&said]);
+            let _ = cli.run(["backups", "verify", "--boot"]).code(0).stderr_contains(&[&message]);
             let left = fs::read_dir(cli.work().join("library/c")).unwrap().count();
             assert_eq!(left, 1, "the throw-away folder is gone");
         }
@@ -285,7 +291,7 @@ fn what_etcdctl_backup_made_is_booted_with_its_keys() {
                 let dir = dir.to_string_lossy();
                 let _ = cli.run(["backups", "add", &dir, "--v2-backup"]).code(0);
             }
-            let said = match (wrote, version) {
+            let message = match (wrote, version) {
                 ("3.4.23", "3.3.25") => {
                     "boot test skipped: etcd 3.3.25 here is older than the backup's data".to_owned()
                 }
@@ -293,7 +299,7 @@ fn what_etcdctl_backup_made_is_booted_with_its_keys() {
                 _ => format!("etcd {version} starts from it, with 1 key of the v2 API"),
             };
             let told = cli.run(["backups", "verify", "--all", "--boot"]).code(0);
-            assert_eq!(told.stderr.matches(&said).count(), 2, "{wrote} {version}: {told:?}");
+            assert_eq!(told.stderr.matches(&message).count(), 2, "{wrote} {version}: {told:?}");
             let _ = cli.run(["backups", "show", "whole"]).shows(&["keys            1"]);
             let _ = cli.run(["backups", "show", "old"]).shows(&["keys            0"]);
         }
@@ -308,8 +314,8 @@ fn an_older_etcd_boots_a_snapshot_too() {
         let file = snapshot_of(&etcds, "b.db");
         let cli = cli_with(version);
         let _ = cli.run(["backups", "add", &file.to_string_lossy()]).code(0);
-        let said = format!("etcd {version} starts from it");
-        let _ = cli.run(["backups", "verify", "--boot"]).code(0).says(&[&said]);
+        let message = format!("etcd {version} starts from it");
+        let _ = cli.run(["backups", "verify", "--boot"]).code(0).stderr_contains(&[&message]);
     }
     let etcds = serving(USUAL, &[]);
     // Only then the snapshot contains its version.

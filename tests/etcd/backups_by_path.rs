@@ -78,10 +78,13 @@ fn every_form_is_read_without_an_inventory() {
     assert!(booted["backups"][0]["verified"]["boot"].to_string().contains(USUAL), "{booted}");
     assert_eq!(sizes(files_below(&cli)), before);
 
-    let _ = cli.run(["backups", "keys", "./none.db"]).code(2).says(&["./none.db not found"]);
-    let _ = cli.run(["backups", "keys", "key"]).code(3).says(&["not a backup of etcd"]);
+    let _ = cli.run(["backups", "keys", "./none.db"]).code(2).stderr_contains(&["./none.db not found"]);
+    let _ = cli.run(["backups", "keys", "key"]).code(3).stderr_contains(&["not a backup of etcd"]);
     write_private(&work.join("cut.db"), &bytes[..bytes.len() / 2]).unwrap();
-    let _ = cli.run(["backups", "verify", "new.db", "cut.db"]).code(1).says(&["Verified ./new.db", "salvage ./cut.db"]);
+    let _ = cli
+        .run(["backups", "verify", "new.db", "cut.db"])
+        .code(1)
+        .stderr_contains(&["Verified ./new.db", "salvage ./cut.db"]);
 }
 
 #[test]
@@ -91,7 +94,7 @@ fn an_invalid_inventory_is_reported_and_does_not_stop_the_reading() {
     let read = || cli.run(["backups", "keys", &snapshot]).code(0).stdout("/app/a\nfirst\n");
     assert!(!read().stderr.contains("warning"));
     cli.write("etcdops.yaml", "clusters: {c: {endpionts: []}}");
-    let _ = read().says(&["ignoring the configuration: the inventory etcdops.yaml has"]);
+    let _ = read().stderr_contains(&["ignoring the configuration: the inventory etcdops.yaml has"]);
 }
 
 #[test]
@@ -138,6 +141,7 @@ fn an_invalid_freelist_fails_verification() {
         writer.end_bucket(b"meta").unwrap();
         writer.finish().unwrap().write_all_at(&bytes, FREELIST + 8).unwrap();
         let verified = cli.run(["backups", "verify", &name]).code(i32::from(fault.is_some()));
-        let _ = verified.says(&fault.map_or(vec!["Verified"], |fault| vec!["invalid freelist", fault, "salvage"]));
+        let _ = verified
+            .stderr_contains(&fault.map_or(vec!["Verified"], |fault| vec!["invalid freelist", fault, "salvage"]));
     }
 }

@@ -70,10 +70,10 @@ fn an_encrypted_backup_is_read_with_its_key_and_checked_without() {
     let to = key(&world.file("key"));
     world.encrypt(&format!(", encrypt: {{to: [{to}]}}"));
     // Without a private key: one warning, after the first backup.
-    let said = cli.run(["backup", "--yes"]).code(0).stderr;
-    assert!(said.contains("this machine cannot decrypt the backup"), "{said}");
-    let said = cli.run(["backup", "--yes"]).code(0).stderr;
-    assert!(!said.contains("cannot decrypt"), "{said}");
+    let message = cli.run(["backup", "--yes"]).code(0).stderr;
+    assert!(message.contains("this machine cannot decrypt the backup"), "{message}");
+    let message = cli.run(["backup", "--yes"]).code(0).stderr;
+    assert!(!message.contains("cannot decrypt"), "{message}");
     world.nothing_is_plain();
     let found = world.backups();
     let name = found[0]["name"].as_str().unwrap();
@@ -86,20 +86,22 @@ fn an_encrypted_backup_is_read_with_its_key_and_checked_without() {
     );
     assert!(fs::read(file).unwrap().starts_with(b"age-encryption.org/v1"));
 
-    let _ =
-        cli.run(["backups", "verify", name]).code(0).says(&["Only the checksum was verified", "needs the private key"]);
-    let _ = cli.run(["backups", "verify", name, "--boot"]).code(0).says(&["boot test skipped"]);
+    let _ = cli
+        .run(["backups", "verify", name])
+        .code(0)
+        .stderr_contains(&["Only the checksum was verified", "needs the private key"]);
+    let _ = cli.run(["backups", "verify", name, "--boot"]).code(0).stderr_contains(&["boot test skipped"]);
     let _ = cli
         .run(["backups", "verify", name, "--boot", "--identity", "key"])
         .code(0)
-        .says(&[&format!("Verified {name}"), &format!("etcd {USUAL} starts from it")]);
+        .stderr_contains(&[&format!("Verified {name}"), &format!("etcd {USUAL} starts from it")]);
     // The copy is encrypted, too, and can be added again: with its manifest as it is, without it only with the key.
     let _ = cli.run(["backups", "copy", name, "library/elsewhere"]).code(0);
     let copy = format!("library/elsewhere/{name}/snapshot.db.zst.age");
     let _ = cli.run(["backups", "add", &copy, "--name", "whole"]).code(0);
     let _ = cli.run(["backups", "remove", "whole", "--yes"]).code(0);
     fs::remove_file(world.file(&format!("library/elsewhere/{name}/manifest.json"))).unwrap();
-    let _ = cli.run(["backups", "add", &copy, "--name", "back"]).code(3).says(&["--identity FILE"]);
+    let _ = cli.run(["backups", "add", &copy, "--name", "back"]).code(3).stderr_contains(&["--identity FILE"]);
     let _ = cli.run(["backups", "add", &copy, "--name", "back", "--identity", "key"]).code(0);
     world.encrypt("");
     let _ = cli.run(["backups", "add", &copy, "--name", "still", "--identity", "key"]).code(0);
@@ -111,7 +113,7 @@ fn an_encrypted_backup_is_read_with_its_key_and_checked_without() {
     bytes[last] ^= 1;
     fs::remove_file(file).unwrap();
     write_private(file, &bytes).unwrap();
-    let _ = cli.run(["backups", "verify", name]).code(1).says(&["failed verification"]);
+    let _ = cli.run(["backups", "verify", name]).code(1).stderr_contains(&["failed verification"]);
 }
 
 #[test]
@@ -150,5 +152,5 @@ fn config_check_tries_the_private_key() {
     assert_eq!(verdict(&format!(", encrypt: {{to: [{to}]}}")), "warning");
     assert_eq!(verdict(&format!(", encrypt: {{to: [{to}], identity: missing}}")), "wrong");
     world.encrypt(", encrypt: {to: [age1nonsense]}");
-    let _ = world.cli.run(["config", "show"]).code(2).says(&["etcdops.yaml:4", "not a public key of age"]);
+    let _ = world.cli.run(["config", "show"]).code(2).stderr_contains(&["etcdops.yaml:4", "not a public key of age"]);
 }

@@ -24,14 +24,14 @@ fn json(cli: &Cli, name: &str) -> Value {
 /// The one-line description of an extracted backup.
 #[track_caller]
 fn extract(cli: &Cli, words: &[&str], code: i32) -> String {
-    let said = cli.run([&["backups", "extract"], words].concat()).code(code).stderr;
-    said.split_whitespace().collect::<Vec<_>>().join(" ")
+    let message = cli.run([&["backups", "extract"], words].concat()).code(code).stderr;
+    message.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[track_caller]
-fn tells(said: &str, parts: &[&str]) {
+fn tells(message: &str, parts: &[&str]) {
     for part in parts {
-        assert!(said.contains(part), "no `{part}` in {said}");
+        assert!(message.contains(part), "no `{part}` in {message}");
     }
 }
 
@@ -79,8 +79,10 @@ fn a_database_is_taken_out_with_what_only_the_log_has() {
     let own = cli.work().join("library/c/cold-db");
     assert_eq!((mode(&own), mode(&own.join("snapshot.db"))), (0o700, 0o600));
     let _ = cli.run(["backups", "show", "cold-db"]).code(0).shows(&["extracted from  cold", from_log]);
-    let _ =
-        cli.run(["backups", "verify", "cold-db", "--boot"]).code(0).says(&[&format!("etcd {USUAL} starts from it")]);
+    let _ = cli
+        .run(["backups", "verify", "cold-db", "--boot"])
+        .code(0)
+        .stderr_contains(&[&format!("etcd {USUAL} starts from it")]);
 
     // etcd reads its log and writes all of it into its database.
     etcds.start_again(0);
@@ -89,8 +91,8 @@ fn a_database_is_taken_out_with_what_only_the_log_has() {
     etcds.control(0, &["snapshot", "save", &saved]);
     etcds.kill(0);
     add(&cli, &etcds, "whole");
-    let said = extract(&cli, &["whole", "--name", "all"], 0);
-    tells(&said, &["The backup contains every write in the WAL"]);
+    let message = extract(&cli, &["whole", "--name", "all"], 0);
+    tells(&message, &["The backup contains every write in the WAL"]);
     let made = json(&cli, "all");
     assert_eq!(missing(&made), 0, "{made:#}");
     assert_eq!(made["keys"], 3);

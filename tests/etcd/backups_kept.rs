@@ -77,10 +77,10 @@ fn pruning_is_shown_and_agreed_to_and_the_newest_verified_backup_stays() {
     inventory(&cli, &etcds, "{store: library, keep: {last: 2}}");
     let shown = cli.run(["backups", "prune", "--plan"]).code(0).stdout;
     assert!(shown.contains(&all[2]) && shown.contains("no rule keeps it"), "{shown}");
-    let _ = cli.run(["backups", "prune"]).code(3).says(&["not a terminal", "nothing was removed", "--yes"]);
+    let _ = cli.run(["backups", "prune"]).code(3).stderr_contains(&["not a terminal", "nothing was removed", "--yes"]);
     declined(&cli);
     assert_eq!(names(&cli), all);
-    let _ = cli.run(["backups", "prune", "--yes"]).code(0).says(&["Deleted 2 backups"]);
+    let _ = cli.run(["backups", "prune", "--yes"]).code(0).stderr_contains(&["Deleted 2 backups"]);
     assert_eq!((names(&cli), dirs(&cli)), (all[..2].to_vec(), 2));
 
     // The newest is damaged: the one before is the newest that can be trusted, and the damaged one is not ours to throw away.
@@ -120,10 +120,10 @@ fn a_backup_is_removed_by_its_name_alone() {
     let _ = cli
         .run(["backups", "remove", "their", "--yes"])
         .code(2)
-        .says(&["backup `their` not found", "did you mean `theirs`?"]);
-    let _ = cli.run(["backups", "remove", "theirs"]).code(3).says(&["nothing was removed"]);
+        .stderr_contains(&["backup `their` not found", "did you mean `theirs`?"]);
+    let _ = cli.run(["backups", "remove", "theirs"]).code(3).stderr_contains(&["nothing was removed"]);
     assert_eq!(dirs(&cli), 2);
-    let _ = cli.run(["backups", "remove", "theirs", "--yes"]).code(0).says(&["Deleted 1 backup."]);
+    let _ = cli.run(["backups", "remove", "theirs", "--yes"]).code(0).stderr_contains(&["Deleted 1 backup."]);
     assert_eq!((names(&cli), dirs(&cli)), (vec![own], 1));
 }
 
@@ -187,7 +187,7 @@ fn a_directory_with_the_manifest_of_another_program_is_not_removed() {
     let data = cli.write("library/c/theirs/snapshot.db", "data");
     cli.write("library/c/torn/manifest.json", r#"{"schema": "etcdops/backup/v1", "na"#);
     let refused = cli.run(["backups", "remove", "torn", "theirs", "--yes"]);
-    let _ = refused.code(3).says(&["cannot remove theirs", "nothing was removed"]);
+    let _ = refused.code(3).stderr_contains(&["cannot remove theirs", "nothing was removed"]);
     assert_eq!(dirs(&cli), 2);
     let _ = cli.run(["backups", "remove", "torn", "--yes"]).code(0);
     assert!(data.exists() && dirs(&cli) == 1);

@@ -98,7 +98,7 @@ fn a_file_is_judged_before_its_name() {
     let bytes = fs::read(&snapshot).unwrap();
     let refused = |name: &str, content: &[u8], words: &[&str]| {
         write_private(&cli.work().join(name), content).unwrap();
-        let _ = cli.run(["backups", "add", name]).code(3).says(words);
+        let _ = cli.run(["backups", "add", name]).code(3).stderr_contains(words);
     };
     refused("s.db", b"", &["the file is empty"]);
     refused("s.db", &bytes[..bytes.len() - 700], &["it is cut off"]);
@@ -110,10 +110,10 @@ fn a_file_is_judged_before_its_name() {
 
     // Only then its name.
     zip(&[("s.db", &bytes)], &cli.work().join("s.zip"));
-    let _ = cli.run(["backups", "add", "s.zip"]).code(3).says(&["already in the backup store as s"]);
+    let _ = cli.run(["backups", "add", "s.zip"]).code(3).stderr_contains(&["already in the backup store as s"]);
     let (_etcds, other, _) = saved();
     gzip(&fs::read(other).unwrap(), &cli.work().join("s.db.gz"));
-    let _ = cli.run(["backups", "add", "s.db.gz"]).code(3).says(&["another backup named s", "--name s-2"]);
+    let _ = cli.run(["backups", "add", "s.db.gz"]).code(3).stderr_contains(&["another backup named s", "--name s-2"]);
     let _ = cli.run(["backups", "add", "s.db.gz", "--name", "s-2"]).code(0);
     assert_eq!(listed(&cli).len(), 2);
 }

@@ -62,7 +62,7 @@ fn a_linked_cluster_directory_is_refused_if_others_can_write_to_the_store() {
         for command in ["backup --yes", "backups prune --yes", "backups verify --all", "backups list"] {
             let ran = stores.cli.run(command.split(' '));
             assert_eq!(fingerprint(&stores.path("private")), before, "{command}");
-            let _ = ran.code(3).says(&["symbolic link"]);
+            let _ = ran.code(3).stderr_contains(&["symbolic link"]);
         }
     }
 }

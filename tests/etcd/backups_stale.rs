@@ -42,17 +42,17 @@ async fn a_snapshot_that_lacks_what_was_acknowledged_is_refused_and_another_memb
     cli.write("etcdops.yaml", &INVENTORY.replace("ENDPOINTS", &urls.join(", ")));
     let backup = || {
         let ran = tokio::task::block_in_place(|| cli.run(["backup", "--yes"]));
-        let said = format!("{} {}", ran.stdout, ran.stderr);
-        (ran.code, said.split_whitespace().collect::<Vec<_>>().join(" "))
+        let message = format!("{} {}", ran.stdout, ran.stderr);
+        (ran.code, message.split_whitespace().collect::<Vec<_>>().join(" "))
     };
     let listed = || -> Value {
         let listed = cli.run(["backups", "list", "-o", "json"]);
         serde_json::from_str::<Value>(&listed.stdout).unwrap()["backups"].clone()
     };
 
-    let (code, said) = backup();
-    assert_eq!(code, 1, "{said}");
-    assert!(said.contains("its snapshot ends at revision 2, but 6 was acknowledged before"), "{said}");
+    let (code, message) = backup();
+    assert_eq!(code, 1, "{message}");
+    assert!(message.contains("its snapshot ends at revision 2, but 6 was acknowledged before"), "{message}");
     assert_eq!(listed(), Value::Array(Vec::new()));
     let asked: Vec<usize> = proxies.iter().map(Proxy::snapshots).collect();
     assert!(asked.iter().all(|count| *count > 0), "each was asked: {asked:?}");
@@ -65,8 +65,8 @@ async fn a_snapshot_that_lacks_what_was_acknowledged_is_refused_and_another_memb
         status["leader"] == status["header"]["member_id"]
     };
     proxies[(0..3).find(leads).unwrap()].comes_clean();
-    let (code, said) = backup();
-    assert_eq!(code, 0, "{said}");
+    let (code, message) = backup();
+    assert_eq!(code, 0, "{message}");
     let now: Vec<usize> = proxies.iter().map(Proxy::snapshots).collect();
     assert!(
         asked.iter().zip(&now).filter(|(before, after)| before < after).count() > 1,

@@ -76,9 +76,9 @@ fn a_stream_that_stalls_is_given_up_and_another_member_asked() {
     );
     let taken = cli.run(["backup", "--yes", "-v"]).code(0);
     assert!(silenced.load(Ordering::Relaxed) > 0, "one fell silent: {taken:?}");
-    let said = format!("{}{}", taken.stdout, taken.stderr);
-    assert!(said.contains("attempt 2"), "{said}");
-    assert!(said.contains("connection lost or stalled"), "{said}");
+    let message = format!("{}{}", taken.stdout, taken.stderr);
+    assert!(message.contains("attempt 2"), "{message}");
+    assert!(message.contains("connection lost or stalled"), "{message}");
     let listed: Value = serde_json::from_str(&cli.run(["backups", "list", "-o", "json"]).stdout).unwrap();
     assert_eq!(
         (&listed["backups"][0]["keys"], listed["backups"].as_array().unwrap().len()),

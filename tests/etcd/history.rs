@@ -131,7 +131,7 @@ pub fn check_random_history(cli: &Cli, (version, endpoint): (&str, &str), seed: 
     let too_old = GetOptions::new().with_revision(oldest.cast_signed() - 1);
     assert!(runtime.block_on(client.get("a", Some(too_old))).is_err());
     let refused = cli.run(["backups", "keys", backup, "--revision", &(oldest - 1).to_string()]).code(3);
-    let _ = refused.says(&["compacted", &format!("is {oldest}.")]);
+    let _ = refused.stderr_contains(&["compacted", &format!("is {oldest}.")]);
 
     let revision = oldest + random.below(newest - oldest);
     let (at, expected, now) =

@@ -128,8 +128,8 @@ fn check_accident(etcds: &Etcds, cli: &Cli, seed: u64) {
 
     let undone = cli.run(undo(&history["changes"][0])).code(0);
     assert_eq!(state_at(USUAL, &etcds.url(0), 0), writer.intended, "seed {seed}: {history:#}");
-    let said = format!("{}{}", undone.stdout, undone.stderr);
-    let skipped = said.split_once("written since:").unwrap().1.split_once('.').unwrap().0;
+    let message = format!("{}{}", undone.stdout, undone.stderr);
+    let skipped = message.split_once("written since:").unwrap().1.split_once('.').unwrap().0;
     let skipped: BTreeSet<&str> = skipped.split(',').map(str::trim).collect();
     assert_eq!(skipped, [damaged[0].as_str(), &damaged[1]].into(), "seed {seed}");
     let rows = json(cli, &["history"])["changes"].as_array().unwrap().clone();
@@ -161,18 +161,22 @@ fn later_writes_are_overwritten_only_on_request() {
     for name in ["a", "b"] {
         etcds.control(0, &["put", &format!("/acct/{name}"), "7"]);
     }
-    let _ = cli.run(&first).code(3).says(&["all its keys were written since", "/acct/a, /acct/b", "--overwrite"]);
+    let _ = cli.run(&first).code(3).stderr_contains(&[
+        "all its keys were written since",
+        "/acct/a, /acct/b",
+        "--overwrite",
+    ]);
     assert_eq!(values(), ["7", "7", "250", ""]);
 
     etcds.control(0, &["del", "/acct/a"]);
-    let partly = cli.run(&first).code(0).says(&["skips 1 key that was written since: /acct/b."]);
+    let partly = cli.run(&first).code(0).stderr_contains(&["skips 1 key that was written since: /acct/b."]);
     assert_eq!(values(), ["100", "7", "250", ""]);
     let _ = cli.run(&first).code(0).shows(&["Nothing to write", "/acct/b"]);
     let forced = cli.run(suggested(&partly, "To revert the skipped keys")).code(0);
     assert_eq!(values(), ["100", "100", "250", ""]);
     let _ = cli.run(suggested(&forced, "To undo")).code(0);
     assert_eq!(values(), ["100", "7", "250", ""]);
-    let _ = cli.run(["restore-keys", "--change", "2", "--yes"]).code(3).says(&["no change of these keys"]);
+    let _ = cli.run(["restore-keys", "--change", "2", "--yes"]).code(3).stderr_contains(&["no change of these keys"]);
 }
 
 /// Pastes the first printed command into a shell.
@@ -238,5 +242,5 @@ fn a_key_argument_is_literal_if_that_matches_and_printed_commands_are_exact() {
             assert_eq!(state_at(USUAL, &etcds.url(0), 0), writer.intended, "{selector:?} {flags:?}");
         }
     }
-    let _ = cli.run(["backups", "get", LITERAL, "--from", &backup]).code(0).says(&["--escaped"]);
+    let _ = cli.run(["backups", "get", LITERAL, "--from", &backup]).code(0).stderr_contains(&["--escaped"]);
 }

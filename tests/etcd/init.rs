@@ -78,7 +78,8 @@ fn init_asks_for_everything_that_is_missing() {
 fn init_names_the_missing_flags_if_it_cannot_ask() {
     let (etcds, cli) = cluster(1);
     let address = etcds.url(0).replace("https://", "");
-    let _ = cli.run(["init", &address]).code(3).says(&[&etcds.url(0), "--cacert FILE --cert FILE --key FILE"]);
+    let _ =
+        cli.run(["init", &address]).code(3).stderr_contains(&[&etcds.url(0), "--cacert FILE --cert FILE --key FILE"]);
     let shown = terminal(&cli, &format!("init {address} --yes --cacert ~/pki/ca.pem")).ends(3);
     // The hint repeats `--cacert`, so it is wrapped.
     let shown = shown.split_whitespace().filter(|word| *word != "\\").collect::<Vec<_>>().join(" ");

@@ -89,7 +89,7 @@ fn a_full_cluster_comes_back_from_its_backup_with_room_and_without_the_alarm() {
 
     // Disarmed it would be raised again by the first write.
     world.set_quota(TOO_SMALL);
-    let _ = cli.run(["recover", "--from-backup", "--yes"]).code(3).says(&["NOSPACE", "quota-backend-bytes"]);
+    let _ = cli.run(["recover", "--from-backup", "--yes"]).code(3).stderr_contains(&["NOSPACE", "quota-backend-bytes"]);
     assert_eq!(world.health(), (10, true));
 
     world.set_quota(64 << 20);
@@ -109,9 +109,9 @@ fn a_full_cluster_takes_writes_again_after_a_defragmentation() {
     let _ = cli.run(["restart", "etcd-1", "etcd-2", "etcd-3", "--yes"]).code(0);
     let value = "x".repeat(50_000);
     while world.puts(&value) {}
-    let said = cli.run(["health"]).code(10).stdout;
+    let message = cli.run(["health"]).code(10).stdout;
     for part in ["refuses all writes (database full)", "etcdops defrag --compact"] {
-        assert!(said.contains(part), "no `{part}` in {said}");
+        assert!(message.contains(part), "no `{part}` in {message}");
     }
 
     let _ = cli.run(["defrag", "--plan"]).code(0);
@@ -138,7 +138,7 @@ fn a_full_survivor_becomes_a_cluster_without_the_alarm() {
     wait_until("the survivor knows that it is alone", || world.health().0 == 11);
     let recover = ["recover", "--from-survivor", "etcd-1", "--yes"];
     world.set_quota(TOO_SMALL);
-    let _ = cli.run(recover).code(3).says(&["NOSPACE", "quota-backend-bytes"]);
+    let _ = cli.run(recover).code(3).stderr_contains(&["NOSPACE", "quota-backend-bytes"]);
     world.set_quota(64 << 20);
     let _ = cli.run(recover).code(0);
     wait_until("all are well", || world.health() == (0, false));

@@ -99,7 +99,7 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
     let _ = cli.run(["backups", "list"]).code(0).shows(&["Only in s3://etcd-backups/etcd:", &name]);
     let listed: Value = serde_json::from_str(&cli.run(["backups", "list", "-o", "json"]).code(0).stdout).unwrap();
     assert_eq!(listed["copies"][0]["backups"][0]["name"], name.as_str(), "{listed:#}");
-    let _ = cli.run(["backups", "fetch"]).code(0).says(&["(SHA-256 verified)"]);
+    let _ = cli.run(["backups", "fetch"]).code(0).stderr_contains(&["(SHA-256 verified)"]);
     let _ = cli.run(["backups", "get", "secret", "--from", &name]).code(0).stdout(VALUE);
 
     // What is damaged or missing here comes back, too.
@@ -119,26 +119,30 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
     let last = bytes.len() - 1;
     bytes[last] ^= 1;
     etcdops::base::files::replace(&file, &bytes).unwrap();
-    let _ = cli.run(["backups", "fetch", &name]).code(3).says(&["the copy is damaged", "backup store is unchanged"]);
+    let _ = cli
+        .run(["backups", "fetch", &name])
+        .code(3)
+        .stderr_contains(&["the copy is damaged", "backup store is unchanged"]);
     assert_eq!(entries(&cli.work().join("library/c")), [""; 0]);
     etcdops::base::files::replace(&file, &bytes[..last]).unwrap();
     let _ = cli.run(["backups", "list"]).code(0).shows(&["DAMAGED: the copy"]);
-    let _ = cli.run(["backups", "fetch", &name]).code(3).says(&["the copy has"]);
+    let _ = cli.run(["backups", "fetch", &name]).code(3).stderr_contains(&["the copy has"]);
 }
 
 #[test]
 fn a_copy_that_fails_is_reported_until_it_succeeds() {
     let mut world = World::new("");
     world.storage.down();
-    let _ = world.cli.run(["backup", "--yes"]).code(1).says(&["s3://etcd-backups/etcd", "Connection refused"]);
+    let _ =
+        world.cli.run(["backup", "--yes"]).code(1).stderr_contains(&["s3://etcd-backups/etcd", "Connection refused"]);
     let complaint = world.complaint().unwrap();
     assert!(complaint.contains("could not be copied to s3://etcd-backups/etcd"), "{complaint}");
     // The backup itself is there, and nothing of it is blocked.
     let _ = world.cli.run(["backups", "verify"]).code(0);
     world.storage.up();
-    let _ = world.cli.run(["backups", "sync", "--plan"]).code(0).says(&["upload "]);
+    let _ = world.cli.run(["backups", "sync", "--plan"]).code(0).stderr_contains(&["upload "]);
     assert_eq!(world.copies(), [""; 0]);
-    let _ = world.cli.run(["backups", "sync"]).code(0).says(&["up to date"]);
+    let _ = world.cli.run(["backups", "sync"]).code(0).stderr_contains(&["up to date"]);
     assert_eq!((world.complaint(), world.copies().len()), (None, 1));
 
     // What is wrong is said in words, and what to do about it.
@@ -157,7 +161,7 @@ fn a_copy_that_fails_is_reported_until_it_succeeds() {
         world.etcds.url(0)
     );
     world.cli.write("etcdops.yaml", &plain);
-    let _ = world.cli.run(["health"]).code(2).says(&["backups must be encrypted", "encrypt: {to: age1"]);
+    let _ = world.cli.run(["health"]).code(2).stderr_contains(&["backups must be encrypted", "encrypt: {to: age1"]);
 }
 
 #[test]

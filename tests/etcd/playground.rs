@@ -90,7 +90,7 @@ fn up_twice_status_and_down_twice() {
             "etcdops --cluster playground health",
             "etcdops playground down",
         ])
-        .says(&["not systemd units", "boot"]);
+        .stderr_contains(&["not systemd units", "boot"]);
     assert_eq!(fs::metadata(play.dir()).unwrap().permissions().mode() & 0o777, 0o700);
     let pids: Vec<u32> = (1..=3).map(|number| play.pid(number)).collect();
     let _ = play.run(&["playground", "up"]).code(0).shows(&["is already up", "all healthy"]);
@@ -105,7 +105,8 @@ fn up_twice_status_and_down_twice() {
     let left: Vec<_> = fs::read_dir(play.cli.dir("data").join("etcdops")).unwrap().collect();
     assert!(left.is_empty(), "{left:?}");
     let _ = play.run(&["playground", "down"]).code(0).shows(&["No playground to delete"]);
-    let _ = play.run(&["playground", "status"]).code(3).says(&["no playground found", "etcdops playground up"]);
+    let _ =
+        play.run(&["playground", "status"]).code(3).stderr_contains(&["no playground found", "etcdops playground up"]);
 }
 
 #[test]
@@ -115,7 +116,7 @@ fn a_killed_member_is_shown_and_started_again_with_its_data() {
     play.kill(2);
     // Until the others have elected a leader there is no quorum to prove.
     wait_for("two of three have a leader", || play.run(&["playground", "status"]).code == 10);
-    let observed = play.run(&["playground", "status"]).code(10).says(&["etcdops playground up"]);
+    let observed = play.run(&["playground", "status"]).code(10).stderr_contains(&["etcdops playground up"]);
     let row = observed.stdout.lines().find(|line| line.starts_with("etcd-2")).unwrap();
     assert!(row.contains("dead") && row.contains("not running"), "{row}");
     let others = [play.pid(1), play.pid(3)];
@@ -161,7 +162,7 @@ fn every_version_one_member_and_a_spare() {
         let _ = play
             .run(&["playground", "up", "--members", "3"])
             .code(3)
-            .says(&["1 member and 1 spare host", "playground down"]);
+            .stderr_contains(&["1 member and 1 spare host", "playground down"]);
     }
 }
 
@@ -171,15 +172,19 @@ fn no_etcd_and_no_real_etcd_are_told_and_leave_nothing() {
     let empty = play.cli.work().display().to_string();
     let fake = play.cli.write("etcd", "#!/bin/sh\necho hello\n");
     fs::set_permissions(&fake, fs::Permissions::from_mode(0o755)).unwrap();
-    let _ = play.run(&["playground", "up", "--etcd", &empty]).code(2).says(&["is not etcd", "hello", "--etcd"]);
-    let _ = play.run(&["playground", "up", "--etcd", "/nowhere/etcd"]).code(2).says(&["/nowhere/etcd", "--etcd"]);
+    let _ =
+        play.run(&["playground", "up", "--etcd", &empty]).code(2).stderr_contains(&["is not etcd", "hello", "--etcd"]);
+    let _ = play
+        .run(&["playground", "up", "--etcd", "/nowhere/etcd"])
+        .code(2)
+        .stderr_contains(&["/nowhere/etcd", "--etcd"]);
     play.cli.set("PATH", "/nowhere");
-    let _ = play.run(&["playground", "up"]).code(3).says(&[
+    let _ = play.run(&["playground", "up"]).code(3).stderr_contains(&[
         "etcd not found on PATH",
         "apt-get install etcd-server",
         "--etcd",
     ]);
-    let _ = play.run(&["playground", "up", "--members", "0"]).code(2).says(&["1 to 9"]);
+    let _ = play.run(&["playground", "up", "--members", "0"]).code(2).stderr_contains(&["1 to 9"]);
     assert!(!play.dir().exists());
 }
 
@@ -195,7 +200,7 @@ fn a_port_that_was_taken_meanwhile_is_named() {
         holder = TcpListener::bind(("127.0.0.1", port)).ok();
         holder.is_some()
     });
-    let _ = play.run(&["playground", "up"]).code(3).says(&[
+    let _ = play.run(&["playground", "up"]).code(3).stderr_contains(&[
         "etcd-2",
         &port.to_string(),
         "taken by another program",
@@ -215,6 +220,6 @@ fn two_playgrounds_do_not_meet_and_a_member_that_cannot_start_is_told_with_its_l
     let text = fs::read_to_string(&env).unwrap().replace("ETCD_NAME=etcd-1", "ETCD_SNAPSHOT_COUNT=x\nETCD_NAME=etcd-1");
     two.cli.write("env", &text);
     fs::copy(two.cli.work().join("env"), &env).unwrap();
-    let _ = two.run(&["playground", "up"]).code(1).says(&["etcd-1", "playground status"]);
+    let _ = two.run(&["playground", "up"]).code(1).stderr_contains(&["etcd-1", "playground status"]);
     let _ = one.run(&["playground", "status"]).code(0);
 }

@@ -108,7 +108,7 @@ fn only_a_clear_yes_begins_a_run() {
     piped.sees(question);
     piped.types("n\r");
     piped.ends(4);
-    let _ = world.0.run(["restart", "etcd-1"]).code(3).says(&["not a terminal", "--yes"]);
+    let _ = world.0.run(["restart", "etcd-1"]).code(3).stderr_contains(&["not a terminal", "--yes"]);
     assert_eq!(world.runs(), [Value::Null; 0], "nothing was agreed to");
 
     for (settings, coloured, drawn) in
@@ -257,7 +257,7 @@ fn a_command_asks_for_everything_that_it_was_not_given() {
     left.sees("declined; nothing was changed");
     left.ends(4);
     let _ = world.terminal("upgrade --plan").ends(2);
-    let _ = world.0.run(["runbooks", "show"]).code(2).says(&["<RUNBOOK>"]);
+    let _ = world.0.run(["runbooks", "show"]).code(2).stderr_contains(&["<RUNBOOK>"]);
 }
 
 /// No host is free, and nothing says how another version gets onto the hosts.
@@ -265,9 +265,9 @@ fn what_cannot_be_reached_differs_all_the_same(world: &World) {
     let told = |words: &str, code: i32, parts: &[&str]| {
         let ran = world.0.run(words.split(' ')).code(code);
         // Long lines are broken.
-        let said = ran.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+        let message = ran.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
         for part in parts {
-            assert!(said.contains(part), "{words}: no `{part}` in {said}");
+            assert!(message.contains(part), "{words}: no `{part}` in {message}");
         }
     };
     let short = "new members needed: 2";
@@ -334,7 +334,7 @@ fn colours(text: &str) -> bool {
 #[test]
 fn unknown_names_are_told_with_the_nearest_one_and_values_reach_a_shell_as_they_are() {
     let world = World::new();
-    for (words, said) in [
+    for (words, message) in [
         ("restart etcd-22 --yes", "host `etcd-22` not found in the inventory (hosts: etcd-1,"),
         ("debug-log status ETCD-3", "did you mean `etcd-3`?"),
         ("add-member etcd_1 --yes", "host `etcd_1` not found in the inventory; did you mean `etcd-1`?"),
@@ -345,7 +345,7 @@ fn unknown_names_are_told_with_the_nearest_one_and_values_reach_a_shell_as_they_
         ("promote-member etcd-11 --yes", "member `etcd-11` not found (members: etcd-1,"),
         ("health --cluster playgruond", "did you mean `--cluster playground`?"),
     ] {
-        let ran = world.0.run(words.split(' ')).code(2).says(&[said]);
+        let ran = world.0.run(words.split(' ')).code(2).stderr_contains(&[message]);
         assert!(!ran.stderr.contains("default of"), "one mistake is told once: {}", ran.stderr);
     }
     assert_eq!(world.runs(), [Value::Null; 0]);
@@ -353,7 +353,7 @@ fn unknown_names_are_told_with_the_nearest_one_and_values_reach_a_shell_as_they_
     world.0.write("say.yaml", hostile::SAY);
     let set = format!("text={}", hostile::text("gotcha"));
     let ran = world.0.run(["run", "./say.yaml", "--set", &set, "--yes", "-o", "json"]).code(0);
-    hostile::said_as_typed(&ran.stdout, "gotcha");
+    hostile::assert_printed_verbatim(&ran.stdout, "gotcha");
     let shown = world.0.run(["run", "./say.yaml", "--set", &set, "--manual"]).code(0);
     assert!(shown.stdout.contains("touch gotcha"), "{}", shown.stdout);
     for dir in [world.0.work(), "/".into()] {
@@ -364,12 +364,12 @@ fn unknown_names_are_told_with_the_nearest_one_and_values_reach_a_shell_as_they_
 #[test]
 fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
     let world = World::new();
-    let _ = world.0.run(["run", "./never.yaml", "--yes"]).code(1).says(&["etcdops resume"]);
+    let _ = world.0.run(["run", "./never.yaml", "--yes"]).code(1).stderr_contains(&["etcdops resume"]);
     let run = &world.runs()[0];
     assert_eq!((&run["state"], &run["resumable"]), (&"failed".into(), &true.into()), "{run}");
     let id = run["id"].as_str().unwrap();
 
-    let _ = world.0.run(["runs", "list"]).code(0).shows(&[id, "failed", "2/3"]).says(&["resume"]);
+    let _ = world.0.run(["runs", "list"]).code(0).shows(&[id, "failed", "2/3"]).stderr_contains(&["resume"]);
     let _ = world.0.run(["runs", "show", id]).code(0).shows(&["etcd-3: stop etcd", "✗", "(failed)"]);
     let lines = world.0.run(["runs", "show", "-o", "json"]).code(0).stdout;
     for (number, line) in lines.lines().enumerate() {
@@ -377,15 +377,15 @@ fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
         assert_eq!(event["seq"], number + 1);
         assert_eq!(event["run"], id);
     }
-    let _ = world.0.run(["runs", "show", "zzzz"]).code(2).says(&["no run is called `zzzz`"]);
-    let _ = world.0.run(["runs", "abandon", id]).code(3).says(&["not a terminal", "--yes"]);
+    let _ = world.0.run(["runs", "show", "zzzz"]).code(2).stderr_contains(&["no run is called `zzzz`"]);
+    let _ = world.0.run(["runs", "abandon", id]).code(3).stderr_contains(&["not a terminal", "--yes"]);
 
     // The run knows its cluster, also if there are several.
     world.0.write(
         "etcdops.yaml",
         "clusters: {a: {endpoints: ['http://127.0.0.1:1']}, b: {endpoints: ['http://127.0.0.1:2']}}",
     );
-    let _ = world.0.run(["resume", id, "--yes"]).code(1).says(&["etcdops resume"]);
+    let _ = world.0.run(["resume", id, "--yes"]).code(1).stderr_contains(&["etcdops resume"]);
     // It has failed and holds nothing: the cure is not blocked.
     let _ = world.0.run(["start", "etcd-3", "--yes", "--cluster", "playground"]).code(0);
     let mut asked = world.terminal(&format!("runs abandon {id}"));
@@ -399,7 +399,7 @@ fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
     asked.ends(0);
     let state = world.runs().into_iter().find(|run| run["id"] == id).map(|run| run["state"].clone());
     assert_eq!(state, Some("abandoned".into()));
-    let _ = world.0.run(["resume", id, "--yes"]).code(3).says(&["abandoned"]);
+    let _ = world.0.run(["resume", id, "--yes"]).code(3).stderr_contains(&["abandoned"]);
     // It leaves nothing that blocks the next run.
     let _ = world.0.run(["restart", "etcd-3", "--yes", "--cluster", "playground"]).code(0);
 }
@@ -416,9 +416,9 @@ fn a_run_that_is_given_up_names_the_settings_that_it_has_changed_and_the_way_bac
     let run = world.runs()[0]["id"].as_str().unwrap().to_owned();
 
     let told = world.0.run(["runs", "abandon", &run, "--yes"]).code(0);
-    let said = told.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    let message = told.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in ["etcd-3: the run changed $ROOT/", &format!("state/{run}/replaced/"), "then: etcdops restart etcd-3"] {
-        assert!(said.contains(part), "{part}: {said}");
+        assert!(message.contains(part), "{part}: {message}");
     }
     let (_, command) = told.stderr.split_once("to revert it, run on etcd-3: ").expect("the command");
     let command = command.lines().next().unwrap().replace("$ROOT", &world.0.work().parent().unwrap().to_string_lossy());

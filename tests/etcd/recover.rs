@@ -134,7 +134,7 @@ fn what_is_stopped_is_started_when_the_operator_says_so_and_nothing_else_is_done
     for number in 0..20 {
         play.control(&["put", &format!("key{number}"), "value"]);
     }
-    let _ = play.run(&["recover"]).code(0).says(&["playground is healthy. There is nothing to recover."]);
+    let _ = play.run(&["recover"]).code(0).stderr_contains(&["playground is healthy. There is nothing to recover."]);
     let _ = play.run(&["recover", "--yes"]).code(0);
     assert_eq!(play.runs(), 0, "nothing was begun");
 
@@ -153,7 +153,7 @@ fn what_is_stopped_is_started_when_the_operator_says_so_and_nothing_else_is_done
     let shown = play.answering("recover", &[(MENU, ""), (PLAN, "n")], 4);
     assert!(shown.contains("nothing was changed"), "{shown}");
     let asked = play.run(&["recover"]).code(3);
-    let asked = asked.says(&[
+    let asked = asked.stderr_contains(&[
         "Checking all hosts and backups",
         "not a terminal",
         "nothing was changed",
@@ -214,29 +214,29 @@ fn a_file_is_a_backup_once_and_one_that_is_not_ours_is_never_taken_without_a_wor
     let flat = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(flat.contains(strange) && flat.contains("--accept backup"), "{flat}");
     let accepted = play.0.run(and(&["--accept", "backup", "--plan"])).code(0);
-    let _ = accepted.shows(&["by-hand"]).says(&["is not in the backup store yet"]);
+    let _ = accepted.shows(&["by-hand"]).stderr_contains(&["is not in the backup store yet"]);
     let _ = play.0.run(and(&["--accept", "backup", "--manual"])).code(0);
     let kept = play.0.run(and(&["--accept", "backup", "--plan-out", "plan.json"])).code(3);
-    let _ = kept.says(&["etcdops backups add", "nothing was changed"]);
+    let _ = kept.stderr_contains(&["etcdops backups add", "nothing was changed"]);
     assert_eq!(play.backups(), std::slice::from_ref(&own));
 
     // Added once, the same command goes as far each time.
     for _ in 0..2 {
         let asked = play.0.run(and(&["--accept", "backup"])).code(3);
-        let _ = asked.says(&["is in the backup store as by-hand", "not a terminal"]);
+        let _ = asked.stderr_contains(&["is in the backup store as by-hand", "not a terminal"]);
         assert_eq!(play.backups().len(), 2);
     }
     let copy = play.0.work().join("another-name.db");
     fs::copy(&file, &copy).unwrap();
     let copy = copy.to_string_lossy().into_owned();
     let same = play.run(&["recover", "--from-backup", &copy, "--accept", "backup", "--plan"]);
-    let _ = same.code(0).says(&["is in the backup store as by-hand"]);
+    let _ = same.code(0).stderr_contains(&["is in the backup store as by-hand"]);
     fs::remove_file(&file).unwrap();
     let other = foreign(&play, "by-hand.db");
     let _ = play
         .run(&["recover", "--from-backup", &other, "--plan"])
         .code(3)
-        .says(&[strange, "Without --plan it is added first, as by-hand-2"]);
+        .stderr_contains(&[strange, "Without --plan it is added first, as by-hand-2"]);
 
     // Newer than ours, and never chosen automatically: neither while members answer nor if none does.
     let chosen = || {
@@ -266,7 +266,7 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
         assert_eq!(play.run(&["health"]).code, 0);
     };
     play.control(&["put", "first", "1"]);
-    let _ = play.run(&["backup", "--offline"]).code(2).says(&["etcdops backup --offline etcd-1"]);
+    let _ = play.run(&["backup", "--offline"]).code(2).stderr_contains(&["etcdops backup --offline etcd-1"]);
     play.answering("backup --offline", &[(MENU, "etcd-2"), (PLAN, "y")], 0);
     let cold = play.backups().remove(0);
     assert!(cold.ends_with("-cold-etcd-2"), "{cold}");
@@ -283,7 +283,7 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
         let _ = play
             .run(&[&["recover", "--from-backup", &cold, "--plan"], flags].concat())
             .code(0)
-            .says(&["Without --plan"]);
+            .stderr_contains(&["Without --plan"]);
     }
     assert_eq!(play.backups(), stored, "a plan stores no backup");
 
@@ -291,7 +291,7 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
     let _ = play
         .run(&["recover", "--from-backup", &cold, "--yes"])
         .code(0)
-        .says(&[&format!("Saved the database of backup {cold} as {cold}-db")]);
+        .stderr_contains(&[&format!("Saved the database of backup {cold} as {cold}-db")]);
     keys(&["first"]);
 
     // The database of a member that had stopped, by its path: it comes into the library, and back from there. It is from before the restore.
@@ -301,7 +301,7 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
     let shown = shown.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(shown.contains("if it was copied while etcd ran, its last changes may be missing"), "{shown}");
     let from_file = [&from_file[..], &["--yes"]].concat();
-    let _ = play.run(&from_file).code(0).says(&["is in the backup store as stopped"]);
+    let _ = play.run(&from_file).code(0).stderr_contains(&["is in the backup store as stopped"]);
     keys(&["first", "second"]);
     let made = play.json(&["backups", "show", "stopped"]);
     assert_eq!(made["form"], "database", "{made:#}");
@@ -310,6 +310,6 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
     play.crash();
     let dir = play.dir("etcd-1").join("data").to_string_lossy().into_owned();
     let from_dir = play.run(&["recover", "--from-backup", &dir, "--yes"]).code(0);
-    let _ = from_dir.says(&["Saved the database of backup data as data-db"]);
+    let _ = from_dir.stderr_contains(&["Saved the database of backup data as data-db"]);
     keys(&["first", "second"]);
 }

@@ -157,10 +157,13 @@ fn ask(url: &str, pki: &Path, with: &[&str]) -> bool {
 fn what_is_missing_is_said_before_anything_is_started() {
     let (_etcds, mut cli) = backed_up();
     let name = backup(&cli);
-    let _ = cli.run(["rehearse", "nightly"]).code(3).says(&["there is no backup nightly", "etcdops backups list"]);
+    let _ = cli
+        .run(["rehearse", "nightly"])
+        .code(3)
+        .stderr_contains(&["there is no backup nightly", "etcdops backups list"]);
     let other = std::env::join_paths([programs("3.4.23"), "/usr/sbin".into(), "/usr/bin".into(), "/bin".into()]);
     cli.set("PATH", other.unwrap().to_str().unwrap());
-    let _ = cli.run(["rehearse"]).code(3).says(&[
+    let _ = cli.run(["rehearse"]).code(3).stderr_contains(&[
         "c runs etcd 3.5.35",
         "no etcd 3.5",
         "is etcd 3.4.23",
@@ -168,7 +171,7 @@ fn what_is_missing_is_said_before_anything_is_started() {
     ]);
     assert!(nothing_is_left(&cli));
     let _ = cli.run(["backups", "remove", &name, "--yes"]).code(0);
-    let _ = cli.run(["rehearse"]).code(3).says(&["c has no verified backup", "etcdops backup"]);
+    let _ = cli.run(["rehearse"]).code(3).stderr_contains(&["c has no verified backup", "etcdops backup"]);
 }
 
 /// `health` says so until one succeeds.
@@ -176,7 +179,8 @@ fn what_is_missing_is_said_before_anything_is_started() {
 fn a_failed_rehearsal_is_a_warning() {
     let (_etcds, cli) = backed_up();
     let broken = tools(&cli, "etcdutl", "echo 'it is broken' >&2; exit 1");
-    let _ = cli.run(["rehearse", "--etcd", &broken]).code(1).says(&["the rehearsal failed; c was not touched"]);
+    let _ =
+        cli.run(["rehearse", "--etcd", &broken]).code(1).stderr_contains(&["the rehearsal failed; c was not touched"]);
     assert!(nothing_is_left(&cli));
     let _ = cli.run(["health", "--no-ssh"]).code(0).shows(&["The last recovery rehearsal failed", "etcdops rehearse"]);
 }
@@ -191,7 +195,7 @@ fn an_encrypted_backup_needs_its_key_here_too() {
     );
     cli.write("etcdops.yaml", &inventory);
     let _ = cli.run(["backup", "--yes"]).code(0);
-    let _ = cli.run(["rehearse"]).code(3).says(&["cannot be decrypted here", "--identity FILE"]);
+    let _ = cli.run(["rehearse"]).code(3).stderr_contains(&["cannot be decrypted here", "--identity FILE"]);
     assert!(nothing_is_left(&cli));
     let _ = cli.run(["rehearse", "--identity", "key"]).code(0).shows(&["The recovery took "]);
     assert!(nothing_is_left(&cli));

@@ -73,7 +73,7 @@ Keys
         let plan = plan.shows(&["add 2, change 1, delete 0", "the current values of 1 key", keys]);
         assert!(plan.stdout.contains("deletes an object whose owner"), "{}", plan.stdout);
         let refused = cli.run(words).code(3);
-        let _ = refused.says(&["not a terminal"]);
+        let _ = refused.stderr_contains(&["not a terminal"]);
         assert_eq!(value(&etcds, "/registry/namespaces/shop"), "");
         let done = cli.run(words.iter().chain(&["--yes"])).code(0);
         for (key, expected) in &SHOP[..4] {
@@ -113,11 +113,11 @@ fn extra_keys_go_only_if_asked_for_and_keys_of_a_lease_are_left_out() {
     assert_eq!(observed, ["", "", "held"]);
     let _ = run(&["--leased"]);
     assert_eq!(value(&etcds, "/app/lock"), "held");
-    let _ = cli.run(["restore-keys", "--from", "before"]).code(2).says(&["no keys selected"]);
+    let _ = cli.run(["restore-keys", "--from", "before"]).code(2).stderr_contains(&["no keys selected"]);
     // A mistyped prefix deletes nothing.
     etcds.control(0, &["put", "/ap/other", "1"]);
     let words = ["restore-keys", "--prefix", "/ap/", "--from", "leased", "--delete-extra", "--yes"];
-    let _ = cli.run(words).code(3).says(&["backup leased has none of these keys"]);
+    let _ = cli.run(words).code(3).stderr_contains(&["backup leased has none of these keys"]);
     assert_eq!(value(&etcds, "/ap/other"), "1");
 }
 
@@ -177,7 +177,7 @@ fn a_key_that_gains_a_lease_after_the_plan_is_kept_and_reported() {
         for (key, value) in [("/app/b", "2"), ("/app/c", "1"), ("/app/extra", "2")] {
             etcds.control(0, &["put", "--lease", &lease, key, value]);
         }
-        let _ = cli.run(["apply", "plan", "--yes"]).code(1).says(&["Skipped: /app/b, /app/c, /app/extra"]);
+        let _ = cli.run(["apply", "plan", "--yes"]).code(1).stderr_contains(&["Skipped: /app/b, /app/c, /app/extra"]);
         assert_eq!(["/app/a", "/app/b", "/app/extra"].map(|key| value(&etcds, key)), ["1", "2", "2"], "{version}");
         assert_eq!(attached_keys(&etcds, &lease), ["/app/b", "/app/c", "/app/extra"], "{version}");
     }
@@ -223,7 +223,7 @@ fn requests_are_split_to_fit_a_low_limit_of_transaction_operations() {
         let plan = std::fs::read_to_string(cli.work().join("plan")).unwrap();
         assert!(plan.contains("These namespaces do not exist: ns-00, ns-02,"), "{version}: {plan}");
         etcds.control(0, &["put", &pods[7], "mine"]);
-        let _ = cli.run(["apply", "plan", "--yes"]).code(1).says(&["skipped 1 key"]);
+        let _ = cli.run(["apply", "plan", "--yes"]).code(1).stderr_contains(&["skipped 1 key"]);
         let values = etcds.control(0, &["get", "--prefix", "/registry/pods/", "--print-value-only"]);
         let expected: Vec<&str> = (0..pods.len()).map(|number| if number == 7 { "mine" } else { "pod" }).collect();
         assert_eq!(values.lines().collect::<Vec<_>>(), expected, "{version}");
@@ -270,7 +270,7 @@ fn cold_copies_and_encrypted_backups_are_read_as_well() {
     assert_eq!(value(&etcds, "/app/a"), "");
     let _ = cli.run(words.iter().chain(&["--yes"])).code(0);
     let words = ["restore-keys", "/app/b", "--from", "sealed", "--yes"];
-    let _ = cli.run(words).code(3).says(&["--identity FILE"]);
+    let _ = cli.run(words).code(3).stderr_contains(&["--identity FILE"]);
     let _ = cli.run(words.iter().chain(&["--identity", "key"])).code(0);
     assert_eq!([value(&etcds, "/app/a"), value(&etcds, "/app/b")], ["1", "1"]);
 }

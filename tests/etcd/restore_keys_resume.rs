@@ -58,7 +58,7 @@ fn a_killed_run_continues_and_overwrites_nothing_that_has_changed_since() {
     // One that was written is deleted again, one that is still to come is written by another client.
     etcds.control(0, &["del", "/many/000/00"]);
     etcds.control(0, &["put", "/many/199/99", "mine"]);
-    let _ = cli.run(["resume", "--yes"]).code(1).says(&["skipped 1 key", "Skipped: /many/199/99"]);
+    let _ = cli.run(["resume", "--yes"]).code(1).stderr_contains(&["skipped 1 key", "Skipped: /many/199/99"]);
     assert_eq!(count_and_revision(&etcds).0, MANY - 1);
     assert_eq!([value(&etcds, "/many/000/00"), value(&etcds, "/many/199/99")], ["", "mine"]);
 }

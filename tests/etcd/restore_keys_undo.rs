@@ -30,14 +30,14 @@ fn a_run_without_a_backup_is_undone_and_later_changes_are_kept() {
     assert_eq!(found.status.code(), Some(1), "the undo record must be encrypted");
 
     etcds.control(0, &["put", "/app/edited", "later"]);
-    let undone = cli.run(&undo).code(0).says(&["skips 1 key", "/app/edited"]);
+    let undone = cli.run(&undo).code(0).stderr_contains(&["skips 1 key", "/app/edited"]);
     assert_eq!(values(), ["", "SECRET-previous", "later", "2"]);
     let short = undo[2].rsplit('-').next().unwrap();
     let _ = cli.run(["restore-keys", "--undo", short, "--yes"]).code(0).shows(&["Nothing to undo"]);
 
     let _ = cli.run(suggested(&undone, "To revert this undo")).code(0);
     assert_eq!(values(), ["1", "1", "later", ""]);
-    let _ = cli.run(["restore-keys", "--undo", "../before", "--yes"]).code(3).says(&["no undo record"]);
+    let _ = cli.run(["restore-keys", "--undo", "../before", "--yes"]).code(3).stderr_contains(&["no undo record"]);
     assert!(!cli.run(["backups", "list"]).code(0).stdout.contains("restore-keys.undo"));
 }
 
@@ -66,13 +66,14 @@ fn a_killed_run_resumes_reports_deleted_objects_and_is_undone() {
     run.wait().unwrap();
     etcds.control(0, &["del", widget]);
     let resumed = cli.run(["resume", "--yes"]).code(1);
-    let resumed = resumed.says(&["Kubernetes deleted 1 restored object again", widget, "kube-controller-manager"]);
+    let resumed =
+        resumed.stderr_contains(&["Kubernetes deleted 1 restored object again", widget, "kube-controller-manager"]);
     assert_eq!(value(&etcds, claim), objects[3].1);
     assert_eq!(suggested(&resumed, "restore the objects again"), words);
 
     // The namespace stays, because it has a new object.
     etcds.control(0, &["put", "/registry/configmaps/shop/new", &object("ConfigMap", "new", None)]);
-    let _ = cli.run(suggested(&resumed, "to undo")).code(0).says(&["namespace/shop is kept"]);
+    let _ = cli.run(suggested(&resumed, "to undo")).code(0).stderr_contains(&["namespace/shop is kept"]);
     let keys = etcds.control(0, &["get", "--prefix", "/registry/", "--keys-only"]);
     assert_eq!(keys.split_whitespace().collect::<Vec<_>>(), ["/registry/configmaps/shop/new", namespace]);
 }
@@ -85,6 +86,6 @@ fn nothing_is_written_if_the_namespace_changed_after_the_plan() {
     etcds.control(0, &["del", "--prefix", "/registry/"]);
     let _ = cli.run(["restore-keys", "--namespace", "shop", "--from", "before", "--plan-out", "plan"]).code(0);
     etcds.control(0, &["put", namespace, &object("Namespace", "other", None)]);
-    let _ = cli.run(["apply", "plan", "--yes"]).code(1).says(&["stopped at /registry/namespaces/shop"]);
+    let _ = cli.run(["apply", "plan", "--yes"]).code(1).stderr_contains(&["stopped at /registry/namespaces/shop"]);
     assert_eq!(value(&etcds, pod), "");
 }

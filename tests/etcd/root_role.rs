@@ -54,13 +54,13 @@ fn a_backup_is_refused_without_the_role_and_the_check_writes_nothing() {
         let index = || status(&etcds)["raftIndex"].as_u64().unwrap();
         let before = index();
         for user in ["app", "unknown"] {
-            let _ = run_as(&etcds, user, "backup --yes").code(3).says(&[REQUIRED]);
+            let _ = run_as(&etcds, user, "backup --yes").code(3).stderr_contains(&[REQUIRED]);
         }
         let plan = run_as(&etcds, "admin", "backup --plan").code(0);
         assert!(!format!("{}{}", plan.stdout, plan.stderr).contains("role"));
         assert_eq!(index(), before);
 
-        let _ = run_as(&etcds, "app", "backup --yes --user app").code(3).says(&[REQUIRED]);
+        let _ = run_as(&etcds, "app", "backup --yes --user app").code(3).stderr_contains(&[REQUIRED]);
         assert_eq!(index(), before + 1, "only the login is in the WAL");
         let _ = run_as(&etcds, "app", "backup --yes --user admin").code(0);
     }
@@ -76,7 +76,7 @@ fn leadership_and_alarms_need_the_role_only_where_etcd_checks_it() {
         let before = status(&etcds);
         for command in ["run disarm-alarms --set alarms=nospace --yes", "move-leader --yes"] {
             let ran = run_as(&etcds, "app", command);
-            let _ = if is_checked { ran.code(3).says(&[REQUIRED]) } else { ran.code(0) };
+            let _ = if is_checked { ran.code(3).stderr_contains(&[REQUIRED]) } else { ran.code(0) };
         }
         assert_eq!(status(&etcds)["leader"] == before["leader"], is_checked);
     }

@@ -120,7 +120,7 @@ fn resume_shows_what_remains_and_what_is_in_doubt_and_asks() {
     }
     asked.types("n\r");
     asked.ends(4);
-    let _ = slow.0.0.run(["resume", &run]).code(3).says(&["not a terminal", "--yes"]);
+    let _ = slow.0.0.run(["resume", &run]).code(3).stderr_contains(&["not a terminal", "--yes"]);
     assert_eq!(std::fs::read(&record).unwrap(), before, "nothing was agreed to");
 
     slow.let_go();
@@ -141,7 +141,7 @@ fn a_marker_that_outlived_its_run_is_taken_away_and_blocks_no_other() {
     for command in [vec!["runs", "abandon", &run], vec!["resume", &run]] {
         // As if its host had been unreachable at the end, and unknown to all.
         etcdops::base::files::write_private(&marker, &text).unwrap();
-        let _ = cli.run(&command).code(0).says(&["stale lock from etcd-2"]);
+        let _ = cli.run(&command).code(0).stderr_contains(&["stale lock from etcd-2"]);
         assert!(!marker.exists());
     }
     // The next run needs no such command: the record here proves that this one is over.
@@ -157,19 +157,21 @@ fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for(
     for file in ["one.plan", "two.plan"] {
         let _ = run(&["plan", "restart", "--set", "hosts=etcd-1", "--plan-out", file]).code(0);
     }
-    let _ = run(&["apply", "one.plan"]).code(3).says(&["not a terminal", "--yes"]);
+    let _ = run(&["apply", "one.plan"]).code(3).stderr_contains(&["not a terminal", "--yes"]);
     // A cluster of one's own precedes the playground: a plan knows its own, and the suggested commands name it.
     world.0.write("etcdops.yaml", "clusters: {own: {endpoints: ['http://127.0.0.1:1']}}\n");
     let told = run(&["stop", "etcd-1", "etcd-2", "--cluster", "playground"]).code(3);
-    let _ = told.says(&["--accept quorum"]);
+    let _ = told.stderr_contains(&["--accept quorum"]);
     let wrong = run(&["apply", "one.plan", "--yes", "--cluster", "own"]).code(2);
-    let _ = wrong.says(&["the plan is for cluster playground"]);
+    let _ = wrong.stderr_contains(&["the plan is for cluster playground"]);
     assert_eq!(world.runs(), [Value::Null; 0], "a plan is no run");
     let applied = run(&["apply", "one.plan", "--yes"]).code(0);
     let _ = applied.shows(&["playground is healthy: 3 of 3 members up.", "Details: etcdops runs show"]);
     assert_eq!(world.runs()[0]["state"], "done");
     let again = || {
-        let _ = run(&["apply", "one.plan", "--yes"]).code(3).says(&["was already applied", "nothing was changed"]);
+        let _ = run(&["apply", "one.plan", "--yes"])
+            .code(3)
+            .stderr_contains(&["was already applied", "nothing was changed"]);
     };
     again();
     // Another account has the plan, and no record of the run: its hosts have one.
@@ -186,10 +188,10 @@ fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for(
     let _ = run(&["stop", "etcd-3", "--yes", "--cluster", "playground"])
         .code(0)
         .shows(&["playground is degraded: 2 of 3 members up, can lose 0."])
-        .says(&["etcd-3 is not healthy", "etcdops --cluster playground health"]);
+        .stderr_contains(&["etcd-3 is not healthy", "etcdops --cluster playground health"]);
     let health = run(&["health", "--cluster", "playground"]).code(10);
     let _ = health.shows(&["Run: etcdops --cluster playground start etcd-3"]);
-    let _ = run(&["apply", "two.plan", "--yes"]).code(3).says(&[
+    let _ = run(&["apply", "two.plan", "--yes"]).code(3).stderr_contains(&[
         "has changed since",
         "etcd-3 was healthy",
         "nothing was changed",
@@ -230,7 +232,7 @@ fn an_unknown_guard_and_a_plugin_that_cannot_work() {
     let _ = cli
         .run(["restart", "etcd-1", "--accept", "qourum", "--yes"])
         .code(2)
-        .says(&["qourum", "did you mean `--accept quorum`?"]);
+        .stderr_contains(&["qourum", "did you mean `--accept quorum`?"]);
 }
 
 #[test]

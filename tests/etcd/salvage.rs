@@ -86,8 +86,8 @@ pub fn damage(database: &Path, stride: usize, rest: usize) -> usize {
 
 pub fn salvaged(cli: &Cli, path: &Path, name: &str) -> Value {
     let ended = cli.run(["backups", "salvage", &path.to_string_lossy(), "--name", name]).code(0);
-    let said: Vec<&str> = ended.stderr.split_whitespace().collect();
-    assert!(said.join(" ").contains("it was salvaged from damaged data"), "{said:?}");
+    let message: Vec<&str> = ended.stderr.split_whitespace().collect();
+    assert!(message.join(" ").contains("it was salvaged from damaged data"), "{message:?}");
     serde_json::from_str(&manifest(cli, name)).unwrap()
 }
 
@@ -301,13 +301,13 @@ fn a_run_whose_clean_up_keeps_failing_can_be_abandoned() {
     let _ = cli
         .run(["run", "./lose-data.yaml", "--yes"])
         .code(1)
-        .says(&["Only the cleanup failed", "etcdops runs abandon"]);
+        .stderr_contains(&["Only the cleanup failed", "etcdops runs abandon"]);
     let run = playground.runs()[0]["id"].as_str().unwrap().to_owned();
 
     let _ = cli
         .run(["runs", "abandon", &run, "--yes"])
         .code(0)
-        .says(&["etcd is not running on etcd-3", "etcdops start etcd-3"]);
+        .stderr_contains(&["etcd is not running on etcd-3", "etcdops start etcd-3"]);
     let runs = playground.runs();
     assert!(runs.iter().any(|row| row["id"] == *run && row["state"] == "abandoned"), "{runs:#?}");
     // Nothing of the run blocks the next one.

@@ -70,24 +70,24 @@ fn a_secret_reaches_its_command_and_nothing_else() {
     let got = || fs::read_to_string(cli.work().join("got")).unwrap_or_default();
     let run = |words: &[&str]| {
         let ended = cli.program().env("API_TOKEN", TOKEN).args(words).output().unwrap();
-        let said = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
-        assert!(!said.contains("Tok3n"), "{words:?}: {said}");
-        (ended.status.code().unwrap(), said)
+        let message = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
+        assert!(!message.contains("Tok3n"), "{words:?}: {message}");
+        (ended.status.code().unwrap(), message)
     };
     let given = ["--set", "token=env:API_TOKEN"];
     for words in [["plan", "./book.yaml", "-vv"], ["run", "./book.yaml", "--manual"]] {
-        let (code, said) = run(&[&words[..], &given].concat());
-        assert_eq!(code, 0, "{said}");
-        assert!(said.contains("env:API_TOKEN"), "{said}");
+        let (code, message) = run(&[&words[..], &given].concat());
+        assert_eq!(code, 0, "{message}");
+        assert!(message.contains("env:API_TOKEN"), "{message}");
     }
-    let (code, said) = run(&[&["run", "./book.yaml", "--yes", "-vv"], &given[..]].concat());
-    assert_eq!((code, got().as_str()), (1, TOKEN), "{said}");
-    assert!(said.contains("complained ****"), "{said}");
+    let (code, message) = run(&[&["run", "./book.yaml", "--yes", "-vv"], &given[..]].concat());
+    assert_eq!((code, got().as_str()), (1, TOKEN), "{message}");
+    assert!(message.contains("complained ****"), "{message}");
     // It continues if the variable is set, and only then.
     says(&cli.run(["resume", "--yes"]).code(3), &["env:API_TOKEN is not known", "set API_TOKEN"]);
     cli.write("open", "");
-    let (code, said) = run(&["resume", "--yes"]);
-    assert_eq!((code, got()), (0, TOKEN.repeat(2)), "{said}");
+    let (code, message) = run(&["resume", "--yes"]);
+    assert_eq!((code, got()), (0, TOKEN.repeat(2)), "{message}");
     assert!(run(&["runs", "show", "-o", "json"]).1.contains("said ****"));
     let root = cli.work().parent().unwrap().to_owned();
     assert_eq!(holding(&root, &["Tok3n"], &cli.work()), Vec::<PathBuf>::new());
@@ -127,8 +127,8 @@ fn commands_of_the_inventory_are_in_no_record() {
     let kept = fs::read_to_string(cli.work().join("kept.plan")).unwrap();
     assert!(!kept.contains("Geh3im"), "{kept}");
     let failed = cli.run(["apply", "kept.plan", "--yes"]).code(1);
-    let said = format!("{}{}", failed.stdout, failed.stderr);
-    assert!(said.contains("refused ****") && !said.contains("Geh3im"), "{said}");
+    let message = format!("{}{}", failed.stdout, failed.stderr);
+    assert!(message.contains("refused ****") && !message.contains("Geh3im"), "{message}");
     // The commands are those that the inventory has now.
     with("touch $HOME/thawed");
     let _ = cli.run(["resume", "--yes"]).code(0);

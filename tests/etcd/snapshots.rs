@@ -160,7 +160,7 @@ fn a_backup_with_a_flipped_bit_is_found_by_either_digest() {
     assert_eq!(blake3.as_str().map(str::len), Some(64), "{:#}", manifest());
     let is_whole = |digest: &str| {
         etcdops::base::files::replace(&file, &whole).unwrap();
-        let _ = cli.run(["backups", "verify", "b"]).code(0).says(&["Verified b: "]);
+        let _ = cli.run(["backups", "verify", "b"]).code(0).stderr_contains(&["Verified b: "]);
         let shown = cli.run(["backups", "show", "b"]).code(0).stdout;
         assert!(shown.contains(&format!("({digest})")), "{shown}");
     };

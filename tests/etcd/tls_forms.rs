@@ -142,16 +142,16 @@ impl Bench {
         // `health` explains a failure.
         let command = if matches!(expected, Accepted) { "members" } else { "health" };
         let ran = self.cli.run(flags.iter().map(String::as_str).chain(["--no-ssh", command]));
-        let said = format!("{} {}", ran.stdout, ran.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+        let message = format!("{} {}", ran.stdout, ran.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
         let is_right = match expected {
-            Accepted => ran.code == 0 && said.contains("e1"),
+            Accepted => ran.code == 0 && message.contains("e1"),
             Critical(cause) => {
                 let nagios = self.cli.run(flags.iter().map(String::as_str).chain(["health", "-o", "nagios"]));
-                ran.code != 0 && said.contains(cause) && nagios.code == 2
+                ran.code != 0 && message.contains(cause) && nagios.code == 2
             }
-            Rejected(cause) | Unsupported(cause) => ran.code != 0 && said.contains(cause),
+            Rejected(cause) | Unsupported(cause) => ran.code != 0 && message.contains(cause),
         };
-        (!is_right).then(|| format!("{server} {flags:?}: expected {expected:?}, got {}: {said}", ran.code))
+        (!is_right).then(|| format!("{server} {flags:?}: expected {expected:?}, got {}: {message}", ran.code))
     }
 
     fn compare_servers(&self, cases: &[(&str, &str, Expected)]) -> Vec<String> {

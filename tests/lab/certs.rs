@@ -85,9 +85,9 @@ fn a_command_that_breaks_the_certificates_changes_nothing_in_the_end() {
     let foreign = "cd /etc/etcd/pki && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=x -keyout server.key -out server.crt";
     let failed = lab.etcdops(&["certs", "renew", "--command", foreign, "--yes"]);
     assert_eq!(failed.code, Some(1), "{failed:#?}");
-    let said = format!("{} {}", failed.stdout, failed.stderr);
-    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("the old certificates were restored"), "{said}");
+    let message = format!("{} {}", failed.stdout, failed.stderr);
+    let message = message.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(message.contains("the old certificates were restored"), "{message}");
     assert_eq!(own(), before);
     lab.etcdops(&["health"]).good();
     client_under_an_intermediate(&lab);
@@ -251,9 +251,9 @@ fn a_wait_ends_if_no_server_certificate_is_valid() {
     lab.put(&pki.join("old.crt"), "etcd-1", "/etc/etcd/pki/server.crt", "644");
 
     let started = lab.etcdops(&["recover", "--start", "--yes"]);
-    let said = started.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    let message = started.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(started.code, Some(1), "{started:#?}");
-    assert!(said.contains("stopped waiting") && said.contains("not valid for etcd-1"), "{said}");
+    assert!(message.contains("stopped waiting") && message.contains("not valid for etcd-1"), "{message}");
 
     let health = lab.etcdops(&["health"]);
     assert!(health.stdout.contains("etcdops certs renew etcd-1"), "{health:#?}");

@@ -32,9 +32,9 @@ fn a_unit_of_another_name_in_etc_with_arguments_as_an_operator_writes_them() {
         lab.exec("etcd-2", script);
         let done = lab.etcdops(&["add-member", "etcd-2", "--no-backup", "--yes"]);
         assert_eq!(done.code, Some(3), "{done:#?}");
-        let said = format!("{}{}", done.stdout, done.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+        let message = format!("{}{}", done.stdout, done.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
         for word in words {
-            assert!(said.contains(word), "{word}: {said}");
+            assert!(message.contains(word), "{word}: {message}");
         }
         assert_eq!(lab.etcdctl(&["member", "list"]).lines().count(), 1);
         assert_eq!(lab.exec("etcd-2", "ls /var/lib/etcdops 2>/dev/null; true"), "", "nothing was changed");

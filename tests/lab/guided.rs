@@ -31,8 +31,8 @@ fn document(lab: &Lab, words: &[&str]) -> Value {
 
 /// Everything that was said, in one line: it is wrapped for people.
 fn flat(ended: &Finished) -> String {
-    let said = format!("{} {}", ended.stdout, ended.stderr);
-    said.split_whitespace().collect::<Vec<_>>().join(" ")
+    let message = format!("{} {}", ended.stdout, ended.stderr);
+    message.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// The cluster's ID, from a host's member.
@@ -79,12 +79,12 @@ fn what_recover_offers_works_and_loses_what_it_says() {
     );
     let went = lab.etcdops(&["recover", "--from-survivor", "--then-restore", "--yes"]);
     done(&went);
-    let said = flat(&went);
+    let message = flat(&went);
     for left in [
         "etcdops backup && etcdops recover --from-backup --members etcd-",
         "If it is interrupted, continue with: etcdops recover --from-backup 20",
     ] {
-        assert!(said.contains(left), "no `{left}` in {said}");
+        assert!(message.contains(left), "no `{left}` in {message}");
     }
     assert_eq!(lab.etcdops(&["health"]).code, Some(0));
     assert_eq!(keys(&lab, &HOSTS), 20);
@@ -114,6 +114,6 @@ fn what_recover_offers_works_and_loses_what_it_says() {
     let words: Vec<&str> = command.split(' ').skip(1).chain(["--yes"]).collect();
     done(&lab.etcdops(&words));
     assert_eq!(keys(&lab, &HOSTS[..2]), 20);
-    let said = flat(&lab.etcdops(&["health"]));
-    assert!(said.contains("etcd-3 was declared dead in run"), "{said}");
+    let message = flat(&lab.etcdops(&["health"]));
+    assert!(message.contains("etcd-3 was declared dead in run"), "{message}");
 }

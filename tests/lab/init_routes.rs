@@ -42,8 +42,8 @@ fn set_client_urls(lab: &Lab, listen: &str, advertise: &str) {
 #[test]
 fn init_finds_credentials_and_a_route_to_each_member() {
     let lab = Lab::up(&["--layout", "kubeasz"]);
-    let said = refused(&lab, "no-terminal", &["init", "etcd-1"]);
-    assert!(said.contains("etcd-key.pem") && said.contains("etcdops init etcd-1 --yes"), "{said}");
+    let message = refused(&lab, "no-terminal", &["init", "etcd-1"]);
+    assert!(message.contains("etcd-key.pem") && message.contains("etcdops init etcd-1 --yes"), "{message}");
 
     set_client_urls(&lab, "https://0.0.0.0:2379", "https://n$N.internal:2379");
     let inventory = initialized(&lab, "internal-names");
@@ -62,6 +62,6 @@ fn init_finds_credentials_and_a_route_to_each_member() {
     assert_eq!(urls.trim(), "2", "the new member must stay on the loopback interface");
 
     lab.exec("etcd-1", "echo AllowTcpForwarding no >/etc/ssh/sshd_config.d/00-test.conf; systemctl reload ssh");
-    let said = refused(&lab, "no-forwarding", &["init", "etcd-1", "--yes"]);
-    assert!(said.contains("does not allow forwarding") && said.contains("AllowTcpForwarding"), "{said}");
+    let message = refused(&lab, "no-forwarding", &["init", "etcd-1", "--yes"]);
+    assert!(message.contains("does not allow forwarding") && message.contains("AllowTcpForwarding"), "{message}");
 }

@@ -129,9 +129,9 @@ fn a_copy_beside_the_manifest(lab: &Lab) {
     lab.exec("etcd-2", &format!("cp {MANIFEST} {MANIFEST}.bak"));
     // Kubelet starts etcd again by the copy, which takes it a quarter of a minute.
     for command in [&["restart", "etcd-2", "--yes"][..], &["health"]] {
-        let said = said(&lab.etcdops(command));
+        let message = said(&lab.etcdops(command));
         let remedy = "mv /etc/kubernetes/manifests/etcd.yaml.bak /root/";
-        assert!(said.contains("etcd.yaml.bak defines etcd as well") && said.contains(remedy), "{said}");
+        assert!(message.contains("etcd.yaml.bak defines etcd as well") && message.contains(remedy), "{message}");
     }
     lab.exec("etcd-2", &format!("mv {MANIFEST}.bak /root/"));
     wait_until("etcd is back from its own manifest", || lab.etcdops(&["health"]).code == Some(0));
@@ -283,8 +283,8 @@ fn a_restore_follows_the_host_path_and_is_refused_without_one() {
     lab.etcdctl(&["put", "after", "x"]);
     let process = lab.exec("etcd-1", "pgrep -x etcd");
     for (command, code) in [(&restore[..], 3), (&["config", "check"], 0), (&["health", "--timeout", "60s"], 0)] {
-        let said = ends(&lab, command, code);
-        assert!(said.contains("has no fixed path on the host"), "{said}");
+        let message = ends(&lab, command, code);
+        assert!(message.contains("has no fixed path on the host"), "{message}");
     }
     assert_eq!((lab.exec("etcd-1", "pgrep -x etcd"), unused()), (process, untouched));
     assert_eq!((keys(&lab, "before"), keys(&lab, "after")), (1, 1));

@@ -70,8 +70,8 @@ fn a_host_sets_the_level_back_while_etcd_runs() {
     let refused = lab.etcdops(&ON);
     assert_eq!(refused.code, Some(3), "{}", refused.stderr);
     for words in ["etcd-1 has neither curl nor openssl", "install curl or openssl on etcd-1"] {
-        let said = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(said.contains(words), "{said}");
+        let message = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(message.contains(words), "{message}");
     }
     assert_eq!(last_set(&lab, "etcd-1"), "INFO");
     lab.etcdops(&["health"]).good();

@@ -102,8 +102,8 @@ fn logs_are_read_and_followed_in_files_and_in_the_journal() {
     );
     let refused = debug_log(&lab, "on", "etcd-1");
     assert_eq!(refused.code, Some(3), "{refused:#?}");
-    let said = format!("{}{}", refused.stdout, refused.stderr);
-    assert!(said.contains("logger=zap"), "{said}");
+    let message = format!("{}{}", refused.stdout, refused.stderr);
+    assert!(message.contains("logger=zap"), "{message}");
     lab.exec("etcd-1", "systemctl stop etcd");
     let own = records(&lab, &["etcd-1", "--grep", "closed etcd server"]);
     assert!(own.iter().any(|(_, text)| text.starts_with('{')), "{own:#?}");

@@ -12,7 +12,7 @@ fn voters(lab: &Lab) -> usize {
 fn a_setting_that_would_hurt_is_refused_and_a_shell_in_the_unit_is_no_hindrance() {
     let lab = Lab::up(&["--members", "3", "--settled", "--unit-in-etc"]);
     lab.exec("etcd-1", "echo ETCD_FORCE_NEW_CLUSTER=true >>/etc/default/etcd");
-    let says = "has ETCD_FORCE_NEW_CLUSTER: the next start puts etcd-2 and etcd-3 out";
+    let text = "has ETCD_FORCE_NEW_CLUSTER: the next start puts etcd-2 and etcd-3 out";
     for (command, code) in [
         (&["restart", "etcd-1", "--yes", "--timeout", "30s"][..], 3),
         (&["debug-log", "on", "etcd-1", "--yes", "--timeout", "30s"], 3),
@@ -20,10 +20,10 @@ fn a_setting_that_would_hurt_is_refused_and_a_shell_in_the_unit_is_no_hindrance(
         (&["health", "--timeout", "30s"], 0),
     ] {
         let done = lab.etcdops(command);
-        let said = format!("{}{}", done.stdout, done.stderr);
-        let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert_eq!(done.code, Some(code), "{command:?}: {said}");
-        assert!(said.contains("/etc/default/etcd line ") && said.contains(says), "{said}");
+        let message = format!("{}{}", done.stdout, done.stderr);
+        let message = message.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(done.code, Some(code), "{command:?}: {message}");
+        assert!(message.contains("/etc/default/etcd line ") && message.contains(text), "{message}");
     }
     assert_eq!(voters(&lab), 3);
     lab.exec("etcd-1", "sed -i '$d' /etc/default/etcd");

@@ -6,16 +6,16 @@ use crate::support::wait_until;
 fn added(lab: &Lab) -> (Finished, String) {
     let done = lab.etcdops(&["add-member", "etcd-3", "--no-backup", "--yes", "-v"]);
     let all = format!("{} {}", done.stdout, done.stderr);
-    let said = all.split_whitespace().collect::<Vec<_>>().join(" ");
-    (done, said)
+    let message = all.split_whitespace().collect::<Vec<_>>().join(" ");
+    (done, message)
 }
 
 /// Refused with these words, and nothing is different.
 fn refused(lab: &Lab, words: &[&str]) {
-    let (done, said) = added(lab);
+    let (done, message) = added(lab);
     assert_eq!(done.code, Some(3), "{done:#?}");
     for word in words {
-        assert!(said.contains(word), "{word}: {said}");
+        assert!(message.contains(word), "{word}: {message}");
     }
     assert_eq!(lab.etcdctl(&["member", "list"]).lines().count(), 2, "no member was added");
     assert_eq!(lab.exec("etcd-3", "ls /var/lib/etcdops 2>/dev/null; true"), "", "nothing was written");
@@ -57,10 +57,10 @@ fn a_way_that_etcd_could_not_go_is_found_before_anything_changes() {
     with_certificate(&other, &["etcd-1 does not reach etcd-3", "the peer certificate does not match the peer URL"]);
     // Left over from an addition that was not finished: the members call it already, and it is carried on with.
     lab.etcdctl(&["member", "add", "etcd-3", "--learner", "--peer-urls=https://etcd-3:2380"]);
-    let (done, said) = added(&lab);
+    let (done, message) = added(&lab);
     assert_eq!(done.code, Some(0), "{done:#?}");
-    assert!(said.contains("4 connections work, with the hosts' own peer certificates"), "{said}");
-    assert!(!said.contains("PRIVATE KEY"), "{said}");
+    assert!(message.contains("4 connections work, with the hosts' own peer certificates"), "{message}");
+    assert!(!message.contains("PRIVATE KEY"), "{message}");
     another_name(&lab);
     unseen_from_here(&lab);
     by_auto_tls(&lab);
@@ -76,10 +76,10 @@ fn another_name(lab: &Lab) {
         let url = format!("https://moved:{port}");
         let done = lab.etcdops(&["update-member", "etcd-3", "--peer-url", &url, "--no-backup", "--yes"]);
         let all = format!("{} {}", done.stdout, done.stderr);
-        let said = all.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert_eq!(done.code, Some(3), "{said}");
+        let message = all.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(done.code, Some(3), "{message}");
         let word = format!("etcd-1 does not reach etcd-3 on moved:{port}: the peer certificate does not match");
-        assert!(said.contains(&word), "{said}");
+        assert!(message.contains(&word), "{message}");
     }
     assert_eq!(lab.exec("etcd-3", "cat /etc/default/etcd"), text, "nothing was written");
     assert!(!lab.etcdctl(&["member", "list"]).contains("moved"));
@@ -91,8 +91,8 @@ fn unseen_from_here(lab: &Lab) {
     let plan = lab.etcdops(&["replace-member", "etcd-3", "--no-backup", "--plan"]);
     lab.heal("etcd-3");
     let all = format!("{} {}", plan.stdout, plan.stderr);
-    let said = all.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("but etcd is running on etcd-3"), "{said}");
+    let message = all.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(message.contains("but etcd is running on etcd-3"), "{message}");
 }
 
 /// Peers whose certificates etcd makes itself have nothing that could be proved beforehand but their ports.
@@ -108,7 +108,7 @@ fn by_auto_tls(lab: &Lab) {
         lab.exec(host, "systemctl restart --no-block etcd");
     }
     wait_until("both serve again", || lab.etcdops(&["health"]).code == Some(0));
-    let (done, said) = added(lab);
+    let (done, message) = added(lab);
     assert_eq!(done.code, Some(0), "{done:#?}");
-    assert!(said.contains("TCP only from etcd-1"), "{said}");
+    assert!(message.contains("TCP only from etcd-1"), "{message}");
 }

@@ -66,8 +66,8 @@ fn in_a_dir_of_root_s(lab: &Lab) {
     let refused = |words: &str| {
         let done = lab.etcdops(&add);
         assert_eq!(done.code, Some(3), "{done:#?}");
-        let said = done.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(said.contains(words) && said.contains("nothing was changed"), "{words}: {said}");
+        let message = done.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(message.contains(words) && message.contains("nothing was changed"), "{words}: {message}");
         assert_eq!(count(), 3);
     };
     lab.exec("etcd-4", "sed -i 's|^data-dir:.*|data-dir: \"/srv/etcd-data\"|' /etc/etcd/etcd.yml");

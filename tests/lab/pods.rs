@@ -187,11 +187,11 @@ fn a_copy_beside_the_manifest(lab: &Lab) {
     lab.exec("etcd-2", &format!("cp {MANIFEST} {MANIFEST}.bak"));
     // With a time limit of its own, `health` waits for hosts that are slow.
     for (command, code) in [(&["restart", "etcd-2", "--yes"][..], 3), (&["health", "--timeout", "30s"], 0)] {
-        let said = ends(lab, command, code);
+        let message = ends(lab, command, code);
         assert!(
-            said.contains("etcd.yaml.bak defines etcd as well")
-                && said.contains("mv /etc/kubernetes/manifests/etcd.yaml.bak /root/"),
-            "{said}"
+            message.contains("etcd.yaml.bak defines etcd as well")
+                && message.contains("mv /etc/kubernetes/manifests/etcd.yaml.bak /root/"),
+            "{message}"
         );
     }
     lab.exec("etcd-2", &format!("rm {MANIFEST}.bak"));

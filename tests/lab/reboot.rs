@@ -39,11 +39,11 @@ fn a_host_that_does_not_come_back_stops_the_reboots_and_resume_continues() {
 
     let stopped = lab.etcdops(&["run", "rolling-reboot", "--set", "hosts=etcd-2,etcd-3", "--yes"]);
     assert_eq!(stopped.code, Some(1), "{stopped:#?}");
-    let said = format!("{} {}", stopped.stdout, stopped.stderr);
-    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    let message = format!("{} {}", stopped.stdout, stopped.stderr);
+    let message = message.split_whitespace().collect::<Vec<_>>().join(" ");
     let run = run_id(lab.bastion());
-    assert!(said.contains("etcd-2 has not come back yet"), "{said}");
-    assert!(said.contains(&format!("etcdops resume {run}")), "{said}");
+    assert!(message.contains("etcd-2 has not come back yet"), "{message}");
+    assert!(message.contains(&format!("etcdops resume {run}")), "{message}");
 
     lab.exec("etcd-1", "true");
     wait_until("etcd-2 is off", || lab.try_exec("etcd-2", "true").code != Some(0));

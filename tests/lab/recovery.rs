@@ -58,10 +58,10 @@ fn recovered(lab: &Lab) {
 /// Refused or failed before anything was stopped: etcd still runs everywhere.
 #[track_caller]
 fn untouched(lab: &Lab, ended: &Finished, words: &str) {
-    let said = format!("{}{}", ended.stdout, ended.stderr);
-    assert!(matches!(ended.code, Some(1..=3)), "{said}");
-    let flat = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(flat.contains(words), "{words}\n{said}");
+    let message = format!("{}{}", ended.stdout, ended.stderr);
+    assert!(matches!(ended.code, Some(1..=3)), "{message}");
+    let flat = message.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(flat.contains(words), "{words}\n{message}");
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
 }
 
@@ -222,9 +222,9 @@ fn a_full_disk_a_power_cut_and_an_agent_that_starts_etcd_lose_nothing() {
     lab.fill_but("etcd-2", 20_000);
     let run = run_id(lab.bastion());
     let ended = lab.etcdops(&["resume", &run, "--yes"]);
-    let said = format!("{}{}", ended.stdout, ended.stderr);
-    assert_eq!(ended.code, Some(1), "{said}");
-    assert!(said.contains("o space left") || said.contains("full"), "{said}");
+    let message = format!("{}{}", ended.stdout, ended.stderr);
+    assert_eq!(ended.code, Some(1), "{message}");
+    assert!(message.contains("o space left") || message.contains("full"), "{message}");
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
     lab.unfill("etcd-2");
     lab.etcdops(&["resume", &run, "--yes"]).good();
@@ -284,11 +284,11 @@ fn a_cluster_comes_back_on_fewer_and_on_other_hosts() {
 
     // One host, raised above all that was seen; then two more.
     let done = lab.etcdops(&[&from[..], &["--members", "etcd-1", "--bump-revision"]].concat());
-    let said = format!("{}{}", done.stdout, done.stderr);
-    assert_eq!(done.code, Some(0), "{said}");
-    let flat = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    let message = format!("{}{}", done.stdout, done.stderr);
+    assert_eq!(done.code, Some(0), "{message}");
+    let flat = message.split_whitespace().collect::<Vec<_>>().join(" ");
     for words in ["at least 1 revision", "at revision 10000000", "etcd stays fenced on etcd-2 and etcd-3"] {
-        assert!(flat.contains(words), "{words}\n{said}");
+        assert!(flat.contains(words), "{words}\n{message}");
     }
     let run = run_id(lab.bastion());
     for host in HOSTS {
@@ -299,8 +299,8 @@ fn a_cluster_comes_back_on_fewer_and_on_other_hosts() {
     let told: Value = serde_json::from_str(&told).unwrap();
     assert!(told["header"]["revision"].as_u64() > Some(1_000_000_000), "{told}");
     let health = lab.etcdops(&["health"]);
-    let said = format!("{}{}", health.stdout, health.stderr);
-    assert!(said.contains("etcd is fenced on etcd-2 and etcd-3"), "{said}");
+    let message = format!("{}{}", health.stdout, health.stderr);
+    assert!(message.contains("etcd is fenced on etcd-2 and etcd-3"), "{message}");
     for host in ["etcd-2", "etcd-3"] {
         let done = lab.etcdops(&["add-member", host, "--yes"]);
         assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);
@@ -314,9 +314,9 @@ fn a_cluster_comes_back_on_fewer_and_on_other_hosts() {
     healthy(3);
     let settings = lab.exec("etcd-4", "cat /etc/default/etcd");
     assert!(settings.contains("ETCD_INITIAL_CLUSTER=") && settings.contains("etcd-4=http://etcd-4:2380"), "{settings}");
-    let said = lab.etcdops(&["health"]);
-    let said = format!("{}{}", said.stdout, said.stderr);
-    assert!(said.contains("etcd-3 was declared dead in run"), "{said}");
+    let message = lab.etcdops(&["health"]);
+    let message = format!("{}{}", message.stdout, message.stderr);
+    assert!(message.contains("etcd-3 was declared dead in run"), "{message}");
 
     // A host that was declared dead returns, cannot join, is stopped and joins as a new member: then none of it is repeated.
     lab.start("etcd-3");
@@ -325,7 +325,7 @@ fn a_cluster_comes_back_on_fewer_and_on_other_hosts() {
     lab.etcdops(&["stop", "etcd-3", "--yes"]).good();
     let done = lab.etcdops(&["add-member", "etcd-3", "--yes"]);
     assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);
-    let said = lab.etcdops(&["health"]);
-    assert!(!format!("{}{}", said.stdout, said.stderr).contains("declared dead"), "{}", said.stdout);
+    let message = lab.etcdops(&["health"]);
+    assert!(!format!("{}{}", message.stdout, message.stderr).contains("declared dead"), "{}", message.stdout);
     old_data::leaves_with_its_log(&lab, &from, "/var/lib/etcd/wal");
 }

@@ -171,8 +171,8 @@ fn what_would_hurt_is_refused_and_changes_nothing() {
     doors_are_their_runbooks(&lab);
     let unknown = lab.etcdops(&["add-member", "etc-4", "--yes"]);
     assert_eq!(unknown.code, Some(2), "{}", unknown.stderr);
-    let said = unknown.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("did you mean `etcd-4`"), "{said}");
+    let message = unknown.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(message.contains("did you mean `etcd-4`"), "{message}");
     declined_while_all_are_well(&lab);
     one_name_for_two(&lab);
     swapped_ssh_lines(&lab);

@@ -161,14 +161,14 @@ fn a_connection_that_is_cut_in_the_middle_of_a_step_does_not_stop_it_nor_begin_i
     let lab = Lab::up(&["--members", "3", "--etcd", "3.5"]);
     let home = lab.bastion().home();
     let runbook = home.join("slow.yaml");
-    let said = home.join("said");
+    let message = home.join("said");
     fs::File::create(&runbook).and_then(|mut file| file.write_all(SLOW.as_bytes())).unwrap();
     let mut command = lab.bastion().etcdops_command(&["run", runbook.to_str().unwrap(), "--yes", "-o", "json"]);
-    let mut child = command.stdout(fs::File::create(&said).unwrap()).spawn().unwrap();
+    let mut child = command.stdout(fs::File::create(&message).unwrap()).spawn().unwrap();
     let ran = || lab.try_exec("etcd-2", "cat /root/ran").stdout;
     wait_until("it has begun", || !ran().is_empty());
     lab.cut("etcd-2", &["--from", "bastion"]);
-    let heard = || fs::read_to_string(&said).unwrap();
+    let heard = || fs::read_to_string(&message).unwrap();
     let before = heard().len();
     wait_until("the loss is noticed", || heard()[before..].contains("\"waiting\""));
     assert_eq!(child.try_wait().unwrap(), None, "it waits for the host");
@@ -201,8 +201,8 @@ fn a_password_that_a_host_says_is_neither_shown_nor_recorded() {
     for format in [&["-v"] as &[&str], &["-o", "json"]] {
         let ran = lab.etcdops(&[&["run", runbook, "--yes"], format].concat());
         assert_eq!(ran.code, Some(1), "{}{}", ran.stdout, ran.stderr);
-        let said = ran.stdout + &ran.stderr;
-        assert!(said.contains("it is ****.") && !said.contains(password), "{said}");
+        let message = ran.stdout + &ran.stderr;
+        assert!(message.contains("it is ****.") && !message.contains(password), "{message}");
         lab.etcdops(&["runs", "abandon", &run_id(lab.bastion()), "--yes"]).good();
     }
     lab.etcdops(&["restart", "etcd-1", "--yes"]).good();

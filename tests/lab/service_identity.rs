@@ -13,9 +13,9 @@ const PACKAGE: &str = "systemctl show etcd -p ActiveState -p UnitFileState -p Dr
 #[track_caller]
 fn assert_ends(ended: &Finished, code: i32, words: &[&str]) {
     assert_eq!(ended.code, Some(code), "{ended:#?}");
-    let said = format!("{} {}", ended.stdout, ended.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+    let message = format!("{} {}", ended.stdout, ended.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
     for word in words {
-        assert!(said.contains(word), "{word}: {ended:#?}");
+        assert!(message.contains(word), "{word}: {ended:#?}");
     }
 }
 

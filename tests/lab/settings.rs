@@ -36,8 +36,8 @@ fn on_all(lab: &Lab, script: &str) -> [String; 3] {
 /// Sets `snapshot-count`, and then tries a value with which etcd exits. Only the first change may remain.
 pub fn changes_and_rolls_back(lab: &Lab) {
     ends(lab, &["settings", "set", "snapshot-count=4321", "--yes"], 0);
-    let said = ends(lab, &["settings", "set", "snapshot-count=1234", "auth-token=jwt", "--yes"], 1);
-    assert!(said.contains("previous configuration was restored, and etcd is running again"), "{said}");
+    let message = ends(lab, &["settings", "set", "snapshot-count=1234", "auth-token=jwt", "--yes"], 1);
+    assert!(message.contains("previous configuration was restored, and etcd is running again"), "{message}");
     ends(lab, &["runs", "abandon", &run_id(lab.bastion()), "--yes"], 0);
     wait_until("all members are healthy", || lab.etcdops(&["health"]).code == Some(0));
     let process = "p=$(pgrep -x etcd); cat \"/proc/$p/cmdline\" \"/proc/$p/environ\" | tr '\\0' '\\n'";
@@ -92,8 +92,8 @@ fn a_full_database_gets_a_larger_quota_and_a_bad_setting_is_rolled_back() {
     assert_eq!(on_all(&lab, "pgrep -x etcd"), processes);
 
     // The flag parser accepts this value, but etcd exits without a signing key.
-    let said = ends(&lab, &["settings", "set", "auth-token=jwt", "--yes"], 1);
-    assert!(said.contains("previous configuration was restored, and etcd is running again"), "{said}");
+    let message = ends(&lab, &["settings", "set", "auth-token=jwt", "--yes"], 1);
+    assert!(message.contains("previous configuration was restored, and etcd is running again"), "{message}");
     assert_eq!(on_all(&lab, "cat /etc/default/etcd /etc/etcd.yaml; true"), files);
     let untouched = on_all(&lab, "pgrep -x etcd").into_iter().zip(processes).filter(|(now, before)| now == before);
     assert_eq!(untouched.count(), 2, "the run stops at the first member");
@@ -116,8 +116,8 @@ fn a_new_member_gets_the_limits_of_the_cluster_while_a_client_writes() {
     let replace = ["replace-member", "etcd-3", "--host", "etcd-4", "--no-backup", "--yes"];
     let members = lab.etcdctl(&["member", "list"]);
     lab.exec("etcd-4", FIXED_QUOTA);
-    let said = ends(&lab, &replace, 3);
-    assert!(said.contains("quota of etcd-4 is 2 MiB"), "{said}");
+    let message = ends(&lab, &replace, 3);
+    assert!(message.contains("quota of etcd-4 is 2 MiB"), "{message}");
     assert_eq!(lab.etcdctl(&["member", "list"]), members);
 
     lab.exec(
@@ -126,9 +126,9 @@ fn a_new_member_gets_the_limits_of_the_cluster_while_a_client_writes() {
          sed -i '/RETENTION\\|MAX_REQUEST/d' /etc/default/etcd; echo ETCD_QUOTA_BACKEND_BYTES=2097152 >>/etc/default/etcd",
     );
     let writer = Writer::start(&lab, "3.6.16", &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
-    let said = ends(&lab, &replace, 0);
+    let message = ends(&lab, &replace, 0);
     for line in ["- quota-backend-bytes=2097152 (2 MiB)", "+ auto-compaction-retention=1h"] {
-        assert!(said.contains(line), "{said}");
+        assert!(message.contains(line), "{message}");
     }
     // This value exceeds the default request limit, and the host's former quota.
     lab.exec("etcd-4", "head -c 1900000 /dev/zero | tr '\\0' x | etcdctl --endpoints etcd-4:2379 put big/new");

@@ -31,16 +31,16 @@ fn urls(lab: &Lab, hosts: &[&str]) -> String {
 
 /// The output in one line: it is wrapped for people.
 fn flat(ended: &Finished) -> String {
-    let said = format!("{} {}", ended.stdout, ended.stderr);
-    said.split_whitespace().collect::<Vec<_>>().join(" ")
+    let message = format!("{} {}", ended.stdout, ended.stderr);
+    message.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[track_caller]
 fn refused(ended: &Finished, words: &[&str]) {
-    let said = flat(ended);
-    assert_eq!(ended.code, Some(3), "{said}");
+    let message = flat(ended);
+    assert_eq!(ended.code, Some(3), "{message}");
     for word in words.iter().chain(&["nothing was changed"]) {
-        assert!(said.contains(word), "{word}\n{}{}", ended.stdout, ended.stderr);
+        assert!(message.contains(word), "{word}\n{}{}", ended.stdout, ended.stderr);
     }
 }
 
@@ -239,9 +239,9 @@ fn one_of_three_becomes_three(lab: &Lab, members: [&str; 3]) {
     // Since 3.5 an override, next to which the one of the forced start is needed.
     done(&lab.etcdops(&["debug-log", "on", survivor, "--yes"]));
     cut_power(lab, lost);
-    let said = recover_without(lab, lost);
+    let message = recover_without(lab, lost);
     for words in ["off the network", lost[0], lost[1]] {
-        assert!(said.contains(words), "{words}\n{said}");
+        assert!(message.contains(words), "{words}\n{message}");
     }
     healthy(lab, &[survivor]);
     assert_eq!(keys(lab, &[survivor], "three"), 10);

@@ -142,8 +142,8 @@ fn a_recovery_by_one_account_is_no_accident_for_the_others() {
         team.all_report(&[]);
         assert_eq!(team.keys("etcd-2"), "first");
     }
-    let said = unwrapped(&monitor.etcdops("health").good());
-    assert!(said.contains("note: operator-b@") && said.contains("restored backup"), "{said}");
+    let message = unwrapped(&monitor.etcdops("health").good());
+    assert!(message.contains("note: operator-b@") && message.contains("restored backup"), "{message}");
 
     team.lose_all_but_etcd_3();
     team.b_finishes("/stop", "recover --from-survivor etcd-3 --dead etcd-1 --dead etcd-2");

@@ -34,8 +34,8 @@ const LINKS: &str =
 
 /// All that was printed, without line breaks.
 fn said(ended: &Finished) -> String {
-    let said = format!("{} {}", ended.stdout, ended.stderr);
-    said.split_whitespace().collect::<Vec<_>>().join(" ")
+    let message = format!("{} {}", ended.stdout, ended.stderr);
+    message.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 type Stage = fn(&Lab);

@@ -90,9 +90,9 @@ fn no_snapshot_in_its_place(lab: &Lab, snapshot: &str) {
         &["recover", "--from-survivor", "--then-restore", "--yes"],
     ] {
         let refused = lab.etcdops(words);
-        let said = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+        let message = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(
-            refused.code == Some(3) && said.contains("data of the v2 API") && said.contains("--accept v2_data"),
+            refused.code == Some(3) && message.contains("data of the v2 API") && message.contains("--accept v2_data"),
             "{refused:?}"
         );
     }

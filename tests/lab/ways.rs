@@ -207,8 +207,8 @@ fn a_way_that_has_ended_is_opened_again(lab: &Lab, config: &str) {
 fn a_hostile_text_stays_a_text(lab: &Lab) {
     let trap = "/tmp/gotcha";
     let (book, set) = (written(lab, "say.yaml", hostile::SAY), format!("text={}", hostile::text(trap)));
-    let said = lab.etcdops(&["run", &book, "--set", &set, "--yes", "-o", "json"]);
-    hostile::said_as_typed(&said.good(), trap);
+    let message = lab.etcdops(&["run", &book, "--set", &set, "--yes", "-o", "json"]);
+    hostile::assert_printed_verbatim(&message.good(), trap);
     assert_eq!(lab.try_exec("etcd-1", "test -e /tmp/gotcha").code, Some(1));
 }
 
@@ -228,8 +228,8 @@ fn a_host_behind_another_one_is_reached_with_a_key_that_only_the_agent_has() {
     let before = invocation(&lab, "etcd-3");
     let without = lab.etcdops(&["restart", "etcd-3", "--yes"]);
     assert_eq!(without.code, Some(3), "{without:#?}");
-    let said = without.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("failed to access etcd-3: ssh: "), "{said}");
+    let message = without.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(message.contains("failed to access etcd-3: ssh: "), "{message}");
     assert_eq!(invocation(&lab, "etcd-3"), before, "nothing was changed");
 
     // A run was killed right after an override was removed: systemd still asks for its file.
@@ -257,13 +257,13 @@ fn who_is_not_who_was_known_is_not_worked_on(lab: &Lab) {
         write_private(&path, known.as_bytes()).unwrap();
         let refused = lab.etcdops(&["restart", "etcd-2", "--yes"]);
         assert_eq!(refused.code, Some(3), "{refused:#?}");
-        let said = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(said.contains(means), "{}", refused.stderr);
-        assert!(!said.contains("--dead") && !said.contains("@@"), "{}", refused.stderr);
+        let message = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(message.contains(means), "{}", refused.stderr);
+        assert!(!message.contains("--dead") && !message.contains("@@"), "{}", refused.stderr);
         assert_eq!(invocation(lab, "etcd-2"), before, "nothing was changed");
     }
     write_private(&path, whole.as_bytes()).unwrap();
     let known = lab.etcdops(&["restart", "etcd-2", "--yes"]);
-    let said = known.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("Permission denied"), "it is asked in again, without a key: {known:#?}");
+    let message = known.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(message.contains("Permission denied"), "it is asked in again, without a key: {known:#?}");
 }

@@ -170,7 +170,7 @@ impl Ran {
 
     /// stderr holds each of these, wherever its lines are wrapped.
     #[track_caller]
-    pub fn says(self, parts: &[&str]) -> Self {
+    pub fn stderr_contains(self, parts: &[&str]) -> Self {
         let unwrapped = self.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
         for part in parts {
             assert!(self.stderr.contains(part) || unwrapped.contains(part), "no `{part}` in stderr:\n{}", self.stderr);

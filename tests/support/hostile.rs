@@ -18,12 +18,12 @@ pub fn text(trap: &str) -> String {
 
 /// Both ways of `SAY` have printed the text with this trap, according to the run's events.
 #[track_caller]
-pub fn said_as_typed(events: &str, trap: &str) {
+pub fn assert_printed_verbatim(events: &str, trap: &str) {
     let events = events.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let said: Vec<Value> = events
+    let message: Vec<Value> = events
         .filter(|event| event["event"] == "call-ended")
         .map(|event| event["end"]["done"]["output"]["stdout"].clone())
         .collect();
     let typed = format!("<{}>", text(trap));
-    assert_eq!(said, [typed.clone(), typed]);
+    assert_eq!(message, [typed.clone(), typed]);
 }

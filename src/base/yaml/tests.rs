@@ -137,7 +137,7 @@ fn lookalike_characters_are_reported() {
 }
 
 #[test]
-fn a_file_is_read_as_its_byte_order_mark_says() {
+fn bom_selects_the_file_encoding() {
     let text = "title: \u{fc}\r\n";
     let wide: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [text.as_bytes(), &wide, format!("\u{feff}{text}").as_bytes()] {

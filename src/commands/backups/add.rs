@@ -29,12 +29,12 @@ impl BackupCommands<'_> {
         })?;
         if let BackupStoreResponse::Found(Some(kept)) = added {
             let ui = &self.context.ui;
-            ui.say(&backups_view::proved(&kept));
+            ui.info(&backups_view::proved(&kept));
             if let Some(lacks) = kept.manifest.lacks() {
                 ui.warn(&lacks);
             }
             if kept.manifest.is_cold() {
-                ui.say(&ui.with_cluster_flags(&format!(
+                ui.info(&ui.with_cluster_flags(&format!(
                     "The revision and key count exclude the WAL. A restore also applies committed WAL entries.\nTo restore: etcdops recover --from-backup {}",
                     kept.manifest.name
                 )));

@@ -42,7 +42,7 @@ impl ResourceChanges {
     pub(super) fn show(&self, ui: &Ui) {
         if !self.counts.is_empty() {
             let table = object_view::changes(&self.counts).render(ui.paint_talk(), ui.screen.talk_columns);
-            ui.say(&format!("\n{table}\n\n"));
+            ui.info(&format!("\n{table}\n\n"));
         }
     }
 

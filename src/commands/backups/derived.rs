@@ -47,10 +47,10 @@ impl BackupCommands<'_> {
             ui.json(&made);
             return Ok(Exit::Done);
         }
-        ui.say(&backups_view::proved(&made));
+        ui.info(&backups_view::proved(&made));
         match made.manifest.lacks() {
             Some(lacks) => ui.warn(&lacks),
-            None => ui.say("The backup contains every write in the WAL."),
+            None => ui.info("The backup contains every write in the WAL."),
         }
         ui.hint(&format!("etcdops recover --from-backup {}", made.manifest.name));
         Ok(Exit::Done)

@@ -136,7 +136,7 @@ impl Entry<'_> {
         match Value::parse(&self.value) {
             Value::Encrypted { provider, key_name } => {
                 ui.data(&object_view::encrypted(KeyPath::parse(&self.key), &provider, &key_name));
-                ui.say("Only an API server that has this key can decrypt the value.");
+                ui.info("Only an API server that has this key can decrypt the value.");
                 ui.hint(&self.restore_hint());
             }
             Value::Object(object) => {

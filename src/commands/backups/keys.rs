@@ -160,7 +160,7 @@ pub(super) async fn list(
         count += 1;
     }
     drop(lines);
-    ui.say(&format!("{} in {}.", text::count(count, "key"), described(name, revision)));
+    ui.info(&format!("{} in {}.", text::count(count, "key"), described(name, revision)));
     Ok(Exit::Done)
 }
 
@@ -209,7 +209,7 @@ pub(super) async fn diff(
     }
     let [added, changed, removed] = counts;
     resources.show(ui);
-    ui.say(&format!("{added} added, {changed} changed, {removed} removed."));
+    ui.info(&format!("{added} added, {changed} changed, {removed} removed."));
     resources.show_hint(ui);
     Ok(Exit::Done)
 }

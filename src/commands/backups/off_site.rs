@@ -76,11 +76,11 @@ impl BackupCommands<'_> {
             let deletions = due.deletions(&found.abandoned);
             work += due.send.len() + deletions.len();
             for name in &due.send {
-                ui.say(&format!("upload {name} to {}", place.to));
+                ui.info(&format!("upload {name} to {}", place.to));
             }
             for name in &deletions {
                 let reason = if due.remove.contains(name) { "no rule keeps it" } else { "its upload was interrupted" };
-                ui.say(&format!("delete {name} from {}: {reason}", place.to));
+                ui.info(&format!("delete {name} from {}: {reason}", place.to));
             }
             leaving.extend(deletions.iter().map(|name| format!("{}/{name}", place.to)));
             only.insert(place.to.clone(), deletions);
@@ -93,7 +93,7 @@ impl BackupCommands<'_> {
                 );
             }
             if work == 0 {
-                ui.say("All off-site copies are up to date.");
+                ui.info("All off-site copies are up to date.");
             }
             return Ok(Exit::Done);
         }
@@ -107,7 +107,7 @@ impl BackupCommands<'_> {
                 .cause("Completed uploads are kept. The next backup or sync uploads the rest.")
                 .hint("etcdops config check")
         })?;
-        ui.say("All off-site copies are up to date.");
+        ui.info("All off-site copies are up to date.");
         Ok(Exit::Done)
     }
 
@@ -137,7 +137,7 @@ impl BackupCommands<'_> {
         let answer =
             answer.map_err(|error| Failure::of(Exit::Refused, &error).cause("The local backup store is unchanged."))?;
         if let BackupStoreResponse::Found(Some(kept)) = answer {
-            self.context.ui.say(&format!("Fetched {} to {} (SHA-256 verified).", kept.manifest.name, kept.path));
+            self.context.ui.info(&format!("Fetched {} to {} (SHA-256 verified).", kept.manifest.name, kept.path));
         }
         Ok(Exit::Done)
     }

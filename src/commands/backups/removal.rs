@@ -27,7 +27,7 @@ impl BackupCommands<'_> {
         if ui.is_json() {
             ui.json(&backups_view::fates_json(&self.settings.cluster, &fates));
         } else if fates.is_empty() {
-            ui.say("No backups to prune.");
+            ui.info("No backups to prune.");
         } else {
             ui.data(&backups_view::fates(&fates).render(ui.paint(), ui.screen.data_columns));
         }
@@ -78,7 +78,7 @@ impl BackupCommands<'_> {
     async fn delete(&self, names: Vec<String>) -> Result<Exit, Failure> {
         let count = text::count(names.len(), "backup");
         self.perform(BackupStoreOp::Remove { names }).await.map_err(|error| Failure::of(Exit::Failed, &error))?;
-        self.context.ui.say(&format!("Deleted {count}."));
+        self.context.ui.info(&format!("Deleted {count}."));
         Ok(Exit::Done)
     }
 }

@@ -46,7 +46,7 @@ pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, F
     let kept = path.with_extension(format!("before-{}", context.now().strftime("%Y%m%d-%H%M%S")));
     write_public(&kept, old.as_bytes()).map_err(|error| Failure::of(Exit::Refused, &error))?;
     replace(&path, issued.pem.as_bytes()).map_err(|error| Failure::of(Exit::Refused, &error))?;
-    context.ui.say(&format!("{name} is valid until {}; the old one is {}.", rfc3339(new.not_after), kept.display()));
+    context.ui.info(&format!("{name} is valid until {}; the old one is {}.", rfc3339(new.not_after), kept.display()));
     Ok(Exit::Done)
 }
 

@@ -244,7 +244,7 @@ fn check_data_dir(host: &Host, service: &ServiceState) -> Finding {
     if let Some(doubt) =
         service.data_dir_doubt().filter(|_| service.data_dir.is_some() || service.config.unmapped_data.is_some())
     {
-        return tell(CheckVerdict::Warning, format!("{}; {}", doubt.says, doubt.remedy));
+        return tell(CheckVerdict::Warning, format!("{}; {}", doubt.message, doubt.remedy));
     }
     match (&host.data_dir, &service.data_dir) {
         (Some(listed), Some(used)) if used != listed && service.data_dir_link.as_ref() != Some(listed) => tell(

@@ -49,7 +49,7 @@ pub(super) async fn prepare(
             .hint("a new CA is created only if neither `tls.ca` nor `tls.cert` of the inventory exists"));
     }
     if args.act.only_shows() && args.act.plan_out.is_none() {
-        context.ui.say(&format!("A new CA will be created in {}.", ca.display()));
+        context.ui.info(&format!("A new CA will be created in {}.", ca.display()));
         let made = generate(context, settings, args)?;
         return Ok(ClusterAuthority { certificate: made[0].1.clone(), key: own.display().to_string(), written: false });
     }
@@ -93,7 +93,7 @@ async fn write(
         let written = if *secret { write_private } else { write_public }(path, content.as_bytes());
         written.map_err(|error| Failure::of(Exit::Refused, &error))?;
     }
-    context.ui.say(&format!("Created the CA {}.", places[0].display()));
+    context.ui.info(&format!("Created the CA {}.", places[0].display()));
     Ok(ClusterAuthority {
         certificate: contents[0].1.clone(),
         key: key_location(&places[1].display().to_string())?,

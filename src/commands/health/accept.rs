@@ -19,14 +19,14 @@ pub(super) fn finish(context: &Context, settings: &Settings, evidence: &Evidence
         return ui
             .warn(&format!("cannot accept the state of {name}: no member reports the cluster ID and member list"));
     };
-    ui.say(&format!("Accepted the current state of {name}."));
+    ui.info(&format!("Accepted the current state of {name}."));
     accepted::share(context, cluster, record);
     let Some(store) = BackupStore::of(cluster) else { return };
     let evidence = evidence.clone();
     let clear = move |store: &BackupStore| store.clear_suspect_marks(|manifest| has_accepted_data(manifest, &evidence));
     match store.unless_hung(STORE_TIMEOUT, clear).and_then(|cleared| cleared.map_err(|error| error.message)) {
         Ok(cleared) if cleared.is_empty() => {}
-        Ok(cleared) => ui.say(&format!("No longer suspect: {}.", and_list(&cleared))),
+        Ok(cleared) => ui.info(&format!("No longer suspect: {}.", and_list(&cleared))),
         Err(why) => ui.warn(&format!("backups may still be marked as suspect: {why}")),
     }
 }

@@ -111,7 +111,7 @@ impl Reach<'_> {
             for url in draft.endpoints.iter_mut().chain(of_hosts) {
                 *url = url.replacen("http://", "https://", 1);
             }
-            self.context.ui.say(&format!("The port requires TLS. Using {}.", draft.endpoints.join(", ")));
+            self.context.ui.info(&format!("The port requires TLS. Using {}.", draft.endpoints.join(", ")));
             *observed = query_cluster(self.context, draft, self.secrets).await?;
         }
         if !shows(observed, Symptom::UnknownCa) || draft.tls.ca.is_some() {

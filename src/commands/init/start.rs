@@ -53,7 +53,7 @@ pub(super) async fn begin(
         seed = Some(Seed { host, service });
     }
     for note in &settings.notes {
-        context.ui.say(note);
+        context.ui.info(note);
     }
     Ok((draft_of(settings.cluster, args), secrets, seed))
 }

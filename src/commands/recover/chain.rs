@@ -97,7 +97,7 @@ impl<'a> Restore<'a> {
         context.ui.status(None);
         show(context, options, &plan, transport).await?;
         if !options.yes || options.plan {
-            context.ui.say("");
+            context.ui.info("");
         }
         show(context, options, preview, transport).await?;
         if !options.only_shows() {
@@ -116,7 +116,7 @@ impl<'a> Restore<'a> {
     /// Ends a command that only shows plans. `rest` is the command for the runs whose plans it cannot show.
     pub(super) fn name_rest(&self, rest: &str) -> Exit {
         let ui = &self.restorer.context.ui;
-        ui.say(&ui.with_cluster_flags(&format!("The next part has its own plan: {rest}")));
+        ui.info(&ui.with_cluster_flags(&format!("The next part has its own plan: {rest}")));
         Exit::Done
     }
 
@@ -142,7 +142,7 @@ impl<'a> Restore<'a> {
         let Restorer { context, options, .. } = *self.restorer;
         let then = self.command(Some(backup));
         let text = format!("\nThe restore follows. If it is interrupted, continue with: {then}\n");
-        context.ui.say(&context.ui.with_cluster_flags(&text));
+        context.ui.info(&context.ui.with_cluster_flags(&text));
         let options = &ActOptions {
             agreed_loss: Some(limit),
             is_confirmed: agreement != Agreement::Missing,

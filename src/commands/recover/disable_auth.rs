@@ -42,7 +42,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     let again = join(argv.chain(args.repeated_flags(named)));
     if args.act.only_shows() {
         let text = format!("The backup and the restore have their own plans. To run all three: {again}");
-        context.ui.say(&context.ui.with_cluster_flags(&text));
+        context.ui.info(&context.ui.with_cluster_flags(&text));
         return Ok(Exit::Done);
     }
     let halfway = |failure| stopped_between_runs(failure, STOPPED, (&again, None));

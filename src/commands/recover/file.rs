@@ -26,7 +26,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
                     quote(&shown)
                 )));
         } else if !is_stored {
-            ui.say(&format!("{shown} is not in the backup store yet. Without --plan it is added first, as {name}."));
+            ui.info(&format!("{shown} is not in the backup store yet. Without --plan it is added first, as {name}."));
             return Ok(Chosen::Previewed(Box::new(kept)));
         }
         name
@@ -40,7 +40,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
             _ => asked,
         }
     };
-    ui.say(&format!("{shown} is in the backup store as {name}."));
+    ui.info(&format!("{shown} is in the backup store as {name}."));
     Ok(Chosen::Named(name))
 }
 

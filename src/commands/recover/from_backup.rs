@@ -135,7 +135,7 @@ impl Restorer<'_> {
         }
         let (name, content) = (conversion.name(source), conversion.describe(source));
         if self.only_previews() {
-            self.context.ui.say(&format!("Without --plan, {content} is saved as {name} first."));
+            self.context.ui.info(&format!("Without --plan, {content} is saved as {name} first."));
             return Ok(Chosen::Previewed(Box::new(conversion.preview(from))));
         }
         if !self.backup_store()?.holds(source) {
@@ -145,7 +145,7 @@ impl Restorer<'_> {
         }
         self.context.ensure_key(self.settings, self.transport, Some(from)).await?;
         self.store(conversion.op(source), &format!("Saving {content}")).await?;
-        self.context.ui.say(&format!("Saved {content} as {name}."));
+        self.context.ui.info(&format!("Saved {content} as {name}."));
         Ok(Chosen::Named(name))
     }
 

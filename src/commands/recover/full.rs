@@ -32,7 +32,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Op
     if !fenced.is_empty() {
         fence(restorer, &survey, &fenced, save.iter().any(|host| fenced.contains(host))).await?;
         if options.only_shows() {
-            context.ui.say("The rest of the recovery is planned once these hosts are fenced.");
+            context.ui.info("The rest of the recovery is planned once these hosts are fenced.");
             return Ok(Exit::Done);
         }
         survey = Survey::reuse(restorer, None).await?;
@@ -234,7 +234,7 @@ fn report_no_work(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence)
         let failure = failure.cause("nothing was changed").hint(format!("{advice}: {command}"));
         return Err(add_alternative(restorer, survey, failure));
     }
-    ui.say(&recover_view::nothing_to_recover(name, survey.health.verdict));
+    ui.info(&recover_view::nothing_to_recover(name, survey.health.verdict));
     if survey.health.verdict == ClusterVerdict::Healthy {
         return Ok(Exit::Done);
     }

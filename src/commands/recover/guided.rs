@@ -43,7 +43,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
         survey.health.add_backup_hints(&survey.found.evidence, &backup_list_of(cluster).unwrap_or_default());
         return Ok(report_no_recovery(restorer, &survey, &choices));
     } else if !ui.is_json() {
-        ui.say(&format!("{} {}.", cluster.name, predicate(survey.health.verdict)));
+        ui.info(&format!("{} {}.", cluster.name, predicate(survey.health.verdict)));
     }
     if ui.is_json() {
         return Ok(Exit::Refused);
@@ -54,12 +54,12 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
     } else {
         Choices { full: choices.full, better: choices.better, ..Choices::default() }
     };
-    ui.say("");
+    ui.info("");
     ui.data(&recover_view::render(ui, &survey.found, &choices, listing));
     survey.refuse_unfinished_run(restorer).await?;
     if only_lists {
         if choices.offered().next().is_some() {
-            ui.say("Add --plan to one of these commands to see its plan.");
+            ui.info("Add --plan to one of these commands to see its plan.");
         }
         return Ok(Exit::Done);
     }
@@ -153,19 +153,19 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
         }
         return if health.verdict == ClusterVerdict::Unknown { Exit::Unknown } else { Exit::Degraded };
     }
-    ui.say(&match repair {
+    ui.info(&match repair {
         Some(_) => format!("{cluster} has quorum, but needs a repair."),
         None => recover_view::nothing_to_recover(cluster, health.verdict),
     });
     if let Some(advice) = &choices.better {
-        ui.say(advice);
+        ui.info(advice);
     }
     // Without credentials no login fails, so a lost password does not show in the verdict.
     if found.data_dirs.iter().any(|(_, data_dir)| data_dir.as_ref().is_ok_and(|data_dir| data_dir.auth)) {
         ui.hint(&lost_password_hint());
     }
     if let Some(repair) = repair {
-        ui.say(repair.detail.as_deref().unwrap_or_default());
+        ui.info(repair.detail.as_deref().unwrap_or_default());
         ui.hint(&repair.command);
     }
     if health.verdict == ClusterVerdict::Healthy {

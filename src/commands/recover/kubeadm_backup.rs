@@ -30,7 +30,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
     let name = backup.store_name(host);
     if backup_list_of(cluster)?.find(&name).is_none() {
         if restorer.only_previews() {
-            ui.say(&format!("Without --plan, kubeadm's backup is fetched first, as {name}."));
+            ui.info(&format!("Without --plan, kubeadm's backup is fetched first, as {name}."));
             let mut kept = restorer.backup_store()?.expected_database(host, &backup.data_dir);
             (kept.manifest.name, kept.manifest.taken) = (name, backup.taken);
             return Ok(Chosen::Previewed(Box::new(kept)));
@@ -55,6 +55,6 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
         };
         restorer.store(BackupStoreOp::Fetch(fetch), &format!("Fetching {host}:{path}")).await?;
     }
-    ui.say(&format!("kubeadm's backup is in the backup store as {name}."));
+    ui.info(&format!("kubeadm's backup is in the backup store as {name}."));
     Ok(Chosen::Named(name))
 }

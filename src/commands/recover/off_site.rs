@@ -36,7 +36,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
             .hint(format!("etcdops backups fetch {name}, then repeat this command")));
     }
     if options.plan {
-        ui.say(&format!("Backup {name} is only in {}. Without --plan it is fetched first.", kept.path));
+        ui.info(&format!("Backup {name} is only in {}. Without --plan it is fetched first.", kept.path));
         return Ok(Some(Chosen::Previewed(Box::new(kept.clone()))));
     }
     let op = BackupStoreOp::Bring { name: name.clone() };
@@ -47,7 +47,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
             .cause("no host was changed")
             .hint("choose another backup: etcdops backups list")
     })?;
-    ui.say(&format!("Fetched backup {name} from {}.", kept.path));
+    ui.info(&format!("Fetched backup {name} from {}.", kept.path));
     Ok(Some(Chosen::Named(name)))
 }
 

@@ -44,7 +44,7 @@ impl Survey {
         let Restorer { context, settings, .. } = *restorer;
         // On a terminal, the status line says this.
         if !context.ui.screen.live && !context.ui.is_json() {
-            context.ui.say(&recover_view::checking(&settings.cluster.name));
+            context.ui.info(&recover_view::checking(&settings.cluster.name));
         }
         let survey = Self::take_quietly(restorer, dead).await?;
         other_stores::warn_of_newer(context, settings).await;

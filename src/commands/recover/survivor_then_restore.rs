@@ -30,7 +30,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     }
     context
         .ui
-        .say(&context.ui.with_cluster_flags(&format!("\nIf the next part is interrupted, continue with: {then}\n")));
+        .info(&context.ui.with_cluster_flags(&format!("\nIf the next part is interrupted, continue with: {then}\n")));
     // The first plan has announced neither uploads nor the deletion of older backups.
     let local = given([("copies", json!(false)), ("prune", json!(false))]);
     let halfway = |failure| stopped_between_runs(failure, SURVIVES, (&then, Some(&last)));

@@ -86,8 +86,12 @@ async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, pla
     if ended.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&ended.stderr).trim().to_owned();
-    Err(if said.is_empty() { "`recover --from-backup` was refused on the temporary cluster".to_owned() } else { said })
+    let message = String::from_utf8_lossy(&ended.stderr).trim().to_owned();
+    Err(if message.is_empty() {
+        "`recover --from-backup` was refused on the temporary cluster".to_owned()
+    } else {
+        message
+    })
 }
 
 fn arguments(settings: &Settings, chosen: &Rehearsed, is_silent: bool) -> Vec<String> {

@@ -59,7 +59,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
     if matches!(state, RunStanding::Done | RunStanding::Refused) {
         pins::release(context, &stored.plan).await;
         if !clear_old_markers(context, stored).await? {
-            context.ui.say(&format!("Run {} has already finished. Nothing to abandon.", stored.id));
+            context.ui.info(&format!("Run {} has already finished. Nothing to abandon.", stored.id));
         }
         return Ok(Exit::Done);
     }
@@ -70,7 +70,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
         && let Some(later) = adopt::ended_elsewhere(&run, &transport).await?
     {
         pins::release(context, &stored.plan).await;
-        context.ui.say(&adopt::describe_remote_completion(&later));
+        context.ui.info(&adopt::describe_remote_completion(&later));
         return Ok(Exit::Done);
     }
     let restarts = Restarts::find(stored, &transport).await;
@@ -106,7 +106,7 @@ pub(in crate::commands) async fn clear_old_markers(context: &Context, stored: &S
             .hint("test the connections, then try again: etcdops config check"));
     }
     let hosts: Vec<&str> = markers.iter().map(|(host, _)| host.as_str()).collect();
-    context.ui.say(&format!(
+    context.ui.info(&format!(
         "Run {} has already finished. Removed its stale lock from {}.",
         stored.id,
         hosts.join(", ")
@@ -161,7 +161,7 @@ async fn give_up(
     let all: Vec<&Host> = cluster.hosts.iter().collect();
     let (cleared, left) =
         tokio::join!(clear_markers(cluster, &stored.id, transport, ""), leftovers::ask(&all, transport, CALL_TIMEOUT));
-    ui.say(&format!("Abandoned run {}.", stored.id));
+    ui.info(&format!("Abandoned run {}.", stored.id));
     control_plane::start(context, stored, transport).await;
     report_manual_steps(context, stored);
     report_fenced_hosts(context, stored, &left);

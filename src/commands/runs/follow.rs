@@ -48,7 +48,7 @@ pub(super) async fn until_its_end(context: &Context, mut stored: Stored, plan: b
             () = tokio::time::sleep(EVERY) => {}
             () = &mut stop => {
                 drop(renderer);
-                ui.say("The run continues.");
+                ui.info("The run continues.");
                 return Ok(Exit::Done);
             }
         }

@@ -53,7 +53,7 @@ pub(super) async fn give_up(
     if let Some((store, pin)) = pins::find(cluster, run).await {
         pins::remove(context, &store, &pin).await;
     }
-    context.ui.say(&format!("Abandoned run {run}."));
+    context.ui.info(&format!("Abandoned run {run}."));
     cleared.map(|()| Exit::Done)
 }
 
@@ -73,6 +73,6 @@ pub(super) async fn release_pin(context: &Context, run: &str, yes: bool) -> Resu
     if !pins::remove(context, &store, &pin).await {
         return Ok(Some(Exit::Failed));
     }
-    context.ui.say(&format!("Released the backups of run {run}."));
+    context.ui.info(&format!("Released the backups of run {run}."));
     Ok(Some(Exit::Done))
 }

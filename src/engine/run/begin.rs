@@ -174,7 +174,7 @@ async fn take(
             return taken;
         }
         let text = format!("Removed a stale lock of run {} from {host}.", marker.run);
-        recorder.show(EventKind::Said { text });
+        recorder.show(EventKind::Message { text });
         earlier.extend(left.iter().cloned());
     }
 }

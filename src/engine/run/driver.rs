@@ -286,7 +286,7 @@ impl<'a, 'r> Driver<'a, 'r> {
         missing.retain(|_, _| match ends.next() {
             Some(Err(error)) if error.fault != Fault::Unsupported => {
                 let text = format!("Failed to copy the journal to {}: {}", error.place, error.message);
-                self.recorder.show(EventKind::Said { text });
+                self.recorder.show(EventKind::Message { text });
                 true
             }
             _ => false,

@@ -198,7 +198,7 @@ impl State {
             EventKind::Ended { outcome, .. } => self.ended = Some(*outcome),
             EventKind::Abandoned { .. } => self.abandoned = true,
             EventKind::Consented { .. }
-            | EventKind::Said { .. }
+            | EventKind::Message { .. }
             | EventKind::Waiting { .. }
             | EventKind::Progress { .. }
             | EventKind::Output { .. } => {}

@@ -172,7 +172,7 @@ mod tests {
     use crate::engine::registry::{action_kind, condition_kind};
 
     #[test]
-    fn a_page_says_what_is_needed_and_what_may_be_late() {
+    fn page_marks_required_and_deferred_parameters() {
         let page = of_condition(condition_kind("member").unwrap());
         let is = page.parameters.iter().find(|parameter| parameter.name == "is").unwrap();
         assert!(is.required && is.late);

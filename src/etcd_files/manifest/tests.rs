@@ -85,7 +85,7 @@ fn entries_that_a_database_lacks_are_described() {
 
 /// Earlier versions did not apply the log.
 #[test]
-fn what_was_extracted_says_whether_the_log_was_applied() {
+fn extracted_backup_reports_wal_replay() {
     let mut kept = sample("x-db", Timestamp::UNIX_EPOCH);
     let old = r#"{"from":"x","missing_entries":0,"uncertain_entries":0}"#;
     let extracted: Extracted = serde_json::from_str(old).unwrap();

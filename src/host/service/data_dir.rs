@@ -10,7 +10,7 @@ impl ServiceState {
     /// Why `data_dir` and `wal_dir` may not hold etcd's data, now or after its next start. No step may touch them then.
     pub fn data_dir_doubt(&self) -> Option<Blocked> {
         const NAME_IT: &str = "give etcd an absolute data-dir, or name it with `data_dir:` in the inventory";
-        let doubt = |says: String, remedy: &str| Some(Blocked { says, remedy: remedy.to_owned() });
+        let doubt = |message: String, remedy: &str| Some(Blocked { message, remedy: remedy.to_owned() });
         if self.config.unmapped_data.is_some() {
             return self.config.unmapped_data.clone();
         }
@@ -29,17 +29,17 @@ impl ServiceState {
                 );
             }
             if let Some(source) = self.bound_over(path) {
-                let says = format!("the unit mounts {source} over the {what} directory {path}");
-                return doubt(says, "remove that BindPaths= entry, and give etcd the path on the host");
+                let message = format!("the unit mounts {source} over the {what} directory {path}");
+                return doubt(message, "remove that BindPaths= entry, and give etcd the path on the host");
             }
         }
         if let Some(file) = &self.ground.needs.open_elsewhere {
-            let says = format!("etcd has {file} open, which is not in the host's {data}");
-            return doubt(says, "set data-dir in the unit to the host directory that etcd really uses");
+            let message = format!("etcd has {file} open, which is not in the host's {data}");
+            return doubt(message, "set data-dir in the unit to the host directory that etcd really uses");
         }
         let (now, next) = (self.ground.runs_on.as_ref()?, &self.ground.data.as_ref()?.path);
-        let says = format!("etcd runs on {now}, but its next start uses {next}");
-        doubt(says, &format!("set data-dir back to {now}, or stop etcd and move the data")).filter(|_| now != next)
+        let message = format!("etcd runs on {now}, but its next start uses {next}");
+        doubt(message, &format!("set data-dir back to {now}, or stop etcd and move the data")).filter(|_| now != next)
     }
 
     /// The other directory that the unit's `BindPaths=` mounts at or above this path.

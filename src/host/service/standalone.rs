@@ -120,11 +120,11 @@ fn engine_of(host: &Host) -> &'static str {
 
 /// The container may exist, and may even be running.
 fn unreachable_engine(error: &str) -> ConfigState {
-    let says = format!("the container engine does not respond: {error}");
+    let message = format!("the container engine does not respond: {error}");
     let remedy = "start the container engine, for example with `systemctl start docker`".to_owned();
     ConfigState {
-        doubts: vec![Doubt::of_all(&says)],
-        blocked: Some(Blocked { says, remedy }),
+        doubts: vec![Doubt::of_all(&message)],
+        blocked: Some(Blocked { message, remedy }),
         ..ConfigState::default()
     }
 }

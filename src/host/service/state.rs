@@ -199,13 +199,13 @@ impl ServiceState {
     pub fn why_start_fails(&self) -> Option<String> {
         let mut troubles = self.next_start(&KnownCluster::default()).troubles.into_iter();
         let fatal = troubles.find(|trouble| trouble.outcome == StartOutcome::Fails && self.config.blocked.is_none());
-        self.masked.as_ref().map(|unit| format!("the unit {unit} is masked")).or(fatal.map(|trouble| trouble.says))
+        self.masked.as_ref().map(|unit| format!("the unit {unit} is masked")).or(fatal.map(|trouble| trouble.message))
     }
 
     /// Returns a message if the running etcd could not restart with its data from the files on disk.
     pub fn lost_files(&self) -> Option<String> {
         let mut troubles = self.next_start(&KnownCluster::default()).troubles.into_iter();
-        troubles.find(|trouble| trouble.code == Code::DataFilesLost).map(|trouble| trouble.says)
+        troubles.find(|trouble| trouble.code == Code::DataFilesLost).map(|trouble| trouble.message)
     }
 
     /// The fault that `check` reports for a file that etcd cannot open or use, if it can be fixed on the host.
@@ -258,8 +258,9 @@ impl ServiceState {
     pub fn lacks_unit(&self) -> Option<String> {
         let missing = || {
             let no_container = self.config.why_no_container().filter(|_| self.kind == ServiceKind::StandaloneContainer);
-            (!self.exists)
-                .then(|| no_container.map_or_else(|| NO_UNIT.to_owned(), |why| format!("{}: {}", why.says, why.remedy)))
+            (!self.exists).then(|| {
+                no_container.map_or_else(|| NO_UNIT.to_owned(), |why| format!("{}: {}", why.message, why.remedy))
+            })
         };
         self.why_masked().or_else(missing)
     }

@@ -167,7 +167,7 @@ fn blocked(live: &[&ConfigText], kubelet: bool) -> Option<Blocked> {
         let others = live.iter().filter(|file| file.path != right.path);
         let others: Vec<&str> = others.map(|file| file.path.as_str()).collect();
         return Some(Blocked {
-            says: format!(
+            message: format!(
                 "kubelet runs every file in its manifest directory, and {} defines etcd as well as {}: either one may run",
                 others.join(" and "),
                 right.path
@@ -176,7 +176,7 @@ fn blocked(live: &[&ConfigText], kubelet: bool) -> Option<Blocked> {
         });
     }
     (!kubelet).then(|| Blocked {
-        says: "kubelet does not run, and nothing else starts and stops etcd there".to_owned(),
+        message: "kubelet does not run, and nothing else starts and stops etcd there".to_owned(),
         remedy: "systemctl start kubelet".to_owned(),
     })
 }

@@ -141,7 +141,7 @@ pub fn read(
     pod.resolve_data_dir(&mut inside);
     if let Some(doubt) = unread.first() {
         config.unmapped_data = Some(Blocked {
-            says: format!("the data directory is unknown ({doubt})"),
+            message: format!("the data directory is unknown ({doubt})"),
             remedy: format!("in {path}, mount a valid configuration file at the path that it has on the host"),
         });
     } else {
@@ -186,21 +186,21 @@ pub(super) fn edits(
     let path = &manifest.path;
     let before = manifest.text.clone().ok_or_else(|| format!("{path} is not a text file"))?;
     let unclear = |key: &str| unclear(format!("{key} in {path}"));
-    let (mut after, mut says) = (before.clone(), Vec::new());
+    let (mut after, mut message) = (before.clone(), Vec::new());
     for key in without {
         after = remove(&after, key).ok_or_else(|| unclear(key))?;
-        says.push(format!("{key} made a comment"));
+        message.push(format!("{key} made a comment"));
     }
     let pod = PodContainer::of(&before).map(|found| found.volumes.container()).unwrap_or_default();
     for (key, value) in set {
         after = set_value(&after, key, &pod.value_inside(key, value)?).ok_or_else(|| unclear(key))?;
-        says.push((*key).clone());
+        message.push((*key).clone());
     }
     if let Some(within) = within {
         after = set_start_limit(&after, within).ok_or_else(|| unclear("failureThreshold"))?;
-        says.push("failureThreshold".to_owned());
+        message.push("failureThreshold".to_owned());
     }
-    Ok(vec![Edit { path: manifest.target.clone(), before, after, says: says.join(", ") }])
+    Ok(vec![Edit { path: manifest.target.clone(), before, after, message: message.join(", ") }])
 }
 
 fn set_value(text: &str, key: &str, value: &str) -> Option<String> {

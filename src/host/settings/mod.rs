@@ -78,7 +78,7 @@ pub struct Later {
 /// A problem on a host that would make every change of etcd fail, and the command that fixes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Blocked {
-    pub says: String,
+    pub message: String,
     pub remedy: String,
 }
 

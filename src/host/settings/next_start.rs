@@ -117,7 +117,7 @@ pub enum StartOutcome {
 pub struct StartTrouble {
     pub outcome: StartOutcome,
     pub place: Option<Place>,
-    pub says: String,
+    pub message: String,
     pub remedy: String,
     /// The health check that reports it, and its code there.
     pub check: Check,
@@ -126,9 +126,9 @@ pub struct StartTrouble {
 
 impl StartTrouble {
     /// A reason why etcd will not start.
-    fn fatal(place: Option<Place>, says: String, remedy: impl Into<String>) -> Self {
+    fn fatal(place: Option<Place>, message: String, remedy: impl Into<String>) -> Self {
         let (check, code) = (Check::Configuration, Code::NextStartUnsafe);
-        Self { outcome: StartOutcome::Fails, place, says, remedy: remedy.into(), check, code }
+        Self { outcome: StartOutcome::Fails, place, message, remedy: remedy.into(), check, code }
     }
 
     fn of(self, check: Check) -> Self {
@@ -143,8 +143,8 @@ impl StartTrouble {
 impl fmt::Display for StartTrouble {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.place {
-            Some(place) => write!(out, "{place} has {}", self.says),
-            None => out.write_str(&self.says),
+            Some(place) => write!(out, "{place} has {}", self.message),
+            None => out.write_str(&self.message),
         }
     }
 }
@@ -177,24 +177,24 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
         return NextStart { outcome: StartOutcome::Fails, troubles };
     }
     if let Some(blocked) = &config.blocked {
-        troubles.push(StartTrouble::fatal(None, blocked.says.clone(), &blocked.remedy));
+        troubles.push(StartTrouble::fatal(None, blocked.message.clone(), &blocked.remedy));
     }
     troubles.extend(forces_new_cluster(config, around));
     troubles.extend(other_data_dir(config, ground));
     troubles.extend(older_than_data(ground, around));
     troubles.extend(skips_version(start));
     if let Some(request) = &ground.v2_request {
-        let says = format!(
+        let message = format!(
             "the log holds a request of the v2 API ({request}) after its last raft snapshot: etcd {} does not start with it",
             ground.version.map(|version| version.to_string()).unwrap_or_default()
         );
         let remedy =
             "install the version from before and start it once with --snapshot-count=1, write a few keys, then upgrade";
-        troubles.push(StartTrouble::fatal(None, says, remedy));
+        troubles.push(StartTrouble::fatal(None, message, remedy));
     }
     for path in config.lacks.iter().filter(|_| config.exists) {
-        let says = format!("{path} is missing: the unit needs it and does not start without it");
-        troubles.push(StartTrouble::fatal(None, says, format!("put {path} back")));
+        let message = format!("{path} is missing: the unit needs it and does not start without it");
+        troubles.push(StartTrouble::fatal(None, message, format!("put {path} back")));
     }
     troubles.extend(unusable_flags(config, ground));
     troubles.extend(listen::troubles(config, ground));
@@ -242,8 +242,8 @@ fn forces_new_cluster(config: &ConfigState, around: &KnownCluster) -> Option<Sta
         SettingFrom::EnvFile(_) | SettingFrom::ConfigFile(_) | SettingFrom::UnitEnvironment => "remove the line",
         _ => "remove the flag",
     };
-    let says = format!("{}: {consequence}", name_in_source(config, FORCE));
-    Some(StartTrouble::fatal(config.place_of(FORCE), says, remedy).with_outcome(StartOutcome::Forces))
+    let message = format!("{}: {consequence}", name_in_source(config, FORCE));
+    Some(StartTrouble::fatal(config.place_of(FORCE), message, remedy).with_outcome(StartOutcome::Forces))
 }
 
 /// `a, b and c`.
@@ -270,7 +270,7 @@ fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartTrouble>
             Some(next) if next.filled => "holds other data",
             _ => "holds nothing",
         };
-        let says = match next {
+        let message = match next {
             Some(_) => format!(
                 "{}={to}: etcd runs on {now}, the next start reads {to}, which {holds}",
                 name_in_source(config, DATA)
@@ -278,19 +278,19 @@ fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartTrouble>
             None => format!("no data-dir is set any more: etcd runs on {now}, the next start would begin in {to}"),
         };
         let remedy = format!("set it back to {now}, or stop etcd and move the data first");
-        return Some(StartTrouble::fatal(config.place_of(DATA), says, remedy).with_outcome(StartOutcome::Founds));
+        return Some(StartTrouble::fatal(config.place_of(DATA), message, remedy).with_outcome(StartOutcome::Founds));
     }
     let next = ground.data.as_ref().filter(|next| !next.filled)?;
     let [there] = ground.elsewhere.as_slice() else {
         return None;
     };
-    let says = format!(
+    let message = format!(
         "{}={}, which holds nothing, and {there} holds a member's data: {begins}",
         name_in_source(config, DATA),
         next.path
     );
     let remedy = format!("set it back to {there}, or move the data");
-    Some(StartTrouble::fatal(config.place_of(DATA), says, remedy).with_outcome(StartOutcome::Founds))
+    Some(StartTrouble::fatal(config.place_of(DATA), message, remedy).with_outcome(StartOutcome::Founds))
 }
 
 fn other_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartTrouble> {
@@ -301,7 +301,7 @@ fn other_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartTrouble> 
     let usual = ground.runs_on.as_ref().map(|data| format!("{data}/member/wal"));
     let now = ground.logs_to.clone().or_else(|| usual.clone())?;
     let to = next.cloned().or(usual)?;
-    let says = match next {
+    let message = match next {
         Some(_) => format!(
             "{}={to}: etcd writes its log to {now}, the next start looks for it in {to}",
             name_in_source(config, LOG)
@@ -309,7 +309,7 @@ fn other_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartTrouble> 
         None => format!("wal-dir is no longer set: etcd writes its WAL to {now}, but the next start would use {to}"),
     };
     let remedy = format!("set it back to {now}, or stop etcd and move the log first");
-    Some(StartTrouble::fatal(config.place_of(LOG), says, remedy))
+    Some(StartTrouble::fatal(config.place_of(LOG), message, remedy))
 }
 
 /// The installed version is older than the data.
@@ -331,13 +331,13 @@ fn skips_version(start: &Start<'_>) -> Option<StartTrouble> {
     let (installed, running) = (start.ground.version?, start.around.oldest_running?);
     let next = (running.major, running.minor.saturating_add(1));
     (start.runs() && installed.series() > next).then(|| {
-        let says = format!(
+        let message = format!(
             "etcd {installed} is installed, but the cluster runs {running}. An upgrade cannot skip {}.{}",
             next.0, next.1
         );
         StartTrouble::fatal(
             None,
-            says,
+            message,
             format!("install etcd {running} again, and upgrade one minor version at a time"),
         )
     })
@@ -353,16 +353,16 @@ fn unusable_flags(config: &ConfigState, ground: &Ground) -> Vec<StartTrouble> {
     let given = config.settings.iter().filter(|(key, _)| flags.iter().any(|flag| flag.key == key.as_str()));
     let trouble = |(key, setting): (&String, &Setting)| {
         let twice = version >= ONE_PLACE_ONLY && config.variables.get(&variable_of(key)).is_some_and(|v| !v.is_empty());
-        let (says, remedy) = if renamed::is_unsupported(key, setting, version) {
-            let says = format!("--{key}, which etcd {version} does not know: it does not start");
-            (says, "remove the flag")
+        let (message, remedy) = if renamed::is_unsupported(key, setting, version) {
+            let message = format!("--{key}, which etcd {version} does not know: it does not start");
+            (message, "remove the flag")
         } else if twice {
-            let says = format!("--{key}, and {} is set as well: etcd does not start with both", variable_of(key));
-            (says, "remove one of them")
+            let message = format!("--{key}, and {} is set as well: etcd does not start with both", variable_of(key));
+            (message, "remove one of them")
         } else {
             return None;
         };
-        Some(StartTrouble::fatal(config.place_of(key), says, remedy))
+        Some(StartTrouble::fatal(config.place_of(key), message, remedy))
     };
     given.filter_map(trouble).collect()
 }

@@ -244,8 +244,8 @@ mod tests {
         let text = "#!/bin/sh\n# --name no\nset -e\nexport ETCD_NAME=a\n. /etc/etcd/etcd.conf\nexec /usr/bin/etcd \\\n  --data-dir /d \"$@\"\n";
         let script = found(&["/opt/etcd.sh", "--snapshot-count=5"], Some(text));
         assert_eq!(texts(&script), ["/usr/bin/etcd", "--data-dir", "/d", "--snapshot-count=5"]);
-        let says: Vec<String> = script.doubts.iter().map(Doubt::to_string).collect();
-        assert_eq!(says, ["/opt/etcd.sh line 4: sets ETCD_NAME", "/opt/etcd.sh line 6: sets --data-dir"]);
+        let message: Vec<String> = script.doubts.iter().map(Doubt::to_string).collect();
+        assert_eq!(message, ["/opt/etcd.sh line 4: sets ETCD_NAME", "/opt/etcd.sh line 6: sets --data-dir"]);
     }
 
     #[test]

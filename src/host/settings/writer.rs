@@ -28,7 +28,7 @@ pub struct Edit {
     pub before: String,
     pub after: String,
     /// A summary of its changes.
-    pub says: String,
+    pub message: String,
 }
 
 impl Edit {

@@ -126,11 +126,11 @@ fn other_views(
         status.is_none_or(|status| belongs(status, own_id))
     };
     let ours = others.filter(|view| view.sources.iter().any(is_ours));
-    let said = ours.map(|view| {
+    let descriptions = ours.map(|view| {
         let names: Vec<String> = view.members.iter().map(label).collect();
         format!("{} says: {}", endpoints[view.sources[0]].url, names.join(", "))
     });
-    said.collect()
+    descriptions.collect()
 }
 
 impl Reports<'_> {

@@ -34,7 +34,7 @@ fn a_member_that_answers_no_read_through_the_quorum_is_not_healthy() {
 }
 
 #[test]
-fn a_member_that_waits_because_its_certificate_has_expired_says_so() {
+fn stalled_member_reports_expired_certificate() {
     let failed = |fault, why| CallError::new(fault, "ask", "https://etcd-1", why);
     let waiting = |peer| EndpointAnswers {
         status: Some(Err(failed(Fault::Silent, "no answer"))),

@@ -37,7 +37,7 @@ impl ServiceState {
     /// The reason why it is unknown whether the host has data.
     pub fn why_data_unknown(&self) -> Option<(Fault, String)> {
         let doubt = self.data_dir_doubt()?;
-        let unknown = || self.exists.then(|| (Fault::Missing, format!("{}: {}", doubt.says, doubt.remedy)));
+        let unknown = || self.exists.then(|| (Fault::Missing, format!("{}: {}", doubt.message, doubt.remedy)));
         self.why_masked().map(|why| (Fault::Masked, why)).or_else(unknown)
     }
 }

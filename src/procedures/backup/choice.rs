@@ -140,8 +140,11 @@ mod tests {
         assert_eq!(told(100, 80), None);
         assert_eq!(told(0, 0), None);
         assert_eq!(told(80, 100), None);
-        let said = told(1000, 799).unwrap();
-        assert!(said.contains("799 keys, and backup old before it (taken 1970-01-01T00:00:07Z) 1,000 keys"), "{said}");
+        let message = told(1000, 799).unwrap();
+        assert!(
+            message.contains("799 keys, and backup old before it (taken 1970-01-01T00:00:07Z) 1,000 keys"),
+            "{message}"
+        );
     }
 
     #[test]
@@ -150,8 +153,8 @@ mod tests {
         full.manifest.content.revision = 5000;
         let backup_list =
             BackupList { backups: vec![holding("new", 9, 0), holding("empty", 8, 0), full], broken: Vec::new() };
-        let said = backup_list.key_loss_warning(&backup_list.backups[0]).unwrap();
-        assert!(said.contains("backup full before it"), "{said}");
+        let message = backup_list.key_loss_warning(&backup_list.backups[0]).unwrap();
+        assert!(message.contains("backup full before it"), "{message}");
     }
 
     #[test]

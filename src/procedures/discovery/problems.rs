@@ -56,7 +56,7 @@ mod tests {
     #[test]
     fn hosts_with_the_same_failure_share_one_message() {
         let errors = [("a", "a port 22: refused"), ("b", "b port 22: no route"), ("c", "10.0.0.3 port 22: refused")]
-            .map(|(host, said)| (host, CallError::new(Fault::Connect, "connect", host, said)));
+            .map(|(host, message)| (host, CallError::new(Fault::Connect, "connect", host, message)));
         let groups = grouped(errors.iter().map(|(host, error)| (*host, error)), false);
         let texts: Vec<String> = groups.iter().map(SharedFailure::text).collect();
         assert_eq!(

@@ -45,9 +45,10 @@ impl Job {
             "# Written by `etcdops {command} --install-timer`, which also changes it; `--remove-timer` takes it away.\n[Unit]\nDescription={about}\n{network}\n[Service]\nType=oneshot\nUMask=0077\nNice=10\n"
         );
         for (name, value) in &self.environment {
-            let said = assignment(&format!("{name}={value}"));
-            let said = said.ok_or_else(|| format!("${name} contains a newline, which unit files do not support"))?;
-            service.push_str(&format!("Environment={said}\n"));
+            let escaped = assignment(&format!("{name}={value}"));
+            let escaped =
+                escaped.ok_or_else(|| format!("${name} contains a newline, which unit files do not support"))?;
+            service.push_str(&format!("Environment={escaped}\n"));
         }
         service.push_str(&format!("ExecStart={}\n", self.command()?));
         let timer = format!(
@@ -66,9 +67,9 @@ impl Job {
                 "systemd cannot start a binary at {program}. Install etcdops in /usr/local/bin and run it from there"
             ));
         }
-        let said: Option<Vec<String>> = self.argv.iter().map(|word| argument(word)).collect();
-        let said = said.ok_or("one of the paths contains a newline, which unit files do not support")?;
-        Ok(said.join(" "))
+        let escaped: Option<Vec<String>> = self.argv.iter().map(|word| argument(word)).collect();
+        let escaped = escaped.ok_or("one of the paths contains a newline, which unit files do not support")?;
+        Ok(escaped.join(" "))
     }
 
     /// Uses calendar times where possible, so that systemd catches up on runs missed while the machine was off.

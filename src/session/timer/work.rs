@@ -129,18 +129,18 @@ impl Work {
             TimerTask::Backup => format!("{cluster} is backed up"),
             TimerTask::Rehearse => format!("A recovery of {cluster} is rehearsed"),
         };
-        ui.say(&format!("{done} every {every} by {}.timer.", self.name));
+        ui.info(&format!("{done} every {every} by {}.timer.", self.name));
         let user = if self.of_user { "--user " } else { "" };
         let service = quote(&format!("{}.service", self.name));
-        ui.say(&format!("  run it now:  systemctl {user}start {service}"));
-        ui.say(&format!("  view logs:   journalctl {user}-u {service}"));
-        ui.say(&format!("  next run:    systemctl {user}list-timers {}", quote(&format!("{}.timer", self.name))));
+        ui.info(&format!("  run it now:  systemctl {user}start {service}"));
+        ui.info(&format!("  view logs:   journalctl {user}-u {service}"));
+        ui.info(&format!("  next run:    systemctl {user}list-timers {}", quote(&format!("{}.timer", self.name))));
         let asked = ["loginctl", "show-user", "--property=Linger", "--value"];
         let uid = rustix::process::geteuid().as_raw().to_string();
         let asked = [&asked[..], &[uid.as_str()]].concat();
         let lingers = async {
-            let said = process::run(&asked, &[], COMMAND_TIMEOUT).await.ok()?;
-            Some(said.stdout.trim() == "yes")
+            let output = process::run(&asked, &[], COMMAND_TIMEOUT).await.ok()?;
+            Some(output.stdout.trim() == "yes")
         };
         if self.of_user && lingers.await != Some(true) {
             ui.warn("your timers run only while you are logged in");

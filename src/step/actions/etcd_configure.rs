@@ -16,7 +16,9 @@ use crate::host::settings::next_start::SharedPort;
 use crate::host::settings::writer::{self, Edit, Refused};
 use crate::op::host::{Command, FileState};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, StepContext, conflict, not_yet, observation};
+use crate::step::{
+    Action, ActionKind, Deferred, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation,
+};
 
 pub(super) use wanted::only_loopback;
 
@@ -52,7 +54,7 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdConfigure>("etcd.configu
 const OUTPUT: &[Output] = &[
     Output::list("files", "The paths of the changed files."),
     Output::text("diff", "The changed lines."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -96,8 +98,8 @@ fn summary(edits: &[Edit]) -> String {
     if edits.is_empty() {
         return "the settings are already up to date".to_owned();
     }
-    let says: Vec<String> = edits.iter().map(|edit| format!("{}: {}", edit.path, edit.says)).collect();
-    says.join("; ")
+    let message: Vec<String> = edits.iter().map(|edit| format!("{}: {}", edit.path, edit.message)).collect();
+    message.join("; ")
 }
 
 /// The message about refused edits, with the lines to change by hand.
@@ -150,7 +152,7 @@ impl Action for EtcdConfigure {
             Ok(edits) if edits.is_empty() => Ok(before
                 .cloned()
                 .filter(|before| !before.is_null())
-                .unwrap_or_else(|| json!({ "files": [], "diff": "", SAYS: summary(&[]) }))),
+                .unwrap_or_else(|| json!({ "files": [], "diff": "", SUMMARY_KEY: summary(&[]) }))),
             Ok(edits) => {
                 let paths: Vec<&str> = edits.iter().map(|edit| edit.path.as_str()).collect();
                 not_yet(format!("{} to be changed", paths.join(", ")))
@@ -164,7 +166,7 @@ impl Action for EtcdConfigure {
         let edits = config.and_then(|config| self.edits(context, config).ok()).unwrap_or_default();
         let paths: Vec<&str> = edits.iter().map(|edit| edit.path.as_str()).collect();
         let diff: Vec<String> = edits.iter().flat_map(Edit::diff).collect();
-        json!({ "files": paths, "diff": diff.join("\n"), SAYS: summary(&edits) })
+        json!({ "files": paths, "diff": diff.join("\n"), SUMMARY_KEY: summary(&edits) })
     }
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {

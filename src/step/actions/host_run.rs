@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_a_change_unless_its_author_says_otherwise() {
+    fn risk_defaults_to_change() {
         assert_eq!(parsed(json!({ "argv": ["true"] })).risk(), Risk::Change);
         let query = parsed(json!({ "script": "cat /proc/uptime", "risk": "look" }));
         with_context(|context| assert_eq!((query.asks(context).len(), query.called(context, &[])), (1, None)));

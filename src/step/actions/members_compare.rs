@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::op::Observations;
 use crate::step::majority::Majority;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, observation};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, observation};
 
 /// Compares the voters' hashes during a CORRUPT alarm, after hashes have differed, and after a data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -22,7 +22,7 @@ const OUTPUT: &[Output] = &[
     Output::bool("alarm", "A CORRUPT alarm is active, or the voters are not verified to agree."),
     Output::list("outsiders", "The IDs of the voters that diverged from the majority or were not compared."),
     Output::text("agreement", "`majority`, `minority`, `unknown`, or `disputed` after a loss; none without `alarm`."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 impl Action for MembersCompare {
@@ -37,12 +37,14 @@ impl Action for MembersCompare {
     fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let observed = observations.cluster()?;
         let Some(majority) = Majority::of(observations) else {
-            return Ok(json!({ "alarm": false, "outsiders": [], "agreement": null, SAYS: "The data is not in doubt" }));
+            return Ok(
+                json!({ "alarm": false, "outsiders": [], "agreement": null, SUMMARY_KEY: "The data is not in doubt" }),
+            );
         };
         let row = self.member.as_ref().map(|word| observation::member(observed, word)).transpose()?.flatten();
         let agreement = row.and_then(|row| row.member.as_ref()).map(|member| majority.mark(member.id));
         Ok(
-            json!({ "alarm": true, "outsiders": majority.outsiders(), "agreement": agreement, SAYS: majority.summary() }),
+            json!({ "alarm": true, "outsiders": majority.outsiders(), "agreement": agreement, SUMMARY_KEY: majority.summary() }),
         )
     }
 }

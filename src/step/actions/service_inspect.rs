@@ -14,7 +14,7 @@ use crate::host::settings::manifest;
 use crate::op::host::LogState;
 use crate::op::{Answered, Observations};
 use crate::step::restoring::tool;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, conflict, unknown};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, unknown};
 
 pub(crate) use member::name;
 use member::{as_member, is_configured};
@@ -75,7 +75,7 @@ const OUTPUT: &[Output] = &[
     Output::bool("can_bump", "The restore tool can bump the revision."),
     Output::text("kind", "How the host runs etcd, such as `systemd` or `static-pod`."),
     Output::number("ready_within", "The seconds that kubelet gives a static pod to become ready."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 impl Action for ServiceInspect {
@@ -121,7 +121,7 @@ impl Action for ServiceInspect {
             "enabled": service.enabled.unwrap_or(service.kind != ServiceKind::StandaloneContainer),
             "version": service.version,
             "data_dir": service.data_dir,
-            "data_dir_doubt": service.data_dir_doubt().map(|doubt| doubt.says),
+            "data_dir_doubt": service.data_dir_doubt().map(|doubt| doubt.message),
             "data_dir_empty": service.data_dir_empty || !service.data_dir_exists,
             "data_dir_is_mount": service.data_dir_is_mount,
             "copy_size": cold_copy::needed_space(service),
@@ -146,7 +146,7 @@ impl Action for ServiceInspect {
             "can_bump": tool(service, context.host_name()).is_ok_and(|(_, version)| version.restore_can_bump()),
             "kind": service.kind.name(),
             "ready_within": service.config.manifest().and_then(|file| manifest::ready_within(file.text.as_deref()?)),
-            SAYS: summary(service, context.host_name(), &level),
+            SUMMARY_KEY: summary(service, context.host_name(), &level),
         }))
     }
 }

@@ -9,7 +9,9 @@ use crate::host::service::ServiceState;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::step::explain::killed;
-use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, SAYS, StepContext, not_yet, observation};
+use crate::step::{
+    Action, ActionKind, Named, Output, Probe, ReleaseWhen, SUMMARY_KEY, StepContext, not_yet, observation,
+};
 
 /// Stops etcd and verifies that the unit is inactive, its directories are unused and its ports are closed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -32,7 +34,7 @@ pub struct ServiceStop {
 pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStop>("service.stop").held().gives(OUTPUT);
 
 const OUTPUT: &[Output] =
-    &[Output::text("data_dir", "The data directory."), Output::bool("fenced", "The host is fenced."), Output::SAYS];
+    &[Output::text("data_dir", "The data directory."), Output::bool("fenced", "The host is fenced."), Output::SUMMARY];
 
 impl ServiceStop {
     /// The time after which the host starts etcd again.
@@ -122,7 +124,7 @@ impl Action for ServiceStop {
             return not_yet("stopped, but not yet for as long as this step needs");
         }
         let killed = killed(service).filter(|_| context.attempts > 0);
-        Ok(json!({ "data_dir": service.data_dir, "fenced": service.fenced, SAYS: killed }))
+        Ok(json!({ "data_dir": service.data_dir, "fenced": service.fenced, SUMMARY_KEY: killed }))
     }
 
     /// The state to which a reverted stop returns.

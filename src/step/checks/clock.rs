@@ -42,7 +42,7 @@ impl Condition for ClocksAgree {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let allowed = self.within.0.as_secs_f64() * 1000.0;
-        let mut said = Vec::new();
+        let mut messages = Vec::new();
         let mut worst = 0.0_f64;
         for (host, clock) in observations.ask_each(hosts(&self.of, context), &op::Clock) {
             let clock = clock?;
@@ -54,13 +54,13 @@ impl Condition for ClocksAgree {
                 return refuse(text, "synchronize the clocks of the host and this machine, for example with chrony");
             }
             if off > WORTH_SAYING_MS {
-                said.push(text);
+                messages.push(text);
             }
         }
-        if said.is_empty() {
-            said.push(format!("off by {:.2} s at most", worst / 1000.0));
+        if messages.is_empty() {
+            messages.push(format!("off by {:.2} s at most", worst / 1000.0));
         }
-        Ok(said.join(", "))
+        Ok(messages.join(", "))
     }
 }
 

@@ -12,7 +12,7 @@ use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, r
 /// A read-only command on a host exits with the expected status and output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct CommandSays {
+pub struct CommandSucceeds {
     /// The host; default: the step's.
     #[serde(default)]
     pub on: Option<String>,
@@ -37,15 +37,16 @@ pub struct CommandSays {
     pub contains: Option<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<CommandSays>("command").asks_steps_host(HostParameter::One("on"));
+pub const KIND: ConditionKind =
+    ConditionKind::of::<CommandSucceeds>("command").asks_steps_host(HostParameter::One("on"));
 
-impl CommandSays {
+impl CommandSucceeds {
     fn host<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
         self.on.as_deref().unwrap_or_else(|| context.host_name())
     }
 }
 
-impl Condition for CommandSays {
+impl Condition for CommandSucceeds {
     fn text(&self, context: &StepContext<'_>) -> String {
         let command = self.script.clone().unwrap_or_else(|| crate::base::quote::join(&self.argv));
         let with = self.contains.as_ref().map(|text| format!(" and says `{text}`")).unwrap_or_default();

@@ -47,8 +47,8 @@ pub const KIND: ConditionKind = ConditionKind::of::<MemberIs>("member");
 impl MemberIs {
     /// The host on which etcd must run, if it is known without a query.
     fn host<'a>(&'a self, context: &'a StepContext<'_>) -> Option<&'a str> {
-        let said = self.on.as_deref().and_then(|on| context.cluster.host(on));
-        let named = said.or_else(|| context.cluster.host(self.is.known_text())).or(context.host);
+        let explicit = self.on.as_deref().and_then(|on| context.cluster.host(on));
+        let named = explicit.or_else(|| context.cluster.host(self.is.known_text())).or(context.host);
         named.filter(|_| self.started || self.caught_up).map(|host| host.name.as_str())
     }
 }

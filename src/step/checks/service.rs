@@ -168,7 +168,7 @@ impl Condition for ServiceIs {
 /// The refusal for a host whose data directory is unknown.
 pub(crate) fn unknown_data_dir(host: &str, service: &ServiceState) -> Option<Verdict> {
     let doubt = service.data_dir_doubt()?;
-    Some(refuse(format!("{host}: {}", doubt.says), format!("on {host}: {}", doubt.remedy)))
+    Some(refuse(format!("{host}: {}", doubt.message), format!("on {host}: {}", doubt.remedy)))
 }
 
 /// The refusal for a host on which etcd could not start with new data.
@@ -241,7 +241,7 @@ pub(crate) fn no_unit(context: &StepContext<'_>, host: &str, config: &ConfigStat
     }
     let is_container = context.cluster.host(host).is_some_and(|host| host.service.container().is_some());
     if let Some(why) = config.why_no_container().filter(|_| is_container) {
-        return refuse(format!("{host}: {}", why.says), format!("on {host}: {}", why.remedy));
+        return refuse(format!("{host}: {}", why.message), format!("on {host}: {}", why.remedy));
     }
     let unit = context.cluster.host(host).map_or("etcd", |host| host.service.unit.as_str());
     refuse(

@@ -27,7 +27,7 @@ pub struct WaitProgress {
     /// What blocks progress, if known.
     pub obstacle: Option<Obstacle>,
     /// Extra detail to append to the reported state.
-    pub says: Option<String>,
+    pub message: Option<String>,
 }
 
 /// Why a member does not reach the expected state, and what to do first.
@@ -85,7 +85,7 @@ impl WaitProgress {
                 _ => SILENCE,
             }),
             obstacle: unit.and_then(|unit| watch.obstacle(host, unit)),
-            says: on_disk.filter(|_| !answers).map(|size| format!("{} in its data directory", bytes(size))),
+            message: on_disk.filter(|_| !answers).map(|size| format!("{} in its data directory", bytes(size))),
         }
     }
 

@@ -252,8 +252,9 @@ fn what_ended_it_is_told_with_its_meaning_and_without_a_stack_trace() {
     );
     assert_eq!(how_it_ended(&with_log(&[]), "etcd-2"), " with status 2");
     let closing = "Failed to start etcd.service - etcd - highly-available key value store.";
-    let said = how_it_ended(&with_log(&["panic: what", "etcd.service: Failed with result 'exit-code'.", closing]), "h");
-    assert_eq!(said, " with status 2. The cause is unknown. Last log line: panic: what");
+    let message =
+        how_it_ended(&with_log(&["panic: what", "etcd.service: Failed with result 'exit-code'.", closing]), "h");
+    assert_eq!(message, " with status 2. The cause is unknown. Last log line: panic: what");
 }
 
 /// With `Restart=always`, the unit counts as active between restarts.
@@ -334,8 +335,8 @@ fn a_crash_loop_is_explained_by_the_previous_start_until_one_lasts() {
 #[test]
 fn a_quoted_line_is_short_and_cannot_add_lines() {
     let line = format!(r#"{{"level":"fatal","msg":"a\nhint: {}"}}"#, "é".repeat(2000));
-    let said = how_it_ended(&with_log(&[&line]), "etcd-2");
-    assert!(!said.contains('\n') && said.chars().count() < 500, "{said}");
+    let message = how_it_ended(&with_log(&[&line]), "etcd-2");
+    assert!(!message.contains('\n') && message.chars().count() < 500, "{message}");
 }
 
 #[test]

@@ -274,15 +274,17 @@ impl HostCall<'_> {
 
     fn call_error(&self, error: ExchangeError) -> CallError {
         match error {
-            ExchangeError::Sudo(said) => {
-                let hint = sudo::hint(&said, self.sudo_password.is_some());
-                self.not_sent(Fault::Sudo, format!("{said}; {hint}"))
+            ExchangeError::Sudo(message) => {
+                let hint = sudo::hint(&message, self.sudo_password.is_some());
+                self.not_sent(Fault::Sudo, format!("{message}; {hint}"))
             }
-            ExchangeError::NotStarted(said) if said.is_empty() => {
+            ExchangeError::NotStarted(message) if message.is_empty() => {
                 self.not_sent(Fault::Connect, "the host's shell produced no output")
             }
             // Whatever the text says, the host has sent it after the login.
-            ExchangeError::NotStarted(said) => self.not_sent(Fault::Connect, said).with_symptom(Symptom::SshRestricted),
+            ExchangeError::NotStarted(message) => {
+                self.not_sent(Fault::Connect, message).with_symptom(Symptom::SshRestricted)
+            }
             ExchangeError::Disconnected => {
                 CallError { maybe_done: self.change, ..self.error(Fault::Lost, "the connection ended in the middle") }
             }

@@ -174,7 +174,7 @@ impl Connection {
         // This error is more helpful than the caller's own timeout, so it comes a moment earlier.
         let outcome = login.wait(timeout.saturating_sub(GLANCE)).await;
         let late = "Connection timed out during the login. If the jump host is slow, raise --timeout";
-        outcome.unwrap_or_else(|| Err(late.to_owned())).map_err(|said| self.failed(what, &said))
+        outcome.unwrap_or_else(|| Err(late.to_owned())).map_err(|message| self.failed(what, &message))
     }
 
     /// A login that does not borrow the connection, and can therefore run in the background.
@@ -275,8 +275,8 @@ impl Connection {
         if let Some(session) = &cached.session {
             return Ok(session.clone());
         }
-        if let Some(said) = cached.just_failed(asked) {
-            return Err(self.failed(what, said));
+        if let Some(message) = cached.just_failed(asked) {
+            return Err(self.failed(what, message));
         }
         let settings = self.settings().await;
         let begun = Instant::now();
@@ -288,9 +288,9 @@ impl Connection {
                 *cached = CachedSession { session: Some(session.clone()), failed: None };
                 Ok(session)
             }
-            Err(said) => {
-                let failed = self.failed(what, &said);
-                cached.failed = Some((Instant::now(), said));
+            Err(message) => {
+                let failed = self.failed(what, &message);
+                cached.failed = Some((Instant::now(), message));
                 // A quick refusal is a response, too.
                 if begun.elapsed() < FRESH {
                     self.availability().answered();
@@ -302,12 +302,12 @@ impl Connection {
         }
     }
 
-    fn failed(&self, what: &str, said: &str) -> CallError {
-        let (fault, hint) = classify(said);
+    fn failed(&self, what: &str, message: &str) -> CallError {
+        let (fault, hint) = classify(message);
         let arguments = self.target.arguments().into_iter().filter(|word| word != "--");
         let hint = hint.replace("{}", &quote::join(arguments));
-        not_sent_error(fault, what, &self.place, format!("ssh: {}{hint}", shortened(said)))
-            .with_symptom(messages::symptom(fault, said))
+        not_sent_error(fault, what, &self.place, format!("ssh: {}{hint}", shortened(message)))
+            .with_symptom(messages::symptom(fault, message))
     }
 }
 
@@ -322,7 +322,7 @@ mod tests {
 
     #[test]
     fn messages_of_ssh_are_classified() {
-        for (said, fault) in [
+        for (message, fault) in [
             ("Host key verification failed.", Fault::HostKey),
             ("REMOTE HOST IDENTIFICATION HAS CHANGED!; Host key verification failed.", Fault::HostKey),
             ("ops@h: Permission denied (publickey).", Fault::Auth),
@@ -331,20 +331,20 @@ mod tests {
             ("connect to host h port 22: Connection refused", Fault::Connect),
             ("connect to host h port 22: No route to host", Fault::Connect),
         ] {
-            assert_eq!(classify(said).0, fault, "{said}");
+            assert_eq!(classify(message).0, fault, "{message}");
         }
     }
 
     #[test]
     fn the_warning_about_a_changed_key_is_shortened_to_both_keys() {
-        let said = "@@@@@; @ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @; @@@@@; IT IS POSSIBLE THAT SOMEONE IS DOING SOMETHING NASTY!; \
+        let message = "@@@@@; @ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @; @@@@@; IT IS POSSIBLE THAT SOMEONE IS DOING SOMETHING NASTY!; \
                     The fingerprint for the ED25519 key sent by the remote host is; SHA256:v5kd.; Offending ED25519 key in /s/known_hosts:2; \
                     Host key verification failed.";
         assert_eq!(
-            shortened(said),
+            shortened(message),
             "Host key verification failed: the host sent the key SHA256:v5kd, not the known ED25519 key in /s/known_hosts:2"
         );
-        assert_eq!(classify(said).0, Fault::HostKey);
+        assert_eq!(classify(message).0, Fault::HostKey);
         assert_eq!(shortened("Connection refused"), "Connection refused");
         assert_eq!(shortened("No key is known.; Verification failed."), "No key is known. Verification failed");
     }

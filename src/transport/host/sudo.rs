@@ -1,22 +1,22 @@
 //! The messages with which sudo refuses, and what to do about them.
 
 /// sudo's message without the refused command, which is a whole script. `None`: the text is from another program.
-pub(super) fn refusal(said: &str) -> Option<String> {
-    if let Some((whom, _)) = said.split_once(" is not allowed to execute ") {
+pub(super) fn refusal(message: &str) -> Option<String> {
+    if let Some((whom, _)) = message.split_once(" is not allowed to execute ") {
         return Some(format!("{whom} is not allowed to execute `sh`"));
     }
-    said.contains("sudo").then(|| said.to_owned())
+    message.contains("sudo").then(|| message.to_owned())
 }
 
 /// `password`: sudo was given one.
-pub(super) fn hint(said: &str, password: bool) -> &'static str {
-    if said.starts_with("env:") {
+pub(super) fn hint(message: &str, password: bool) -> &'static str {
+    if message.starts_with("env:") {
         "install sudo on the host"
-    } else if said.contains("must have a tty") {
+    } else if message.contains("must have a tty") {
         "add `Defaults:USER !requiretty` to sudoers on the host"
     } else if ["is not allowed to execute", "not in the sudoers", "I'm afraid I can't do that"]
         .iter()
-        .any(|fragment| said.contains(fragment))
+        .any(|fragment| message.contains(fragment))
     {
         "add `USER ALL=(ALL) ALL` to sudoers on the host (a list of commands is not enough)"
     } else if password {
@@ -32,7 +32,7 @@ mod tests {
 
     #[test]
     fn each_refusal_has_its_own_advice() {
-        for (said, told, remedy) in [
+        for (message, told, remedy) in [
             (
                 "sudo: sorry, you must have a tty to run sudo",
                 "sudo: sorry, you must have a tty to run sudo",
@@ -58,8 +58,8 @@ mod tests {
             ("env: 'sudo': No such file or directory", "env: 'sudo': No such file or directory", "install sudo"),
             ("sudo: a password is required", "sudo: a password is required", "-K"),
         ] {
-            assert_eq!(refusal(said).as_deref(), Some(told));
-            assert!(hint(said, false).contains(remedy), "{said}: {}", hint(said, false));
+            assert_eq!(refusal(message).as_deref(), Some(told));
+            assert!(hint(message, false).contains(remedy), "{message}: {}", hint(message, false));
         }
         assert_eq!(refusal("sh: not found"), None);
     }

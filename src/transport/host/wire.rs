@@ -147,11 +147,11 @@ impl Exchange<'_> {
     /// Sends the script and reads the reply. Also returns the streams if the shell waits for another script.
     pub(super) async fn run(&self, mut pipes: Pipes) -> (Result<Frame, ExchangeError>, Option<Pipes>) {
         let (stages, stage) = watch::channel(WireStage::Quiet);
-        let mut said = Vec::new();
+        let mut message = Vec::new();
         let (mut stdin, first) = (Some(pipes.stdin), pipes.first.take());
         let result = {
             let send = self.send(&mut stdin, first.as_deref(), stage);
-            let errors = self.read_errors(&mut pipes.stderr, &mut said, &stages);
+            let errors = self.read_errors(&mut pipes.stderr, &mut message, &stages);
             // An error of these ends the exchange at once: sudo would wait for another password.
             let writing = async { tokio::try_join!(send, errors.map(Ok)).map(|_| ()) };
             tokio::pin!(writing);
@@ -185,23 +185,23 @@ impl Exchange<'_> {
             }
             (Ok((frame, _)), _) => (Ok(frame), None),
             (Err(error @ ExchangeError::NotStarted(_)), _) if first.is_some() => (Err(error), None),
-            (Err(ExchangeError::NotStarted(printed)), _) if printed.is_empty() && said.is_empty() => {
+            (Err(ExchangeError::NotStarted(printed)), _) if printed.is_empty() && message.is_empty() => {
                 let code = tokio::time::timeout(std::time::Duration::from_millis(500), pipes.exit_code).await;
                 let why = code.ok().flatten().map(|code| format!("the login shell exited with status {code}"));
                 (Err(ExchangeError::NotStarted(why.unwrap_or_default())), None)
             }
-            (Err(error), _) => (Err(self.explain(error, &String::from_utf8_lossy(&said))), None),
+            (Err(error), _) => (Err(self.explain(error, &String::from_utf8_lossy(&message))), None),
         }
     }
 
-    fn explain(&self, error: ExchangeError, said: &str) -> ExchangeError {
-        let said = said.replace(&self.prompt(), "").trim().to_owned();
+    fn explain(&self, error: ExchangeError, message: &str) -> ExchangeError {
+        let message = message.replace(&self.prompt(), "").trim().to_owned();
         match error {
-            ExchangeError::NotStarted(_) if !said.is_empty() => {
-                sudo::refusal(&said).map_or(ExchangeError::NotStarted(said), ExchangeError::Sudo)
+            ExchangeError::NotStarted(_) if !message.is_empty() => {
+                sudo::refusal(&message).map_or(ExchangeError::NotStarted(message), ExchangeError::Sudo)
             }
-            ExchangeError::Incomplete(_) if said.is_empty() => ExchangeError::Disconnected,
-            ExchangeError::Incomplete(why) => ExchangeError::Incomplete(format!("{why}: {said}")),
+            ExchangeError::Incomplete(_) if message.is_empty() => ExchangeError::Disconnected,
+            ExchangeError::Incomplete(why) => ExchangeError::Incomplete(format!("{why}: {message}")),
             other => other,
         }
     }
@@ -268,7 +268,7 @@ impl Exchange<'_> {
     async fn read_errors(
         &self,
         stderr: &mut (dyn AsyncRead + Send + Unpin),
-        said: &mut Vec<u8>,
+        message: &mut Vec<u8>,
         stages: &watch::Sender<WireStage>,
     ) {
         let prompt = self.prompt();
@@ -277,9 +277,9 @@ impl Exchange<'_> {
             if count == 0 {
                 return;
             }
-            let room = LONGEST_ERROR.saturating_sub(said.len()).min(count);
-            said.extend_from_slice(&buffer[..room]);
-            let asked = String::from_utf8_lossy(said).matches(&prompt).count();
+            let room = LONGEST_ERROR.saturating_sub(message.len()).min(count);
+            message.extend_from_slice(&buffer[..room]);
+            let asked = String::from_utf8_lossy(message).matches(&prompt).count();
             stages.send_if_modified(|stage| {
                 let news = *stage != WireStage::Begun && asked > 0 && *stage != WireStage::Asked(asked);
                 if news {

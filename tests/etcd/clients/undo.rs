@@ -134,7 +134,7 @@ fn skip_a_recreated_deployment(cluster: &Cluster) {
     cluster.kubectl("create -n blog deployment web --image=newer --replicas=2");
     let history = json(&cluster.cli, &["history", "ns/blog"]);
     let skipped = ["/registry/deployments/blog/web", "/registry/namespaces/blog"];
-    let _ = cluster.cli.run(undo(&history["changes"][0])).code(0).says(&skipped);
+    let _ = cluster.cli.run(undo(&history["changes"][0])).code(0).stderr_contains(&skipped);
     cluster.kubectl("get -n blog secret/token widget/a");
     cluster.wait_for_pods("blog", "newer newer");
 }

@@ -119,7 +119,10 @@ fn objects_are_readable_and_kubectl_applies_their_yaml() {
         let shown = on_terminal(&cli, &format!("backups get {object} -n shop"));
         assert!(shown.contains(expected), "{shown}");
     }
-    let _ =
-        cli.run(["backups", "get", "svc/front", "-n", "shop", "-o", "yaml"]).code(3).stdout("").says(&["auger decode"]);
+    let _ = cli
+        .run(["backups", "get", "svc/front", "-n", "shop", "-o", "yaml"])
+        .code(3)
+        .stdout("")
+        .stderr_contains(&["auger decode"]);
     let _ = cli.run(["backups", "get", "svc/front", "-n", "shop"]).code(0).shows(&["k8s\0"]);
 }

@@ -54,8 +54,8 @@ async fn a_member_that_also_advertises_a_url_without_tls_gets_no_password_there(
         assert!(known.perform(&call, &Unwatched).await.is_err());
     }
     let heard = heard.lock().unwrap();
-    let said = String::from_utf8_lossy(&heard);
-    assert!(!said.contains("secret"), "{said}");
+    let message = String::from_utf8_lossy(&heard);
+    assert!(!message.contains("secret"), "{message}");
 }
 
 /// Each row says that it is a matter of who asks, and nothing that is secret.

@@ -131,7 +131,7 @@ async fn a_large_database_is_compared_after_a_restart_and_before_a_removal() {
         colleague.run(["remove-member", member, "--plan", "--accept", "peers"])
     };
     let _ = removal("e3").code(0).shows(&["keys that only e3 has", "Back up e3"]);
-    let _ = removal("e1").code(3).says(&["majority"]);
+    let _ = removal("e1").code(3).stderr_contains(&["majority"]);
 }
 
 #[tokio::test]

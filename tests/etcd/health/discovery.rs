@@ -35,5 +35,5 @@ async fn a_cluster_is_found_through_the_srv_records_of_its_domain() {
         .run(["health", "--discovery-srv-name", "c2"])
         .code(3)
         .stdout("")
-        .says(&["failed to discover endpoints", "_etcd-client-ssl-c2._tcp.example.test"]);
+        .stderr_contains(&["failed to discover endpoints", "_etcd-client-ssl-c2._tcp.example.test"]);
 }

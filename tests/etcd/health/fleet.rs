@@ -45,8 +45,8 @@ fn every_cluster_has_its_line_and_the_worst_comes_first() {
     ] {
         assert!(metrics.contains(metric), "{metric}: {metrics}");
     }
-    let _ = cli.run(["health", "--all", "--cluster", "a"]).code(2).says(&["cannot combine --all"]);
-    let _ = cli.run(["members", "-o", "prometheus"]).code(2).says(&["only `health`"]);
+    let _ = cli.run(["health", "--all", "--cluster", "a"]).code(2).stderr_contains(&["cannot combine --all"]);
+    let _ = cli.run(["members", "-o", "prometheus"]).code(2).stderr_contains(&["only `health`"]);
     // With several clusters, etcdops alone shows them all.
     cli.set("COLUMNS", "60");
     let home = cli.run([""; 0]).code(12).stdout;

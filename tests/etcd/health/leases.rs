@@ -61,9 +61,9 @@ async fn leased_keys_hide_no_loss_and_accepting_it_clears_the_backups_since() {
     client.delete("config/", Some(DeleteOptions::new().with_prefix())).await.unwrap();
     assert!(has_lost_keys(&cli));
     // The inventory ignores the code, which changes no guard.
-    let _ = cli.run(["defrag", "--compact", "--plan"]).code(3).says(&["Most keys were deleted"]);
+    let _ = cli.run(["defrag", "--compact", "--plan"]).code(3).stderr_contains(&["Most keys were deleted"]);
     let after = backup();
     assert_eq!((is_suspect(&before), is_suspect(&after)), (false, true));
-    let _ = cli.run(["health", "--no-ssh", "--accept-state"]).code(0).says(&["No longer suspect", &after]);
+    let _ = cli.run(["health", "--no-ssh", "--accept-state"]).code(0).stderr_contains(&["No longer suspect", &after]);
     assert!(!is_suspect(&after) && !has_lost_keys(&cli));
 }

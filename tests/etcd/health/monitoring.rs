@@ -12,8 +12,8 @@ use crate::support::etcd::{Etcds, USUAL};
 #[track_caller]
 fn assert_succeeds(promtool: &mut Command) {
     let output = promtool.output().expect("promtool is missing: run tests/setup");
-    let said = [output.stdout, output.stderr].concat();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&said));
+    let message = [output.stdout, output.stderr].concat();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&message));
 }
 
 #[test]
@@ -39,10 +39,10 @@ async fn an_ignored_problem_stays_visible_and_raises_no_alert() {
     let alerting = r#"etcdops_problem{cluster="c",code="backup-missing",severity="warning",ignored="false"} 1"#;
     let mut metrics = health(&["-o", "prometheus"]).shows(&[alerting]).stdout;
     let _ = health(&["-o", "nagios", "--ignore", "backup-missing"]).code(0).shows(&["ignored: backup-missing"]);
-    let _ = health(&["--ignore", "backup-mising"]).code(2).says(&["did you mean `backup-missing`"]);
+    let _ = health(&["--ignore", "backup-mising"]).code(2).stderr_contains(&["did you mean `backup-missing`"]);
 
     inventory(", health: {ignore: [backup-mising]}");
-    let _ = health(&[]).code(2).says(&["etcdops.yaml:2:", "did you mean `backup-missing`"]);
+    let _ = health(&[]).code(2).stderr_contains(&["etcdops.yaml:2:", "did you mean `backup-missing`"]);
     inventory(", health: {ignore: [backup-missing]}");
     let _ = health(&[]).code(0).shows(&["ignored: backup-missing"]);
     let _ =

@@ -30,8 +30,11 @@ fn a_state_is_accepted_although_the_store_does_not_respond() {
     health.args(["health", "--no-ssh", "--accept-state"]).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut health = health.spawn().unwrap();
     wait_until("health ends", || health.try_wait().unwrap().is_some());
-    let said = String::from_utf8(health.wait_with_output().unwrap().stderr).unwrap();
-    assert!(said.contains("Accepted the current state") && said.contains("may still be marked as suspect"), "{said}");
+    let message = String::from_utf8(health.wait_with_output().unwrap().stderr).unwrap();
+    assert!(
+        message.contains("Accepted the current state") && message.contains("may still be marked as suspect"),
+        "{message}"
+    );
 }
 
 #[test]

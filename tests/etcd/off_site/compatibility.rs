@@ -71,6 +71,6 @@ fn a_timer_gets_the_proxy_variables_that_contain_no_credentials() {
     world.cli.set("http_proxy", "http://ops:hunter2@127.0.0.1:3128");
     let plan = world.cli.run(["backup", "--install-timer", "6h", "--plan"]).code(0);
     let plan = plan.shows(&["HTTPS_PROXY=http://127.0.0.1:3128", "NO_PROXY=127.0.0.1"]);
-    let plan = plan.says(&["the timer will not use $http_proxy", "EnvironmentFile"]);
+    let plan = plan.stderr_contains(&["the timer will not use $http_proxy", "EnvironmentFile"]);
     assert!(!format!("{plan:?}").contains("hunter2"), "{plan:?}");
 }

@@ -58,7 +58,8 @@ fn objects_of_other_programs_are_never_deleted() {
     for (name, content) in foreign {
         put_old(&root.join(name), content);
     }
-    let _ = world.cli.run(["backups", "sync", "--plan"]).code(0).says(&["All off-site copies are up to date"]);
+    let _ =
+        world.cli.run(["backups", "sync", "--plan"]).code(0).stderr_contains(&["All off-site copies are up to date"]);
     let _ = world.cli.run(["backups", "sync", "--yes"]).code(0);
     world.backup();
     for (name, content) in foreign {
@@ -78,7 +79,8 @@ fn deleted_copies_are_named_in_the_plan_and_in_the_record() {
     put(&root.join("running").join(MARKER), &upload_marker("running"));
     put_old(&root.join("running").join(FILE), "half");
 
-    let _ = world.cli.run(["backups", "sync", "--plan"]).code(0).says(&["delete abandoned from", "interrupted"]);
+    let _ =
+        world.cli.run(["backups", "sync", "--plan"]).code(0).stderr_contains(&["delete abandoned from", "interrupted"]);
     let plan = world.cli.run(["backup", "--plan"]).code(0).shows(&["delete", &expired, "abandoned"]);
     assert!(!plan.stdout.contains("running"), "{plan:?}");
     let _ = world.cli.run(["backup", "--yes"]).code(0).shows(&["deleted", &expired, "abandoned"]);
@@ -111,7 +113,7 @@ fn a_manifest_of_another_program_is_not_overwritten() {
     let name = entries(&world.cli.work().join("library/c")).pop().unwrap();
     let manifest = world.storage.copies("c").join(name).join("manifest.json");
     put(&manifest, "{}");
-    let _ = world.cli.run(["backups", "sync"]).code(1).says(&["not written by"]);
+    let _ = world.cli.run(["backups", "sync"]).code(1).stderr_contains(&["not written by"]);
     assert_eq!(fs::read_to_string(manifest).unwrap(), "{}");
 }
 

@@ -75,9 +75,9 @@ fn an_api_server_that_keeps_running_serves_the_recovered_data() {
         let mut both = [created, "kept"];
         both.sort_unstable();
         change(&kubernetes, created, "gone", &both);
-        let said = cluster.run(&format!("recover --from-backup {backup} --yes"));
-        assert!(said.contains("needs aescbc key key1") && said.contains("kube-controller-manager"), "{said}");
-        assert!(!said.contains("none known") && !said.contains("Restart clients"), "{said}");
+        let message = cluster.run(&format!("recover --from-backup {backup} --yes"));
+        assert!(message.contains("needs aescbc key key1") && message.contains("kube-controller-manager"), "{message}");
+        assert!(!message.contains("none known") && !message.contains("Restart clients"), "{message}");
         lists(&kubernetes, &["gone", "kept"]);
     }
 

@@ -108,14 +108,18 @@ fn the_majority_is_kept(version: &str, catch_up: &str) {
     let trusted = cluster.newest();
 
     let _ = play.run(&["backup", "--offline", "etcd-1", "--yes"]).code(0).shows(&["is suspect"]);
-    let _ = play.run(&["backups", "get", "k"]).code(0).stdout(EVIL).says(&["had diverged from the majority"]);
+    let _ =
+        play.run(&["backups", "get", "k"]).code(0).stdout(EVIL).stderr_contains(&["had diverged from the majority"]);
     let _ = play.run(&["backups", "list"]).code(0).shows(&["SUSPECT"]);
-    let _ = play.run(&["restore-keys", "k", "--from", &trusted, "--yes"]).code(3).says(&["CORRUPT alarm is active"]);
+    let _ = play
+        .run(&["restore-keys", "k", "--from", &trusted, "--yes"])
+        .code(3)
+        .stderr_contains(&["CORRUPT alarm is active"]);
 
     cluster.make_leader("etcd-1");
     for command in ["replace-member", "remove-member"] {
         let refused = play.run(&[command, "etcd-2", "--yes"]).code(3);
-        let _ = refused.says(&["cannot remove etcd-2", "Diverged: etcd-1", "replace-member etcd-1"]);
+        let _ = refused.stderr_contains(&["cannot remove etcd-2", "Diverged: etcd-1", "replace-member etcd-1"]);
     }
     assert_eq!(cluster.values(), [EVIL, GOOD, GOOD]);
 
@@ -141,7 +145,10 @@ fn without_a_majority_the_operator_chooses_a_backup_that_is_marked_as_suspect() 
     let play = &cluster.play;
     cluster.change_value(3, "AAAA-else");
     for host in HOSTS {
-        let _ = play.run(&["replace-member", host, "--yes"]).code(3).says(&["it is unknown which data is correct"]);
+        let _ = play
+            .run(&["replace-member", host, "--yes"])
+            .code(3)
+            .stderr_contains(&["it is unknown which data is correct"]);
     }
     let _ = play.run(&["backup", "--yes"]).code(0).shows(&["is suspect"]);
     assert_eq!(cluster.json(&["backups", "show"])["agreement"], "unknown");

@@ -91,9 +91,9 @@ impl Locked {
     /// Runs a recovery, and checks its plan and the keys afterwards.
     #[track_caller]
     fn unlocks(&self, command: &str) {
-        let said = self.run(command);
+        let message = self.run(command);
         for name in ["/db/demo/leader (pg1)", "/jobs/lock/", "/app/session"] {
-            assert!(said.contains(name) && !said.contains("hidden"), "{name}: {said}");
+            assert!(message.contains(name) && !message.contains("hidden"), "{name}: {message}");
         }
         assert_eq!(self.keys(), UNLOCKED, "{}: {command}", self.version);
         assert_eq!(self.value("/db/demo/status"), r#"{"optime":4611686018427387904}"#);
@@ -139,8 +139,11 @@ fn a_restore_and_old_data_revoke_locks_all_leases_or_none() {
         assert_eq!(locked.value("/db/demo/optime/leader"), "900", "{version}: the later position is kept");
         assert_eq!(locked.value("/db/demo/config"), PAUSED, "{version}");
 
-        let said = locked.run(&format!("restore-keys --prefix / --from {backup} --leased --no-backup --yes"));
-        assert!(said.contains("election keys are skipped") && said.contains("never expire: /app/session"), "{said}");
+        let message = locked.run(&format!("restore-keys --prefix / --from {backup} --leased --no-backup --yes"));
+        assert!(
+            message.contains("election keys are skipped") && message.contains("never expire: /app/session"),
+            "{message}"
+        );
         assert_eq!(["/db/demo/leader", "/db/demo/sync"].map(|key| locked.value(key)), ["", sync], "{version}");
 
         locked.run(&format!("recover --from-backup {backup} --revoke-leases --yes"));
@@ -150,8 +153,8 @@ fn a_restore_and_old_data_revoke_locks_all_leases_or_none() {
             "{version}"
         );
 
-        let said = locked.run(&format!("recover --from-backup {backup} --keep-leases --yes"));
-        assert!(said.contains("Old locks are held again"), "{said}");
+        let message = locked.run(&format!("recover --from-backup {backup} --keep-leases --yes"));
+        assert!(message.contains("Old locks are held again"), "{message}");
         assert_eq!(locked.keys(), all, "{version}");
 
         // The cluster is seen at a later revision than the data that is put back.

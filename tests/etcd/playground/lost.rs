@@ -116,7 +116,7 @@ fn after_a_loss_both_sides_are_saved_and_the_minority_can_be_restored() {
     let cluster = Cluster::diverged_after_a_loss();
     let steps = commands(&cluster.problem("revision-decreased"));
     assert!(!steps.concat().contains("replace-member"), "{steps:?}");
-    let _ = cluster.play.run(&["replace-member", "etcd-1", "--yes"]).code(3).says(&["has no backup"]);
+    let _ = cluster.play.run(&["replace-member", "etcd-1", "--yes"]).code(3).stderr_contains(&["has no backup"]);
 
     for step in steps.iter().filter(|step| step.starts_with("backup")) {
         cluster.good(&step.split(' ').chain(["--yes"]).collect::<Vec<_>>());
@@ -140,7 +140,7 @@ fn after_a_loss_both_sides_are_saved_and_the_minority_can_be_restored() {
 fn after_accepting_a_loss_the_minority_can_be_replaced() {
     let cluster = Cluster::diverged_after_a_loss();
     // Accepting the loss must not hide that the members still have different data.
-    let _ = cluster.play.run(&["health", "--accept-state"]).code(10).says(&["Accepted the current state"]);
+    let _ = cluster.play.run(&["health", "--accept-state"]).code(10).stderr_contains(&["Accepted the current state"]);
     assert!(!cluster.json(&["health"])["problems"].to_string().contains("revision-decreased"));
     let _ = cluster.play.run(&["health", "--deep"]).code(10);
     assert_eq!(commands(&cluster.problem("data-differs")), ["replace-member etcd-1"]);
@@ -164,7 +164,11 @@ fn a_difference_is_remembered_and_protects_the_majority_on_3_3() {
     cluster.good(&["start", "etcd-1", "--yes"]);
     let _ = cluster.play.run(&["health", "--deep"]).code(10);
     assert_eq!(commands(&cluster.problem("data-differs")), ["replace-member etcd-1"]);
-    let _ = cluster.play.run(&["replace-member", "etcd-2", "--yes"]).code(3).says(&["holds the majority's data"]);
+    let _ = cluster
+        .play
+        .run(&["replace-member", "etcd-2", "--yes"])
+        .code(3)
+        .stderr_contains(&["holds the majority's data"]);
     cluster.good(&["backup", "--yes"]);
     let _ = cluster.play.run(&["backups", "get", "old5"]).code(0).shows(&["AAAA-good"]);
 

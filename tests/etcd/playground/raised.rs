@@ -91,8 +91,8 @@ fn a_survivor_that_is_behind_is_raised_before_it_starts() {
         cluster.run("stop etcd-1 --yes");
         cluster.put("lost");
         cluster.lose(&[2, 3]);
-        let said = cluster.run("recover --from-survivor etcd-1 --yes");
-        assert!(said.contains("The revision is raised") && !said.contains("Restart clients"), "{said}");
+        let message = cluster.run("recover --from-survivor etcd-1 --yes");
+        assert!(message.contains("The revision is raised") && !message.contains("Restart clients"), "{message}");
         assert!(cluster.has(&["kept"]) > BILLION, "{version}");
     }
 }

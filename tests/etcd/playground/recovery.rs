@@ -61,10 +61,10 @@ fn where_all_data_is_lost_nothing_is_started_empty_and_the_backup_brings_it_back
         fs::remove_dir_all(play.host(number).join("data")).unwrap();
     }
     let observed = play.run(&["health", "--timeout", "5s"]).code(11);
-    let said = observed.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("holds no data") && said.contains("Run: etcdops recover"), "{said}");
-    assert!(!said.contains("etcdops start"), "{said}");
-    let _ = play.run(&["start", "etcd-1", "etcd-2", "etcd-3", "--yes"]).code(3).says(&[
+    let message = observed.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(message.contains("holds no data") && message.contains("Run: etcdops recover"), "{message}");
+    assert!(!message.contains("etcdops start"), "{message}");
+    let _ = play.run(&["start", "etcd-1", "etcd-2", "etcd-3", "--yes"]).code(3).stderr_contains(&[
         "nothing was changed",
         "has its data",
         "etcd-1 has no data",

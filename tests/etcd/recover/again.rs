@@ -37,12 +37,12 @@ fn a_recovery_that_is_given_up_leaves_a_way_back_that_loses_nothing() {
     let run = play.json(&["runs", "list"])["runs"][0]["id"].as_str().unwrap().to_owned();
 
     let told = play.run(&["recover"]).code(3);
-    let said = told.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    let message = told.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     for words in ["unfinished run {}", "etcdops resume {}", "etcdops runs abandon {}"] {
-        assert!(said.contains(&words.replace("{}", &run)), "{words}: {said}");
+        assert!(message.contains(&words.replace("{}", &run)), "{words}: {message}");
     }
     assert!(told.stdout.contains("(recommended)\n     loses: nothing\n"), "{}", told.stdout);
-    let _ = play.run(&["runs", "abandon", &run, "--yes"]).code(0).says(&[
+    let _ = play.run(&["runs", "abandon", &run, "--yes"]).code(0).stderr_contains(&[
         "stopped and fenced on etcd-1, etcd-2, etcd-3",
         "etcdops recover --start",
         "etcd-1 still has",
@@ -73,9 +73,9 @@ fn a_failed_run_from_before_a_recovery_is_not_carried_on() {
     let _ = play.run(&["recover", "--from-backup", &play.backups()[0], "--yes"]).code(0);
     let refused = |words: &[&str], code: i32, parts: &[&str]| {
         let told = play.run(words).code(code);
-        let said = told.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+        let message = told.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
         for part in parts {
-            assert!(said.contains(part), "{part}: {said}");
+            assert!(message.contains(part), "{part}: {message}");
         }
     };
     refused(&["resume", "--yes"], 2, &[&format!("skipping run {run}"), "no run to resume"]);
@@ -134,7 +134,7 @@ fn a_second_restore_of_a_file_shows_what_was_written_since_the_first() {
     let _ = play.run(&["recover", "--from-backup", &file, "--yes"]).code(0);
     play.control(&["put", "since", "2"]);
     let runs = play.runs();
-    let _ = play.run(&["recover", "--from-backup", &file]).code(3).says(&["1 revision", "not a terminal"]);
+    let _ = play.run(&["recover", "--from-backup", &file]).code(3).stderr_contains(&["1 revision", "not a terminal"]);
     assert_eq!((play.runs(), keys(&play).as_str()), (runs, "kept since"));
 }
 

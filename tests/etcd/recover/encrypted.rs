@@ -46,8 +46,10 @@ fn an_encrypted_backup_brings_the_cluster_back() {
     wiped(&play, &MEMBERS);
 
     // Refused in the plan: nothing was stopped, restored or sent.
-    let _ =
-        play.run(&["recover", "--from-backup", "--yes"]).code(3).says(&["cannot be decrypted here", "--identity FILE"]);
+    let _ = play
+        .run(&["recover", "--from-backup", "--yes"])
+        .code(3)
+        .stderr_contains(&["cannot be decrypted here", "--identity FILE"]);
     assert!(!play.dir("etcd-1").join("data").exists());
 
     encrypts(&play, &to, &format!(", identity: {}", identity.display()));
@@ -67,5 +69,5 @@ fn an_encrypted_backup_brings_the_cluster_back() {
     let _ = play
         .run(&["recover", "--from-survivor", "etcd-3", "--then-restore", "--yes"])
         .code(3)
-        .says(&["cannot be decrypted here", "nothing was changed"]);
+        .stderr_contains(&["cannot be decrypted here", "nothing was changed"]);
 }

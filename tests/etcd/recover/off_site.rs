@@ -16,13 +16,16 @@ fn the_cluster_comes_back_from_a_copy_when_the_library_is_lost() {
     fs::remove_dir_all(play.0.work().join("library")).unwrap();
 
     // Looking brings nothing back yet.
-    let _ = play.run(&["recover", "--from-backup", "--plan"]).code(0).says(&["Without --plan it is fetched first"]);
+    let _ = play
+        .run(&["recover", "--from-backup", "--plan"])
+        .code(0)
+        .stderr_contains(&["Without --plan it is fetched first"]);
     assert!(!play.0.work().join("library").exists());
     let _ = play.run(&["recover"]).code(3).shows(&["recover --from-backup"]);
     let _ = play
         .run(&["recover", "--from-backup", "--yes"])
         .code(0)
-        .says(&["Fetched backup ", " from s3://etcd-backups/etcd/playground/"]);
+        .stderr_contains(&["Fetched backup ", " from s3://etcd-backups/etcd/playground/"]);
     let keys = play.control(&["get", "--prefix", "", "--keys-only"]);
     assert_eq!((keys.trim(), play.run(&["health"]).code), ("early", 0));
     let health = play.json(&["health"]);

@@ -15,7 +15,7 @@ fn an_older_backup_is_never_selected_silently() {
     let _ = play.run(&["recover", "--from-backup", "--plan"]).code(0);
     play.control(&["put", "key", "late"]);
     let newer = play.backup_with(TEAM);
-    let names_newer = |command: &str, code| drop(play.0.run(command.split(' ')).code(code).says(&[&newer]));
+    let names_newer = |command: &str, code| drop(play.0.run(command.split(' ')).code(code).stderr_contains(&[&newer]));
 
     names_newer("recover --from-backup --yes", 3);
     names_newer("run recover-from-backup --yes", 3);
@@ -25,7 +25,7 @@ fn an_older_backup_is_never_selected_silently() {
     }
     names_newer(&format!("recover --from-backup {older} --plan"), 0);
 
-    let _ = play.run(&["members"]).code(0).says(&["hides"]);
+    let _ = play.run(&["members"]).code(0).stderr_contains(&["hides"]);
 
     play.crash();
     wiped(&play, &MEMBERS);
@@ -58,15 +58,15 @@ fn a_newer_backup_is_found_in_a_bucket_under_another_name_and_in_the_default_sto
     play.0.write(TEAM, &play.inventory_with(&format!("store: team, {}", play.copies_in(&storage))));
     let off_site = play.backup_with(TEAM);
     fs::remove_dir_all(play.0.dir("config").join("etcdops/team")).unwrap();
-    let _ = restore().code(3).says(&[&off_site]);
+    let _ = restore().code(3).stderr_contains(&[&off_site]);
 
     play.0.write(TEAM, &play.inventory_with("store: team").replace("  playground:", "  prod:"));
     let renamed = play.backup_with(TEAM);
-    let _ = restore().code(3).says(&[&renamed, "--cluster prod"]);
+    let _ = restore().code(3).stderr_contains(&[&renamed, "--cluster prod"]);
 
     play.0.write("former.yaml", &play.inventory_with(""));
     let private = play.backup_with("former.yaml");
-    let _ = restore().code(3).says(&[&private, "backups add"]);
+    let _ = restore().code(3).stderr_contains(&[&private, "backups add"]);
     let path = format!("../state/etcdops/backups/playground/{private}/snapshot.db");
     let _ = play.run(&["backups", "add", &path, "--name", &private]).code(0);
     let _ = restore().code(0).shows(&[&private]);

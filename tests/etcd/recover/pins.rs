@@ -31,7 +31,7 @@ fn the_backup_stays_until_the_restore_is_done() {
     let (_, newest) = (play.backup_with("etcdops.yaml"), play.backup_with("etcdops.yaml"));
     assert_eq!(play.backups(), [newest, needed.clone()]);
     let _ = play.run(&["backups", "prune", "--yes"]).code(0);
-    let _ = play.run(&["backups", "remove", &needed, "--yes"]).code(3).says(&[&run]);
+    let _ = play.run(&["backups", "remove", &needed, "--yes"]).code(3).stderr_contains(&[&run]);
     let _ = play.run(&["resume", &run, "--yes"]).code(0);
     assert!(play.control(&["get", "key"]).contains("before"));
     play.backup_with("etcdops.yaml");

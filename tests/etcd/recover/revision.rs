@@ -51,9 +51,13 @@ impl Cluster {
         assert_eq!((&change["prefix"], &change["keys"]), (&"/".into(), &before.len().into()), "{history}");
         self.control(&format!("compact {deleted}"));
         let refused = play.run(&["restore-keys", "--prefix", "/", "--revision", &(deleted - 1).to_string(), "--yes"]);
-        let _ = refused.code(3).says(&["has been compacted", &format!("is {deleted}."), &format!("--from {saved}")]);
+        let _ = refused.code(3).stderr_contains(&[
+            "has been compacted",
+            &format!("is {deleted}."),
+            &format!("--from {saved}"),
+        ]);
         assert!(self.state().is_empty());
-        let _ = play.run(&["recover", "--from-backup", "--plan"]).code(2).says(&["only if you name it"]);
+        let _ = play.run(&["recover", "--from-backup", "--plan"]).code(2).stderr_contains(&["only if you name it"]);
 
         let _ = play.run(&undo(change)).code(0);
         assert!(self.state() == before);
@@ -73,7 +77,11 @@ impl Cluster {
         let stored = play.backups();
         play.kill("etcd-2");
         play.kill("etcd-3");
-        let _ = play.run(&["history", "--prefix", "/app/"]).code(0).says(&["quorum"]).shows(&["deleted 10 keys"]);
+        let _ = play
+            .run(&["history", "--prefix", "/app/"])
+            .code(0)
+            .stderr_contains(&["quorum"])
+            .shows(&["deleted 10 keys"]);
         let _ = play.run(&["backups", "prune", "--yes"]).code(0);
         assert_eq!(play.backups()[1..], stored);
 

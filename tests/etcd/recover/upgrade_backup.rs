@@ -39,7 +39,7 @@ fn the_backup_of_an_upgrade_is_restored_from_its_host() {
     wiped(&play, &MEMBERS);
 
     let restore = |path: &Path| play.run(&["recover", "--from-backup", &format!("etcd-1:{}", path.display()), "--yes"]);
-    let _ = restore(&torn).code(3).says(&["corrupt"]);
+    let _ = restore(&torn).code(3).stderr_contains(&["corrupt"]);
     let _ = restore(&play.0.work().join("kubeadm-backup-etcd-2026")).code(3);
     assert_eq!(play.backups(), [""; 0]);
     let _ = restore(&intact).code(0);

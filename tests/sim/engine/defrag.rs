@@ -104,8 +104,8 @@ fn the_alarm_of_a_full_database_is_kept_also_where_no_host_can_be_asked_for_its_
     let (world, mut cluster) = full();
     cluster.hosts.clear();
     let refusals = planned(&world, &cluster, "disarm-alarms", &BTreeMap::new()).expect_err("a refusal");
-    let says = "its quota is 9.8 KiB: etcd would raise the alarm again";
-    assert!(refusals.iter().any(|refusal| refusal.why.contains(says)), "{refusals:#?}");
+    let message = "its quota is 9.8 KiB: etcd would raise the alarm again";
+    assert!(refusals.iter().any(|refusal| refusal.why.contains(message)), "{refusals:#?}");
 }
 
 #[test]

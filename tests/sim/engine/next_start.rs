@@ -44,7 +44,7 @@ fn nothing_starts_a_member_that_would_put_the_others_out() {
     let (world, cluster) = world();
     world.take_backup("early");
     let line = add_line(&world, "etcd-1", "ETCD_FORCE_NEW_CLUSTER=true");
-    let says = format!("{ENV} line {line} has ETCD_FORCE_NEW_CLUSTER: the next start puts etcd-2 and etcd-3 out");
+    let message = format!("{ENV} line {line} has ETCD_FORCE_NEW_CLUSTER: the next start puts etcd-2 and etcd-3 out");
     let host = || with(&[("host", json!("etcd-1"))]);
     for (name, parameters) in [
         ("restart", restart_all()),
@@ -53,14 +53,14 @@ fn nothing_starts_a_member_that_would_put_the_others_out() {
         ("recover-from-backup", BTreeMap::new()),
     ] {
         let refusals = refusals(&world, &cluster, name, &parameters);
-        let told = refusals.iter().find(|one| one.why.contains(&says));
+        let told = refusals.iter().find(|one| one.why.contains(&message));
         let told = told.unwrap_or_else(|| panic!("{name}: {refusals:#?}"));
         assert!(told.hint.as_ref().unwrap().contains("remove the line"), "{told:?}");
         assert_eq!(told.accept, None, "{name}: it cannot be accepted");
     }
     world.stop_etcd("etcd-1");
     let start = refusals(&world, &cluster, "start", &with(&[("hosts", json!("etcd-1"))]));
-    assert!(start.iter().any(|one| one.why.contains(&says)), "{start:#?}");
+    assert!(start.iter().any(|one| one.why.contains(&message)), "{start:#?}");
 }
 
 #[test]
@@ -82,8 +82,8 @@ fn a_restart_does_not_leave_the_data_behind() {
     let (world, cluster) = world();
     let line = add_line(&world, "etcd-3", "ETCD_DATA_DIR=/srv/etcd");
     let refusals = refusals(&world, &cluster, "restart", &restart_all());
-    let says = format!("{ENV} line {line} has ETCD_DATA_DIR=/srv/etcd: etcd runs on /var/lib/etcd/default");
-    assert!(refusals.iter().any(|one| one.why.contains(&says)), "{refusals:#?}");
+    let message = format!("{ENV} line {line} has ETCD_DATA_DIR=/srv/etcd: etcd runs on /var/lib/etcd/default");
+    assert!(refusals.iter().any(|one| one.why.contains(&message)), "{refusals:#?}");
 }
 
 #[test]
@@ -122,8 +122,8 @@ fn lines_that_set_nothing_are_no_reason_to_refuse() {
     let odd = "[member]\nexport GOMAXPROCS=2\nloose\n";
     world.write_file("etcd-4", ENV, &format!("{odd}export ETCD_INITIAL_CLUSTER=x=http://x:2380\n"));
     let refusals = refusals(&world, &cluster, "add-member", &parameters);
-    let says = "/etc/default/etcd line 4: `export ETCD_INITIAL_CLUSTER`";
-    assert!(refusals[0].why.contains(says), "{refusals:#?}");
+    let message = "/etc/default/etcd line 4: `export ETCD_INITIAL_CLUSTER`";
+    assert!(refusals[0].why.contains(message), "{refusals:#?}");
     world.write_file("etcd-4", ENV, odd);
     ends_well(&world, &cluster, "add-member", &parameters);
     assert!(world.read_file("etcd-4", ENV).unwrap().starts_with(odd));

@@ -81,7 +81,7 @@ fn a_run_that_is_killed_during_the_revert_finishes_it_when_resumed() {
         let (start, plan) = doomed(runbook, parameters);
         let whole = KeptJournal::until(usize::MAX);
         carried_out(&start.fork(), &plan, &whole).unwrap();
-        let first = position(&whole, |kind| matches!(kind, EventKind::Said { text } if text.contains(LOST)));
+        let first = position(&whole, |kind| matches!(kind, EventKind::Message { text } if text.contains(LOST)));
         let last = position(&whole, |kind| matches!(kind, EventKind::CallEnded { end: CallEnd::Failed { .. }, .. }));
         assert!(first + 1 < last);
         for most in first..=last {

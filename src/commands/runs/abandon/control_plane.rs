@@ -26,7 +26,7 @@ pub(super) async fn start(context: &Context, stored: &Stored, transport: &dyn Tr
     });
     for (host, reply) in join_all(starts).await {
         match reply {
-            Ok(_) => context.ui.say(&format!("Started the Kubernetes control plane on {host}.")),
+            Ok(_) => context.ui.info(&format!("Started the Kubernetes control plane on {host}.")),
             Err(error) => context.ui.warn(&format!(
                 "failed to start the Kubernetes control plane on {host}: {}. The host starts it within {IDLE_MINUTES} minutes, or at its next boot.",
                 error.message

@@ -36,7 +36,7 @@ impl Builder<'_> {
             let kind = service::of_kind(service.kind);
             let lacks = kind.lacks(&call.action.name, service).map(|why| (why, None));
             let blocked = service.config.blocked.as_ref();
-            let blocked = blocked.map(|blocked| (blocked.says.clone(), Some(&blocked.remedy)));
+            let blocked = blocked.map(|blocked| (blocked.message.clone(), Some(&blocked.remedy)));
             let Some((why, remedy)) = blocked.or(lacks) else {
                 continue;
             };
@@ -68,10 +68,10 @@ impl Builder<'_> {
                 let service =
                     self.service(host).and_then(Result::ok).filter(|service| touches_data(&call.action, service));
                 let Some(doubt) = service.and_then(ServiceState::data_dir_doubt) else { continue };
-                if !self.refusals.iter().any(|known| known.why.contains(host) && known.why.contains(&doubt.says)) {
+                if !self.refusals.iter().any(|known| known.why.contains(host) && known.why.contains(&doubt.message)) {
                     let hint = Some(format!("on {host}: {}\nthen run the command again", doubt.remedy));
                     self.refusals
-                        .push(Refusal { hint, ..Refusal::at(&planned.path, format!("{host}: {}", doubt.says)) });
+                        .push(Refusal { hint, ..Refusal::at(&planned.path, format!("{host}: {}", doubt.message)) });
                 }
             }
         }

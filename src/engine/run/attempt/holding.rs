@@ -14,7 +14,7 @@ use crate::engine::run::state::field;
 use crate::op::{Observations, Query};
 use crate::step::condition::{Condition, Unmet};
 use crate::step::deferred::{self, Slot};
-use crate::step::{Named, SAYS, StepContext};
+use crate::step::{Named, SUMMARY_KEY, StepContext};
 
 /// The pause between polls while an expectation holds: some must hold several times in a row.
 const BETWEEN_POLLS: Duration = Duration::from_millis(20);
@@ -95,8 +95,8 @@ impl Attempt<'_, '_, '_> {
             earlier = Some(observations);
         }
         // A step that only waits reports what its conditions saw.
-        let says = self.call.action.name == "wait" && !found.is_empty();
-        let output = if says { json!({ SAYS: found.join("; ") }) } else { self.output.take() };
+        let has_message = self.call.action.name == "wait" && !found.is_empty();
+        let output = if has_message { json!({ SUMMARY_KEY: found.join("; ") }) } else { self.output.take() };
         Ok(CallEnd::Done { output, already })
     }
 

@@ -32,7 +32,7 @@ impl Attempt<'_, '_, '_> {
             return Ok(Some(failed(why)));
         }
         let text = format!("The cluster lost quorum when {host} stopped. Starting etcd on {host} again.");
-        self.driver.recorder.record(EventKind::Said { text })?;
+        self.driver.recorder.record(EventKind::Message { text })?;
         self.revert().await.map(Some)
     }
 

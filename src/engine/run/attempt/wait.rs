@@ -180,7 +180,7 @@ impl Attempt<'_, '_, '_> {
         if let Some(known) = obstacle.filter(|obstacle| obstacle.outlook != Outlook::Unknown) {
             return Ok(known.text.clone());
         }
-        let says = reports.iter().filter_map(|(_, one)| Some(format!("; {}", one.as_ref()?.says.as_ref()?)));
-        Ok(format!("{saw}{}", says.collect::<String>()))
+        let messages = reports.iter().filter_map(|(_, one)| Some(format!("; {}", one.as_ref()?.message.as_ref()?)));
+        Ok(format!("{saw}{}", messages.collect::<String>()))
     }
 }

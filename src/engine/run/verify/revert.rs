@@ -58,7 +58,7 @@ impl Driver<'_, '_> {
             } else {
                 "The cluster may still refuse writes. To check: etcdops alarms".to_owned()
             };
-            self.recorder.record(EventKind::Said { text })?;
+            self.recorder.record(EventKind::Message { text })?;
         }
         Ok(())
     }
@@ -82,7 +82,7 @@ impl Driver<'_, '_> {
         }
         // A host reports the outcome of a rollback as an error.
         if let Err(error) = self.perform(&call, &Unwatched).await {
-            self.recorder.record(EventKind::Said { text: format!("{host}: {}", error.message) })?;
+            self.recorder.record(EventKind::Message { text: format!("{host}: {}", error.message) })?;
         }
         Ok(())
     }

@@ -78,7 +78,7 @@ fn a_second_manifest_is_reported_with_the_command_that_moves_it_away() {
     let paths = names.each_ref().map(String::as_str);
     let (_, config) = found(&paths, Some("41 1234"), true);
     let blocked = config.blocked.clone().unwrap();
-    assert!(blocked.says.contains("etcd.yaml.bak defines etcd as well"), "{blocked:?}");
+    assert!(blocked.message.contains("etcd.yaml.bak defines etcd as well"), "{blocked:?}");
     assert_eq!(blocked.remedy, "mv /etc/kubernetes/manifests/etcd.yaml.bak /root/");
 }
 

@@ -76,7 +76,7 @@ impl ConfigState {
     /// Why the container that the inventory names was not found. `None`: it exists.
     pub fn why_no_container(&self) -> Option<Blocked> {
         let missing = || Blocked {
-            says: "the container that the inventory names does not exist".to_owned(),
+            message: "the container that the inventory names does not exist".to_owned(),
             remedy: "create it with `docker compose up --no-start`, or correct `service.container` in the inventory"
                 .to_owned(),
         };
@@ -185,14 +185,14 @@ fn not_ours_to_stop(inspected: &Inspected<'_>) -> Option<Blocked> {
     let Inspected { engine, name, container: found, .. } = *inspected;
     if let Some(service) = found.pointer("/Config/Labels/com.docker.swarm.service.name").and_then(Value::as_str) {
         return Some(Blocked {
-            says: format!(
+            message: format!(
                 "the container {name} belongs to the swarm service {service}, which replaces it when it stops"
             ),
             remedy: "make this change with `docker service`; etcdops does not support swarm".to_owned(),
         });
     }
     (found.pointer("/HostConfig/AutoRemove") == Some(&Value::Bool(true))).then(|| Blocked {
-        says: format!(
+        message: format!(
             "{engine} removes the container {name} when it stops (--rm), so etcdops could not start it again"
         ),
         remedy:

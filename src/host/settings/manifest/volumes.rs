@@ -43,14 +43,14 @@ impl Volumes {
         let nested = self.mounts.iter().find(|(inside, _)| is_within(inside, &member));
         let is_literal = clean(path) == path.trim_end_matches('/') && !path.contains("$(") && !path.contains("/..");
         let remedy = format!("in {manifest}, give etcd an absolute path on a single hostPath volume");
-        let says = match (storage, nested) {
+        let message = match (storage, nested) {
             _ if !is_literal => format!("the pod's directory {path} is not a plain absolute path"),
             (_, Some((inside, _))) => format!("the pod mounts another volume at {inside}, inside its data directory"),
             (Some(Storage::Host(_)), None) => return,
             (Some(Storage::Unknown), None) => format!("the pod's volume for {path} has no fixed path on the host"),
             (Some(Storage::Ephemeral) | None, None) => {
                 config.blocked = Some(Blocked {
-                    says: format!("{path} is not on a hostPath volume, so kubelet deletes the data with the pod"),
+                    message: format!("{path} is not on a hostPath volume, so kubelet deletes the data with the pod"),
                     remedy: format!(
                         "take a backup with `etcdops backup`, then mount a hostPath volume at {path} in {manifest}"
                     ),
@@ -59,7 +59,7 @@ impl Volumes {
                 return;
             }
         };
-        config.unmapped_data = Some(Blocked { says, remedy });
+        config.unmapped_data = Some(Blocked { message, remedy });
     }
 }
 

@@ -62,8 +62,8 @@ impl Start<'_> {
     }
 
     fn cannot_use(&self, what: &str, one: &Unusable) -> StartTrouble {
-        let says = format!("{what} {} {}", one.path, one.reason(self.user()));
-        StartTrouble::fatal(None, says, one.remedy(self.user()))
+        let message = format!("{what} {} {}", one.path, one.reason(self.user()));
+        StartTrouble::fatal(None, message, one.remedy(self.user()))
     }
 }
 
@@ -72,7 +72,7 @@ pub(super) fn no_settings(start: &Start<'_>) -> Option<StartTrouble> {
     if !start.runs() {
         return None;
     }
-    let fatal = |says: String, remedy: String| Some(StartTrouble::fatal(None, says, remedy));
+    let fatal = |message: String, remedy: String| Some(StartTrouble::fatal(None, message, remedy));
     match &start.ground.needs.unit {
         Some(UnitFault::Masked(unit)) => {
             return fatal(format!("the unit {unit} is masked"), format!("systemctl unmask {}", quote(unit)));
@@ -108,12 +108,12 @@ pub(super) fn data(start: &Start<'_>) -> Option<StartTrouble> {
     let Some((directory, one)) = found else {
         return links.map(|link| start.cannot_use("the data directory", link).of(Check::DataFiles)).next();
     };
-    let says = format!("{} {}", one.path, one.reason(user));
+    let message = format!("{} {}", one.path, one.reason(user));
     let remedy = match one.fault {
         PathFault::Closed | PathFault::Denied => restore_access(one, directory, user),
         _ => one.remedy(user),
     };
-    Some(StartTrouble::fatal(None, says, remedy).of(Check::DataFiles))
+    Some(StartTrouble::fatal(None, message, remedy).of(Check::DataFiles))
 }
 
 fn is_within(path: &str, directory: &str) -> bool {
@@ -145,13 +145,13 @@ pub(super) fn unit(start: &Start<'_>) -> Vec<StartTrouble> {
     let needs = &start.ground.needs;
     let mut found = Vec::new();
     if let Some(UnitFault::NoAccount(account)) = &needs.unit {
-        let says = format!("the unit's {account} does not exist");
-        found.push(StartTrouble::fatal(None, says, format!("create the {account} again, with its previous ID")));
+        let message = format!("the unit's {account} does not exist");
+        found.push(StartTrouble::fatal(None, message, format!("create the {account} again, with its previous ID")));
     }
     found.extend(start.unusable(Purpose::Execute).map(|one| start.cannot_use("the binary", one)));
     if let Some(binary) = needs.broken_binary.as_ref().filter(|_| found.is_empty()) {
-        let says = format!("`{binary} --version` fails");
-        found.push(StartTrouble::fatal(None, says, "reinstall the version of etcd that is running"));
+        let message = format!("`{binary} --version` fails");
+        found.push(StartTrouble::fatal(None, message, "reinstall the version of etcd that is running"));
     }
     let is_data = |one: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &one.path));
     let entered = start.unusable(Purpose::Enter).filter(|one| !is_data(one));
@@ -159,8 +159,8 @@ pub(super) fn unit(start: &Start<'_>) -> Vec<StartTrouble> {
     let logs = start.unusable(Purpose::Log).filter(|one| logs_to(start, &one.path));
     found.extend(logs.chain(start.unusable(Purpose::UnitOutput)).map(|one| start.cannot_use("the log file", one)));
     if let Some(directory) = &needs.full {
-        let says = format!("the file system of {directory} is full");
-        found.push(StartTrouble::fatal(None, says, "free disk space").of(Check::DiskSpace));
+        let message = format!("the file system of {directory} is full");
+        found.push(StartTrouble::fatal(None, message, "free disk space").of(Check::DiskSpace));
     }
     found
 }

@@ -55,11 +55,11 @@ pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
     for (key, path) in in_use(config).chain(token_keys(config)).filter(|(_, path)| start.is_on_host(path)) {
         let Some((why, remedy)) = fault(start, key, path).filter(|_| !reported.contains(&path)) else { continue };
         reported.push(path);
-        let says = match key {
+        let message = match key {
             "auth-token" => format!("{} with the key {path}, which {why}", name_in_source(config, key)),
             _ => format!("{}={path}, which {why}", name_in_source(config, key)),
         };
-        found.push(StartTrouble::fatal(config.place_of(key), says, remedy).of(Check::Certificates));
+        found.push(StartTrouble::fatal(config.place_of(key), message, remedy).of(Check::Certificates));
     }
     found
 }

@@ -71,9 +71,9 @@ pub(super) fn troubles(config: &ConfigState, ground: &Ground) -> Vec<StartTroubl
             let Some(why) = why_not(url.trim(), ground.addresses.as_deref()) else {
                 continue;
             };
-            let says = format!("{}={url}, and {why}: etcd does not start", name_in_source(config, key));
+            let message = format!("{}={url}, and {why}: etcd does not start", name_in_source(config, key));
             let remedy = "name an address of the host there, or 0.0.0.0 for all";
-            found.push(StartTrouble::fatal(config.place_of(key), says, remedy));
+            found.push(StartTrouble::fatal(config.place_of(key), message, remedy));
         }
     }
     if let Some(shared) = SharedPort::find(|key| config.value(key)) {
@@ -81,8 +81,8 @@ pub(super) fn troubles(config: &ConfigState, ground: &Ground) -> Vec<StartTroubl
         let is_set = |key: &&str| config.value(key).is_some();
         let key = shared.settings.into_iter().find(is_set).unwrap_or(shared.settings[0]);
         let urls = config.value(key).unwrap_or_default();
-        let says = format!("{}={urls}, but {shared}: etcd does not start", name_in_source(config, key));
-        found.push(StartTrouble::fatal(config.place_of(key), says, "give each of them a port of its own"));
+        let message = format!("{}={urls}, but {shared}: etcd does not start", name_in_source(config, key));
+        found.push(StartTrouble::fatal(config.place_of(key), message, "give each of them a port of its own"));
     }
     found
 }

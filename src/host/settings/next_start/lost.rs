@@ -14,7 +14,7 @@ pub(super) fn trouble(start: &Start<'_>) -> Option<StartTrouble> {
     let directory = start.ground.runs_on.as_deref()?;
     let wal_directory = start.ground.logs_to.as_deref().unwrap_or(directory);
     let open = files.open.as_ref()?;
-    let says = match (&open.stray_wal, &open.stray_db) {
+    let message = match (&open.stray_wal, &open.stray_db) {
         _ if !files.has_db && files.wal.is_empty() => format!("{directory} has neither the database nor the WAL"),
         _ if !files.has_db => format!("the database is missing from {directory}"),
         _ if files.wal.is_empty() => format!("the WAL is missing from {wal_directory}"),
@@ -23,7 +23,7 @@ pub(super) fn trouble(start: &Start<'_>) -> Option<StartTrouble> {
         (None, Some(_)) if !open.db => format!("the database in {directory} is not the one in use"),
         _ => incomplete(files, start.ground.version).map(|what| format!("{what} is missing from {directory}"))?,
     };
-    let trouble = StartTrouble::fatal(None, says, "take a backup, then replace the member. Do not restart it");
+    let trouble = StartTrouble::fatal(None, message, "take a backup, then replace the member. Do not restart it");
     Some(StartTrouble { code: Code::DataFilesLost, ..trouble.of(Check::DataFiles) })
 }
 

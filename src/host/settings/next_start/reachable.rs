@@ -94,7 +94,7 @@ fn trouble(start: &Start<'_>, (key, default): (&str, &str), consequence: &str, p
     let before = start.running_settings().and_then(|running| running.get(key));
     let restore =
         before.map_or_else(|| "restore the previous URLs".to_owned(), |set| format!("set {name}={} again", set.value));
-    let (says, remedy) = match (config.value(key), lost_file) {
+    let (message, remedy) = match (config.value(key), lost_file) {
         (Some(urls), _) => (format!("{name}={urls}, but {consequence}"), format!("{restore}. {planned}")),
         (None, Some(file)) => (
             format!("{} is missing, so etcd would listen on {default}, but {consequence}", file.path),
@@ -102,7 +102,7 @@ fn trouble(start: &Start<'_>, (key, default): (&str, &str), consequence: &str, p
         ),
         (None, None) => (format!("{key} is not set, so etcd would listen on {default}, but {consequence}"), restore),
     };
-    StartTrouble::fatal(config.place_of(key), says, remedy)
+    StartTrouble::fatal(config.place_of(key), message, remedy)
 }
 
 fn overlaps(socket: &SocketAddr, listener: &Address) -> bool {
@@ -127,7 +127,7 @@ fn taken_port(start: &Start<'_>, (key, default): (&str, &str)) -> Option<StartTr
     };
     let urls = config.value(key).unwrap_or(default);
     let port = addresses(urls).iter().find(is_taken)?.port;
-    let says = format!("{}={urls}, but another process listens on port {port}", name_in_source(config, key));
+    let message = format!("{}={urls}, but another process listens on port {port}", name_in_source(config, key));
     let remedy = format!("choose another port, or stop the process that `ss -ltnp sport = :{port}` shows");
-    Some(StartTrouble::fatal(config.place_of(key), says, remedy))
+    Some(StartTrouble::fatal(config.place_of(key), message, remedy))
 }

@@ -124,21 +124,21 @@ fn a_changed_data_or_wal_dir_is_reported() {
     };
     for (filled, holds) in [(false, "holds nothing"), (true, "holds other data")] {
         let ground = Ground { data: dir("/srv/etcd", filled), ..running(NEW) };
-        let (_, says) = found(&ground);
-        let says = says.unwrap();
-        assert!(says.starts_with("/etc/default/etcd line 1 has ETCD_DATA_DIR=/srv/etcd: etcd runs on"), "{says}");
-        assert!(says.ends_with(holds), "{says}");
+        let (_, message) = found(&ground);
+        let message = message.unwrap();
+        assert!(message.starts_with("/etc/default/etcd line 1 has ETCD_DATA_DIR=/srv/etcd: etcd runs on"), "{message}");
+        assert!(message.ends_with(holds), "{message}");
     }
     let stopped =
         Ground { data: dir("/srv/etcd", false), runs_on: None, elsewhere: vec![DATA.to_owned()], ..running(NEW) };
-    let (outcome, says) = found(&stopped);
+    let (outcome, message) = found(&stopped);
     assert_eq!(outcome, StartOutcome::Founds);
-    assert!(says.unwrap().contains(&format!("{DATA} holds a member's data")));
+    assert!(message.unwrap().contains(&format!("{DATA} holds a member's data")));
     // The log alone.
     let config = super::tests::config(NEW, &[(UNIT, &plain), (ENV, "ETCD_WAL_DIR=/wal\n")]);
     let ground = Ground { log: dir("/wal", false), ..running(NEW) };
-    let says = judge(&config, &ground, &around()).troubles[0].to_string();
-    assert!(says.contains(&format!("etcd writes its log to {DATA}/member/wal")), "{says}");
+    let message = judge(&config, &ground, &around()).troubles[0].to_string();
+    assert!(message.contains(&format!("etcd writes its log to {DATA}/member/wal")), "{message}");
 }
 
 #[test]
@@ -153,11 +153,11 @@ fn a_port_that_etcd_would_have_to_open_twice_is_found() {
     assert_eq!(found(peers, clients, "http://127.0.0.1:2381"), (StartOutcome::Continues, Vec::new()));
     // Other addresses of the host have ports of their own.
     assert_eq!(found(peers, clients, "http://127.0.0.1:2380"), (StartOutcome::Continues, Vec::new()));
-    let (outcome, says) = found("http://10.0.0.1:2380,http://10.0.0.1:2379", clients, "");
+    let (outcome, message) = found("http://10.0.0.1:2380,http://10.0.0.1:2379", clients, "");
     assert_eq!(outcome, StartOutcome::Fails);
     let place = format!("{ENV} line 1 has ETCD_LISTEN_PEER_URLS=http://10.0.0.1:2380,http://10.0.0.1:2379, but ");
     let why = "listen-peer-urls and listen-client-urls both need port 2379: etcd does not start.";
-    assert!(says[0].starts_with(&format!("{place}{why}")), "{says:?}");
+    assert!(message[0].starts_with(&format!("{place}{why}")), "{message:?}");
     assert_eq!(found(peers, clients, "http://0.0.0.0:2379").0, StartOutcome::Fails);
     assert_eq!(found("http://[::]:2379", "http://localhost:2379", "").0, StartOutcome::Fails);
     let set = |text: &str| judged(NEW, &[(UNIT, &unit("", "")), (ENV, text)]).0;
@@ -175,7 +175,7 @@ fn settings_that_keep_etcd_from_starting_are_found() {
     let new = unit("", "--feature-gates=InitialCorruptCheck=true");
     let tls = unit("ETCD_PEER_CERT_FILE=/pki/peer.crt", "");
     let missing = unusable("/pki/peer.crt", needs::Purpose::Tls, needs::PathFault::Missing, "/pki/peer.crt");
-    for (version, unit, says) in [
+    for (version, unit, message) in [
         (NEW, &gone, "the host does not have the address 10.0.0.9"),
         (NEW, &names, "etcd listens on addresses, not on names"),
         (NEW, &twice, "--name, and ETCD_NAME is set as well"),
@@ -190,8 +190,8 @@ fn settings_that_keep_etcd_from_starting_are_found() {
             ..running(version)
         };
         let next = judge(&config(version, &[(UNIT, unit)]), &ground, &around());
-        assert_eq!(next.outcome, StartOutcome::Fails, "{says}");
-        assert!(next.troubles[0].to_string().contains(says), "{:?}", next.troubles);
+        assert_eq!(next.outcome, StartOutcome::Fails, "{message}");
+        assert!(next.troubles[0].to_string().contains(message), "{:?}", next.troubles);
     }
     let old = judged(Version::new(3, 3, 27), &[(UNIT, &twice)]);
     assert_eq!(old, (StartOutcome::Continues, Vec::new()), "3.3 only warns of that");

@@ -28,18 +28,18 @@ pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
         !accepted.iter().any(|(other, reason)| other == key && reason == why) && config.doubt_about(key).is_none()
     };
     let trouble = |(key, why): Invalid<'_>| {
-        let says = format!("{}={}, but {why}", name_in_source(config, key), config.value(key).unwrap_or_default());
-        StartTrouble::fatal(config.place_of(key), says, "correct the setting")
+        let message = format!("{}={}, but {why}", name_in_source(config, key), config.value(key).unwrap_or_default());
+        StartTrouble::fatal(config.place_of(key), message, "correct the setting")
     };
     let mut found: Vec<StartTrouble> = next.into_iter().filter(is_new).map(trouble).collect();
     found.extend(start.ground.needs.rejected_flags.iter().map(|(flag, message)| {
-        let says = format!("{flag}, which etcd rejects ({message})");
-        StartTrouble::fatal(config.place_of(flag.trim_start_matches('-')), says, "remove or correct the flag")
+        let text = format!("{flag}, which etcd rejects ({message})");
+        StartTrouble::fatal(config.place_of(flag.trim_start_matches('-')), text, "remove or correct the flag")
     }));
     for pair in config.arguments.windows(2).filter(|pair| matches!(pair[1].as_str(), "true" | "false")) {
         if let Some(key) = pair[0].strip_prefix("--").filter(|key| catalog::kind_of(key) == Kind::Bool) {
-            let says = format!("`--{key} {}`, but a boolean flag takes its value after `=`", pair[1]);
-            found.push(StartTrouble::fatal(config.place_of(key), says, format!("write --{key}={}", pair[1])));
+            let message = format!("`--{key} {}`, but a boolean flag takes its value after `=`", pair[1]);
+            found.push(StartTrouble::fatal(config.place_of(key), message, format!("write --{key}={}", pair[1])));
         }
     }
     found

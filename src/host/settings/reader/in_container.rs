@@ -70,7 +70,7 @@ impl UnitReading<'_> {
 pub(super) fn restarts_itself(container: &Container) -> Option<Blocked> {
     let engine = &container.engine;
     container.restarts.then(|| Blocked {
-        says: format!(
+        message: format!(
             "{engine} starts the container again by itself (--restart), so that its unit cannot keep etcd stopped"
         ),
         remedy: match container.wrapper().and_then(|wrapper| wrapper.path.as_ref()) {
@@ -93,7 +93,7 @@ pub(super) fn unmapped_data(container: &Container, data: &str) -> Option<Blocked
     };
     if is_computed {
         return Some(Blocked {
-            says: format!("the data directory on the host is unknown, because {script} computes its path"),
+            message: format!("the data directory on the host is unknown, because {script} computes its path"),
             remedy: format!("write the data directory and its volume as absolute paths in {script}"),
         });
     }
@@ -102,7 +102,7 @@ pub(super) fn unmapped_data(container: &Container, data: &str) -> Option<Blocked
     }
     if let Some(standalone) = container.standalone() {
         return Some(Blocked {
-            says: format!(
+            message: format!(
                 "the data directory {data} of the container {} is not on a bind mount or local volume",
                 standalone.name
             ),
@@ -112,7 +112,9 @@ pub(super) fn unmapped_data(container: &Container, data: &str) -> Option<Blocked
         });
     }
     Some(Blocked {
-        says: format!("{script} mounts no volume for etcd's data, {data}, and {engine} removes it with the container"),
+        message: format!(
+            "{script} mounts no volume for etcd's data, {data}, and {engine} removes it with the container"
+        ),
         remedy: format!(
             "do not restart it. Take a backup first: etcdops backup. Then add --volume /var/lib/etcd:{data} to {script}"
         ),

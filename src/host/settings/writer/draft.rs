@@ -41,7 +41,7 @@ impl<'a> SettingsDraft<'a> {
     }
 
     /// Changes the file that the unit names as `path`.
-    fn change(&mut self, path: &str, says: &str, edit: impl FnOnce(&str) -> Option<String>) -> Result<(), String> {
+    fn change(&mut self, path: &str, message: &str, edit: impl FnOnce(&str) -> Option<String>) -> Result<(), String> {
         let (target, before) = match self.config.files.iter().find(|file| file.path == path) {
             Some(known) if known.there && known.text.is_none() => return Err(format!("{path} is not a text file")),
             Some(known) if is_shared(self.unit, known) => {
@@ -55,15 +55,15 @@ impl<'a> SettingsDraft<'a> {
             path: target,
             before: before.clone(),
             after: before,
-            says: String::new(),
+            message: String::new(),
         });
         let after = edit(&file.after).ok_or_else(|| unclear(path))?;
         if after != file.after {
             file.after = after;
-            if file.says.is_empty() {
-                file.says.push_str(says);
-            } else if file.says.rsplit(", ").next() != Some(says) {
-                file.says = format!("{}, {says}", file.says);
+            if file.message.is_empty() {
+                file.message.push_str(message);
+            } else if file.message.rsplit(", ").next() != Some(message) {
+                file.message = format!("{}, {message}", file.message);
             }
         }
         Ok(())
@@ -100,7 +100,7 @@ impl<'a> SettingsDraft<'a> {
 
     /// The environment file in which `variable` is changed: `path`, or else a later file of this unit alone. That file
     /// first gets the variable's present value.
-    fn unshared(&mut self, path: &str, variable: &str, says: &str) -> Result<String, String> {
+    fn unshared(&mut self, path: &str, variable: &str, message: &str) -> Result<String, String> {
         if !self.is_shared(path) {
             return Ok(path.to_owned());
         }
@@ -118,7 +118,7 @@ impl<'a> SettingsDraft<'a> {
             own
         };
         if let Some(value) = config.text(path).and_then(|text| env_file::value(text, variable)) {
-            self.change(&own, says, |text| match env_file::value(text, variable) {
+            self.change(&own, message, |text| match env_file::value(text, variable) {
                 Some(_) => Some(text.to_owned()),
                 None => env_file::add(text, "ETCD_", variable, &value),
             })?;
@@ -331,7 +331,7 @@ impl<'a> SettingsDraft<'a> {
     /// drop-in.
     fn edit_command(
         &mut self,
-        says: &str,
+        message: &str,
         edit: impl Fn(&str) -> Option<Vec<(Range<usize>, String)>>,
     ) -> Result<(), String> {
         let mut texts = self.unit_texts().into_iter();
@@ -346,7 +346,7 @@ impl<'a> SettingsDraft<'a> {
             return Err(format!("ExecStart= is overruled for a while by {path}"));
         }
         if self.is_editable(&path) {
-            return self.change(&path, says, |text| {
+            return self.change(&path, message, |text| {
                 let mut text = text.to_owned();
                 for (place, shown) in &places {
                     let entry = unit_file::last(&text, "ExecStart")?;
@@ -360,7 +360,7 @@ impl<'a> SettingsDraft<'a> {
             whole.replace_range(place.start + marks..place.end + marks, shown);
         }
         let own = self.own_drop_in();
-        self.change(&own, says, |text| Some(unit_file::add(text, None, &format!("ExecStart=\nExecStart={whole}\n"))))
+        self.change(&own, message, |text| Some(unit_file::add(text, None, &format!("ExecStart=\nExecStart={whole}\n"))))
     }
 }
 

@@ -259,8 +259,8 @@ fn unclear_places_are_refused_with_the_lines_to_write() {
     let refused = |files: Files| edits("etcd", &read_config(&files), &joining()).unwrap_err();
     let shell = "[Service]\nExecStart=/bin/sh -c \"GOMAXPROCS=2 /usr/bin/etcd --name x\"\n";
     let why = refused(Files::from([(LIB_UNIT, shell.to_owned())]));
-    let says = "etcd.service line 2: ExecStart= starts etcd through a shell, with --name";
-    assert!(why.why.ends_with(says), "{why:?}");
+    let message = "etcd.service line 2: ExecStart= starts etcd through a shell, with --name";
+    assert!(why.why.ends_with(message), "{why:?}");
     assert!(why.lines.contains(&format!("ETCD_INITIAL_CLUSTER=\"{CLUSTER}\"")), "{why:?}");
     let torn = refused(Files::from([(LIB_UNIT, UNIT.to_owned()), ("/etc/default/etcd", "ETCD_NAME='a\n".to_owned())]));
     assert!(torn.why.contains("/etc/default/etcd"), "{torn:?}");

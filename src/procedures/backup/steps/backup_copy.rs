@@ -7,7 +7,7 @@ use crate::base::size::bytes;
 use crate::host::service::cold_copy::copies_v2_data;
 use crate::op::{self, Call, Observations};
 use crate::procedures::backup::naming::name;
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation};
 
 /// Archives the data directory and WAL of a stopped member on its host. Download the archive with `backup.fetch`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -52,15 +52,15 @@ impl Action for BackupCopy {
         let (service, stat) =
             (observations.service(context.host_name()), observations.stat(context.host_name(), &path)?);
         if stat.kind.as_deref() == Some("file") {
-            let says = format!("{} in {path}", bytes(stat.size));
-            return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SAYS: says }));
+            let message = format!("{} in {path}", bytes(stat.size));
+            return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SUMMARY_KEY: message }));
         }
         let service = service?;
         if let Some(why) = service.why_not_stopped() {
             return conflict(format!("a copy of the data could be torn: {why}"));
         }
         if let Some(doubt) = service.data_dir_doubt() {
-            return conflict(format!("{}: {}", doubt.says, doubt.remedy));
+            return conflict(format!("{}: {}", doubt.message, doubt.remedy));
         }
         not_yet("not copied yet")
     }

@@ -9,7 +9,7 @@ use crate::etcd_files::BackupList;
 use crate::etcd_files::backup_list::Upcoming;
 use crate::op::{BackupStoreOp, Call, Observations, To};
 use crate::procedures::backup::retention;
-use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, StepContext, not_yet};
+use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SUMMARY_KEY, StepContext, not_yet};
 
 /// Deletes expired snapshots. It keeps the newest verified backup, the one that a recovery would select, and those in use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -57,12 +57,12 @@ impl Action for BackupPrune {
         let kept = found.backups.len();
         let names = before.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
         let deleted: Vec<&str> = names.filter(|name| found.find(name).is_none()).collect();
-        let says = match deleted.len() {
+        let message = match deleted.len() {
             // Older versions recorded only a count.
             0 => format!("{kept} kept, {} removed", before.and_then(Value::as_u64).unwrap_or(0)),
             count => format!("{kept} kept, {count} removed: {}", deleted.join(", ")),
         };
-        Ok(json!({ "kept": kept, "deleted": deleted, SAYS: says }))
+        Ok(json!({ "kept": kept, "deleted": deleted, SUMMARY_KEY: message }))
     }
 
     fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {

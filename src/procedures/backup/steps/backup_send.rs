@@ -9,7 +9,7 @@ use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, Call, Observations, Query, To};
 use crate::procedures::backup::off_site_retention::due;
-use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SAYS, StepContext, not_yet};
+use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SUMMARY_KEY, StepContext, not_yet};
 
 /// Uploads encrypted backups to the inventory's off-site storage, and deletes expired copies there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -94,7 +94,9 @@ impl Action for BackupSend {
             }
             summaries.push(text);
         }
-        Ok(json!({ "copies": places(context).map(count).sum::<u64>(), "deleted": deleted, SAYS: summaries.join(", ") }))
+        Ok(
+            json!({ "copies": places(context).map(count).sum::<u64>(), "deleted": deleted, SUMMARY_KEY: summaries.join(", ") }),
+        )
     }
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {

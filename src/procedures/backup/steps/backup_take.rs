@@ -16,7 +16,7 @@ use crate::op::{BackupStoreOp, Call, CallError, Fault, HttpRequest, Observation,
 use crate::procedures::backup::naming::name;
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, not_yet, observation, unknown};
+use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation, unknown};
 
 /// Takes and verifies a snapshot from a healthy member. If the members' data is in doubt, it uses a member with the
 /// majority's hash. Without a majority, or after a data loss, the backup is marked as suspect.
@@ -58,7 +58,7 @@ pub(super) fn output(kept: &StoredBackup) -> Value {
         "keys": manifest.content.keys,
         "warning": manifest.damage_warning().or_else(|| alarm_warning(manifest)),
         "suspect": manifest.is_suspect(),
-        SAYS: manifest.damage_warning().unwrap_or_else(|| format!(
+        SUMMARY_KEY: manifest.damage_warning().unwrap_or_else(|| format!(
             "{}: {}, revision {}, keys {}{}",
             manifest.name,
             bytes(manifest.size),

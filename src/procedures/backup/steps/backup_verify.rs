@@ -7,7 +7,7 @@ use super::backup_take::{alarm_note, output};
 use crate::base::duration::Span;
 use crate::etcd_files::Proof;
 use crate::op::{BackupStoreOp, Call, Observations, To};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, SAYS, StepContext, conflict, not_yet};
+use crate::step::{Action, ActionKind, Deferred, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet};
 
 /// Verifies every page of a stored backup and records the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -54,7 +54,7 @@ impl Action for BackupVerify {
                 let mut output = output(kept);
                 let digest = verified.digest.map_or_else(String::new, |digest| format!(", {} matches", digest.name()));
                 let boot = boot.map_or_else(String::new, Proof::describe);
-                output[SAYS] = json!(format!("all pages intact{digest}{boot}{}", alarm_note(manifest)));
+                output[SUMMARY_KEY] = json!(format!("all pages intact{digest}{boot}{}", alarm_note(manifest)));
                 Ok(output)
             }
             _ => not_yet(format!("backup {} is not verified by this run", manifest.name)),

@@ -38,14 +38,14 @@ pub(super) enum BootFailure {
 impl BootFailure {
     fn failed(why: impl Into<String>) -> Self {
         let why = why.into();
-        let fault = if says_full(&why) { Fault::DiskFull } else { Fault::Refused };
+        let fault = if reports_disk_full(&why) { Fault::DiskFull } else { Fault::Refused };
         Self::Failed(CallError::new(fault, WHAT, THIS_MACHINE, why))
     }
 
     /// Classifies the failure of a binary by its output.
-    fn said(program: &str, output: &str, last: &str) -> Self {
+    fn from_output(program: &str, output: &str, last: &str) -> Self {
         let why = format!("{program}: {last}");
-        if !says_full(output) && CORRUPT.iter().any(|mark| output.contains(mark)) {
+        if !reports_disk_full(output) && CORRUPT.iter().any(|mark| output.contains(mark)) {
             Self::Damage(why)
         } else {
             Self::failed(why)
@@ -56,7 +56,7 @@ impl BootFailure {
 /// Parts of the messages with which etcd and its tools report a digest or checksum that does not match.
 const CORRUPT: &[&str] = &["expected sha256", "crc mismatch", "checksum error", "invalid database"];
 
-fn says_full(output: &str) -> bool {
+fn reports_disk_full(output: &str) -> bool {
     output.contains("no space left on device") || output.contains("No space left on device")
 }
 

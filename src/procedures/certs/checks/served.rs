@@ -166,15 +166,15 @@ mod tests {
         let observations: Vec<Observation> =
             std::iter::once(Observation::Cluster(Box::new(observed))).chain(running.iter().map(unit)).collect();
         let by = vec!["etcd-1".to_owned(), "etcd-2".to_owned()];
-        let mut said = String::new();
+        let mut message = String::new();
         with_context(|context| {
-            said = match (Served { by }).judged(context, &observations) {
+            message = match (Served { by }).judged(context, &observations) {
                 Ok(saw) => format!("holds: {saw}"),
                 Err(Unmet::No { saw, .. }) => format!("not: {saw}"),
                 Err(Unmet::Unknown(why)) => format!("unknown: {why}"),
             }
         });
-        said
+        message
     }
 
     #[test]
@@ -184,8 +184,11 @@ mod tests {
             judged([true, true, false, false], false, none),
             "holds: 2 of 4 members run and wait for a quorum, which needs 3; start etcd on: etcd-3, etcd-4"
         );
-        let said = judged([true, true, true, false], false, none);
-        assert!(said.starts_with("not: enough members are running") && said.contains("etcd-1, etcd-2"), "{said}");
+        let message = judged([true, true, true, false], false, none);
+        assert!(
+            message.starts_with("not: enough members are running") && message.contains("etcd-1, etcd-2"),
+            "{message}"
+        );
         assert_eq!(judged([true; 4], true, [true, true, true, false]), "holds: they serve");
     }
 

@@ -9,7 +9,7 @@ use crate::base::counted::and_list;
 use crate::cluster::certificate::{Certificate, all, chains_to, pem};
 use crate::op::host::{AuthorityKey, CertificateState};
 use crate::op::{self, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, conflict, unknown};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, unknown};
 
 /// Lists the CAs that etcd trusts on a host, and computes the file changes that add or drop a CA. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -36,7 +36,7 @@ const OUTPUT: &[Output] = &[
     Output::text("stale_key", "The private key of a dropped CA that is next to the trusted CAs, as `HOST:FILE`."),
     Output::bool("ready", "etcd has a certificate configured, and its files are usable."),
     Output::text("trouble", "Why a file is unusable."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 /// A CA bundle and its new content.
@@ -174,10 +174,10 @@ impl Action for AuthoritiesInspect {
         let trouble = trouble(context.host_name(), own);
         let ready = trouble.is_none() && own.iter().any(|file| file.setting.ends_with("cert-file"));
         if self.spare && !ready {
-            let says = trouble.clone().unwrap_or_else(|| "etcd has no certificate configured".to_owned());
+            let message = trouble.clone().unwrap_or_else(|| "etcd has no certificate configured".to_owned());
             return Ok(json!({
                 "changes": [], "changed": false, "trusts": [], "dropped": "", "uses": "", "stale_key": null,
-                "ready": false, "trouble": trouble, SAYS: says,
+                "ready": false, "trouble": trouble, SUMMARY_KEY: message,
             }));
         }
         let used = self.in_use(&files, true);
@@ -208,7 +208,7 @@ impl Action for AuthoritiesInspect {
             names.sort();
             names.dedup();
         }
-        let says = format!("trusts {}", trusts.join(" and "));
+        let message = format!("trusts {}", trusts.join(" and "));
         Ok(json!({
             "changes": changes,
             "changed": !changes.is_empty(),
@@ -218,7 +218,7 @@ impl Action for AuthoritiesInspect {
             "stale_key": self.drop_unused.then(|| stale_key(context, observations, &changes)),
             "ready": ready,
             "trouble": trouble,
-            SAYS: says,
+            SUMMARY_KEY: message,
         }))
     }
 }

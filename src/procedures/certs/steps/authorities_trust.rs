@@ -8,7 +8,7 @@ use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::Certificate;
 use crate::op::host::FileState;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation};
 
 /// Writes etcd's trusted CA files. They take effect at the next start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -18,7 +18,7 @@ pub struct AuthoritiesTrust {
     pub files: Vec<Bundle>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<AuthoritiesTrust>("authorities.trust").gives(&[Output::SAYS]);
+pub const KIND: ActionKind = ActionKind::on_hosts::<AuthoritiesTrust>("authorities.trust").gives(&[Output::SUMMARY]);
 
 impl AuthoritiesTrust {
     /// The first file that has other content, and its present state.
@@ -53,7 +53,7 @@ impl Action for AuthoritiesTrust {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         match self.next_file(context, observations)? {
             Some((bundle, _)) => not_yet(format!("{} has other content", bundle.path)),
-            None => Ok(json!({ SAYS: "takes effect at the next start" })),
+            None => Ok(json!({ SUMMARY_KEY: "takes effect at the next start" })),
         }
     }
 

@@ -12,7 +12,7 @@ use crate::host::service::ServiceState;
 use crate::op::host::{AuthorityKey, CaState, CertificateState, CertificatesState, Renewed};
 use crate::op::{self, Observations};
 use crate::procedures::certs::expiry::Expiry;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext};
 
 /// Finds the certificates on a host that are due for renewal, and their CA key. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -39,7 +39,7 @@ const OUTPUT: &[Output] = &[
     Output::text("short", "A warning if the CA expires before the new certificates."),
     Output::text("expiry", "The old and the new expiry of the due certificate that lasts longest."),
     Output::text("earlier", "A warning if that certificate will expire earlier than it does now."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 /// CA bundles, as opposed to etcd's own certificates.
@@ -188,13 +188,13 @@ impl Action for CertificatesInspect {
         let short = authority.and_then(|authority| self.cut_short(authority, found.now));
         let expiry = authority.and_then(|authority| self.expiry(authority, found, &due));
         let (expiry, earlier) = (expiry.map(Expiry::text), expiry.and_then(Expiry::warning));
-        let says = if due.is_empty() && made.is_none() && left.is_empty() {
+        let message = if due.is_empty() && made.is_none() && left.is_empty() {
             "etcd has no certificates configured".to_owned()
         } else {
             left.join("; ")
         };
         Ok(
-            json!({ "due": due, "made": made, "ca_key": key, "short": short, "expiry": expiry, "earlier": earlier, SAYS: says }),
+            json!({ "due": due, "made": made, "ca_key": key, "short": short, "expiry": expiry, "earlier": earlier, SUMMARY_KEY: message }),
         )
     }
 }

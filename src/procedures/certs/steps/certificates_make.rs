@@ -8,7 +8,7 @@ use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation};
 
 /// Creates a private key and a certificate in `/etc/etcd/pki`. Configure their paths with `etcd.configure` first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -23,7 +23,7 @@ pub struct CertificatesMake {
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesMake>("certificates.make").gives(OUTPUT);
 
-const OUTPUT: &[Output] = &[Output::text("until", "When the certificate expires."), Output::SAYS];
+const OUTPUT: &[Output] = &[Output::text("until", "When the certificate expires."), Output::SUMMARY];
 
 /// The names that others use for etcd on the host, and the local ones.
 fn names(context: &StepContext<'_>) -> Vec<String> {
@@ -57,7 +57,7 @@ impl Action for CertificatesMake {
         match own.filter(fits) {
             Some(own) => {
                 let until = rfc3339(own.not_after);
-                Ok(json!({ "until": until, SAYS: format!("valid until {until}") }))
+                Ok(json!({ "until": until, SUMMARY_KEY: format!("valid until {until}") }))
             }
             None => not_yet(format!("{} was not issued by this CA", op::MakeCertificates::CERTIFICATE)),
         }

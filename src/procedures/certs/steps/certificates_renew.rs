@@ -8,7 +8,7 @@ use crate::base::duration::Span;
 use crate::cluster::certificate::Certificate;
 use crate::op::host::{AuthorityKey, Issuer, Renewed, certificate_mismatch};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation};
 
 /// Renews etcd's certificates with a CA key or a command, without a restart. If new connections fail, the old
 /// certificates are restored.
@@ -31,7 +31,7 @@ pub struct CertificatesRenew {
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesRenew>("certificates.renew").gives(OUTPUT);
 
-const OUTPUT: &[Output] = &[Output::text("until", "When the new certificates expire."), Output::SAYS];
+const OUTPUT: &[Output] = &[Output::text("until", "When the new certificates expire."), Output::SUMMARY];
 
 /// Enough for writing the files and proving them.
 const TIMEOUT: Span = Span::seconds(120);
@@ -77,7 +77,7 @@ impl Action for CertificatesRenew {
             return not_yet(why);
         }
         let until = until.map(rfc3339).unwrap_or_default();
-        Ok(json!({ "until": until, SAYS: format!("new connections see it; valid until {until}") }))
+        Ok(json!({ "until": until, SUMMARY_KEY: format!("new connections see it; valid until {until}") }))
     }
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {

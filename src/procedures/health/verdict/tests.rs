@@ -261,8 +261,8 @@ fn the_only_member_is_recovered_and_never_replaced() {
     for unit in [service("failed", &log), crash_loop] {
         let mut evidence = evidence(false, vec![refused(1)]);
         evidence.services.insert("h1".to_owned(), Ok(unit));
-        let said = hints(&judge(&evidence));
-        assert!(said.contains("etcdops recover") && !said.contains("replace-member"), "{said}");
+        let message = hints(&judge(&evidence));
+        assert!(message.contains("etcdops recover") && !message.contains("replace-member"), "{message}");
     }
 }
 
@@ -302,7 +302,7 @@ fn a_configured_quota_is_believed() {
 }
 
 #[test]
-fn without_rights_only_what_was_learned_is_said() {
+fn only_known_facts_are_reported_without_permissions() {
     let denied = |number| gone(number, CauseKind::Auth, "etcdserver: user name is empty");
     let mut evidence = evidence(false, vec![denied(1), denied(2)]);
     evidence.observed.member_list_known = false;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::counted::counted;
 use crate::op::keys::{KeysRestored, RestoreKeys};
 use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallError, EtcdOp, Observations, Reply, To};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, membership, not_yet, unknown};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, membership, not_yet, unknown};
 
 /// Applies the differences that `keys.compare` found. A transaction commits only if its keys have not changed since.
 /// The previous values are saved first, for `restore-keys --undo`. Kubernetes objects are verified after 10 seconds.
@@ -43,7 +43,7 @@ const OUTPUT: &[Output] = &[
     Output::list("names", "The first few skipped keys."),
     Output::number("recreated", "The number of pods and similar objects that a controller created first."),
     Output::number("deleted_again", "The number of restored objects that Kubernetes deleted again."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 impl Action for KeysRestore {
@@ -120,20 +120,20 @@ fn keys(count: u64) -> String {
 }
 
 fn output(restored: &KeysRestored) -> Value {
-    let mut says = format!("{} written", keys(restored.written));
+    let mut message = format!("{} written", keys(restored.written));
     if restored.deleted > 0 {
-        says.push_str(&format!(", {} deleted", restored.deleted));
+        message.push_str(&format!(", {} deleted", restored.deleted));
     }
     if restored.recreated > 0 {
-        says.push_str(&format!(", {} recreated by Kubernetes", restored.recreated));
+        message.push_str(&format!(", {} recreated by Kubernetes", restored.recreated));
     }
     if restored.deleted_again.count > 0 {
-        says.push_str(&format!(", {} deleted again by Kubernetes", restored.deleted_again.count));
+        message.push_str(&format!(", {} deleted again by Kubernetes", restored.deleted_again.count));
     }
     if restored.changed_since > 0 {
         let more = restored.changed_since.saturating_sub(restored.names.len() as u64);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        says.push_str(&format!(
+        message.push_str(&format!(
             "; left as they are, because other clients have changed them since the comparison: {}{more}",
             restored.names.join(", ")
         ));
@@ -145,6 +145,6 @@ fn output(restored: &KeysRestored) -> Value {
         "names": restored.names,
         "recreated": restored.recreated,
         "deleted_again": restored.deleted_again.count,
-        SAYS: says,
+        SUMMARY_KEY: message,
     })
 }

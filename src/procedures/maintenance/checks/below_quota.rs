@@ -142,9 +142,9 @@ mod tests {
                 (member.db_size, member.db_size_in_use, member.db_quota) = (Some(size), Some(size - 4096), quota);
             }
             let answers = cluster_observations(members);
-            let mut said = None;
-            with_context(|context| said = Some(BelowQuota { needed: true, defragmented }.judged(context, &answers)));
-            said.unwrap()
+            let mut message = None;
+            with_context(|context| message = Some(BelowQuota { needed: true, defragmented }.judged(context, &answers)));
+            message.unwrap()
         };
         let judged = |size: u64, quota: Option<u64>| judge(size, quota, false);
         assert!(

@@ -13,7 +13,7 @@ use crate::cluster::observed::{MemberState, Observed};
 use crate::findings::Change;
 use crate::host::service::ServiceState;
 use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, membership, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, membership, not_yet, observation};
 
 /// Defragments a member's database. The member serves no requests meanwhile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -33,7 +33,7 @@ pub struct EtcdDefragment {
 }
 
 pub const KIND: ActionKind =
-    ActionKind::of::<EtcdDefragment>("etcd.defragment").changes(Change::Defragment).gives(&[Output::SAYS]);
+    ActionKind::of::<EtcdDefragment>("etcd.defragment").changes(Change::Defragment).gives(&[Output::SUMMARY]);
 
 impl Action for EtcdDefragment {
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -49,7 +49,7 @@ impl Action for EtcdDefragment {
         let (member, _asked) = (self.find_member(observations), self.service(context, observations));
         let member = member?;
         match member.free_percent() {
-            Some(free) if free < self.min_gain => Ok(json!({ SAYS: format!("skipped: {free}% of it is free") })),
+            Some(free) if free < self.min_gain => Ok(json!({ SUMMARY_KEY: format!("skipped: {free}% of it is free") })),
             Some(free) => not_yet(format!("{free}% of {} is free", bytes(member.db_size.unwrap_or_default()))),
             None => not_yet("this version does not report how much is free"),
         }
@@ -76,7 +76,7 @@ impl Action for EtcdDefragment {
         let Reply::Etcd(EtcdAnswer::Defragmented { before, after }) = reply else {
             return None;
         };
-        Some(json!({ SAYS: format!("{} -> {}", bytes(*before), bytes(*after)) }))
+        Some(json!({ SUMMARY_KEY: format!("{} -> {}", bytes(*before), bytes(*after)) }))
     }
 
     fn repeatable(&self) -> bool {

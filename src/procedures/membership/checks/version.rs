@@ -133,9 +133,9 @@ mod tests {
         let mut answers = cluster_observations(members);
         answers.insert(0, Observation::Host(HostAnswer::Service(Box::new(service))));
         let condition = VersionIs { of: Some("etcd-4".to_owned()), may_join: true, at_least: None, below: None };
-        let mut said = None;
-        with_context(|context| said = Some(condition.judged(context, &answers)));
-        said.unwrap()
+        let mut message = None;
+        with_context(|context| message = Some(condition.judged(context, &answers)));
+        message.unwrap()
     }
 
     #[test]
@@ -143,11 +143,11 @@ mod tests {
         let same = ["3.5.16"; 3];
         assert_eq!(judged(Some("3.5.16"), same), Ok("etcd 3.5.16".to_owned()));
         for other in ["3.4.23", "3.5.15", "3.5.30", "3.6.16"] {
-            let said = judged(Some(other), same);
+            let message = judged(Some(other), same);
             assert!(
-                matches!(&said, Err(Unmet::No { saw, hint: Some(hint) })
+                matches!(&message, Err(Unmet::No { saw, hint: Some(hint) })
                     if saw.contains(other) && saw.contains("3.5.16, 3.5.16, 3.5.16") && hint.contains("the same version")),
-                "{other}: {said:?}"
+                "{other}: {message:?}"
             );
         }
         // In the middle of an upgrade the cluster's version is the lowest one's: who has a newer etcd may join as well.
@@ -156,13 +156,13 @@ mod tests {
             assert!(judged(Some(either), mixed).is_ok(), "{either}");
         }
         assert!(matches!(judged(Some("3.7.3"), mixed), Err(Unmet::No { .. })));
-        let said = judged(None, same);
+        let message = judged(None, same);
         // A script may start the right one.
         let script = ServiceState { exec_start: vec!["/opt/etcd/run.sh".to_owned()], ..ServiceState::default() };
         assert_eq!(script.wrapper(), Some("/opt/etcd/run.sh"));
         assert!(
-            matches!(&said, Err(Unmet::No { saw, hint: Some(hint) }) if saw.contains("no etcd was found on etcd-4") && hint.contains("install etcd")),
-            "{said:?}"
+            matches!(&message, Err(Unmet::No { saw, hint: Some(hint) }) if saw.contains("no etcd was found on etcd-4") && hint.contains("install etcd")),
+            "{message:?}"
         );
     }
 }

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_said_where_a_promotion_does_not_last() {
+    fn plan_warns_if_a_promotion_does_not_persist() {
         let promote = MemberPromote { id: Deferred::Known("3".to_owned()) };
         let mut model = observed(three()).model();
         let told = promote.remark(&model).unwrap();

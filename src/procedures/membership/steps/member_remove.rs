@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_said_where_the_removed_may_come_back() {
+    fn plan_warns_if_a_removed_member_may_return() {
         let mut model = observed(three()).model();
         let told = remove("3").remark(&model).unwrap();
         assert!(told.contains("3.5.16") && told.contains("newest 3.5"), "{told}");

@@ -7,7 +7,7 @@ use crate::cluster::host::{ClusterConfig, Discovery};
 use crate::cluster::member::Member;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, membership, observation};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, membership, observation};
 
 /// Shows what to update in clients, load balancers, firewalls and discovery records, with the exact new values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -26,7 +26,7 @@ const OUTPUT: &[Output] = &[
     Output::list("peer_urls", "The current peer URLs of all members."),
     Output::list("gone", "The client URLs that were removed."),
     Output::list("new", "The client URLs that were added."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 /// `host:port` of a URL, for load balancers and firewalls.
@@ -130,7 +130,7 @@ impl Action for MembersTell {
         Ok(json!({
             "gone": missing(&was, &clients),
             "new": missing(&clients, &was),
-            SAYS: updates(self, &clients, &peers, context.cluster),
+            SUMMARY_KEY: updates(self, &clients, &peers, context.cluster),
             "client_urls": clients,
             "peer_urls": peers,
         }))

@@ -252,10 +252,10 @@ mod tests {
             ..Restorable::default()
         };
         let bare = observation(&[], "3.5.30");
-        let Ok(said) = judged(&[bare.clone(), observation(&[("etcdutl", "3.5.16")], "3.5.16")], &condition) else {
+        let Ok(message) = judged(&[bare.clone(), observation(&[("etcdutl", "3.5.16")], "3.5.16")], &condition) else {
             panic!("etcd-2 can");
         };
-        assert_eq!(said, "etcd-1: etcd-2 restores for it with etcdutl 3.5.16");
+        assert_eq!(message, "etcd-1: etcd-2 restores for it with etcdutl 3.5.16");
         for (tool, version, fragment) in [
             ("etcdutl", "3.6.16", "etcd-2 cannot restore for it"),
             ("etcdctl", "3.4.23", "on etcd-2 cannot raise the revision"),
@@ -280,10 +280,10 @@ mod tests {
             Observation::BackupStore(BackupStoreResponse::Tool(Some(tool)))
         };
         let pod = observation(&[], "3.6.4");
-        let Ok(said) = judged(&[pod.clone(), lent("3.6.16")], &condition(7)) else {
+        let Ok(message) = judged(&[pod.clone(), lent("3.6.16")], &condition(7)) else {
             panic!("it fits");
         };
-        assert_eq!(said, "etcd-1: this machine lends it etcdutl 3.6.16");
+        assert_eq!(message, "etcd-1: this machine lends it etcdutl 3.6.16");
         let refused = |observations: &[Observation]| match judged(observations, &condition(0)) {
             Err(Unmet::No { saw, .. }) => saw,
             other => panic!("{other:?}"),

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::counted::counted;
 use crate::cluster::observed::Observed;
 use crate::op::{Observations, StoreState};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, observation};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, observation};
 
 /// Lists the members, and the hash, revision and number of keys of their data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -21,7 +21,7 @@ const OUTPUT: &[Output] = &[
     Output::text("hash", "The hash of the first member that answered."),
     Output::number("revision", "The revision."),
     Output::number("keys", "The number of keys."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 fn report(observed: &Observed, stores: &[(String, Result<StoreState, String>)]) -> Value {
@@ -54,7 +54,7 @@ fn report(observed: &Observed, stores: &[(String, Result<StoreState, String>)]) 
         "hash": format!("{:08x}", first.hash),
         "revision": first.revision,
         "keys": first.keys,
-        SAYS: format!("{}: {}\n{held}", counted(members.len() as u64, "member", "members"), members.join("; ")),
+        SUMMARY_KEY: format!("{}: {}\n{held}", counted(members.len() as u64, "member", "members"), members.join("; ")),
     })
 }
 
@@ -84,7 +84,7 @@ mod tests {
         let observed = Observed::default();
         let same = report(&observed, &[of(1), of(1)]);
         assert_eq!((&same["equal"], &same["keys"]), (&json!(true), &json!(3)));
-        assert!(same[SAYS].as_str().unwrap().contains("hash 00000001, revision 7, 3 keys"));
+        assert!(same[SUMMARY_KEY].as_str().unwrap().contains("hash 00000001, revision 7, 3 keys"));
         assert_eq!(report(&observed, &[of(1), of(2)])["equal"], json!(false));
         let failed = ("etcd-2".to_owned(), Err("no answer".to_owned()));
         assert_eq!(report(&observed, &[of(1), failed])["equal"], json!(false));

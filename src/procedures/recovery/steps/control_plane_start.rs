@@ -7,7 +7,7 @@ use crate::base::counted::and_list;
 use crate::base::duration::Span;
 use crate::op::host::inspect_control_plane::{ControlPlaneState, Readiness};
 use crate::op::{self, Answered, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation};
 
 /// The timeout of a start or stop, which waits for kubelet and for the processes.
 pub const CALL_TIMEOUT: Span = Span::seconds(90);
@@ -21,7 +21,7 @@ pub struct ControlPlaneStart {
     pub ready: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStart>("control_plane.start").gives(&[Output::SAYS]);
+pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStart>("control_plane.start").gives(&[Output::SUMMARY]);
 
 impl ControlPlaneStart {
     fn inspect<'s>(
@@ -62,13 +62,13 @@ impl Action for ControlPlaneStart {
         if let Some(why) = self.why_start(context, plane, before.is_some()) {
             return not_yet(why);
         }
-        let says = match plane.readiness.as_ref().filter(|_| self.ready) {
+        let message = match plane.readiness.as_ref().filter(|_| self.ready) {
             Some(Readiness::NotReady(why)) => return not_yet(why.clone()),
             Some(Readiness::Unverified(why)) => Some(format!("/readyz was not checked, because {why}")),
             Some(Readiness::Ready) => (!plane.missing.is_empty()).then(|| not_running(plane)),
             None => None,
         };
-        Ok(json!({ SAYS: says }))
+        Ok(json!({ SUMMARY_KEY: message }))
     }
 
     /// The probe tells from this whether a start was tried.

@@ -10,7 +10,7 @@ use crate::cluster::model::Model;
 use crate::op::host::{HostOp, PathState};
 use crate::op::{self, Call, CallError, Observations};
 use crate::step::{
-    Action, ActionKind, Deferred, Output, Probe, Risk, SAYS, StepContext, conflict, not_yet, observation,
+    Action, ActionKind, Deferred, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, not_yet, observation,
 };
 
 /// Deletes the contents of a stopped, fenced member's data directory. It requires an identical archive from
@@ -35,7 +35,7 @@ pub struct EtcdDeleteData {
     pub size: Deferred<u64>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdDeleteData>("etcd.delete_data").gives(&[Output::SAYS]);
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdDeleteData>("etcd.delete_data").gives(&[Output::SUMMARY]);
 
 impl EtcdDeleteData {
     /// Why the archive on the other host is not the copy that was sent.
@@ -102,11 +102,11 @@ impl Action for EtcdDeleteData {
         let left = left?;
         if !left.holds && left.refused.is_none() {
             let back = join(["tar", "-C", &self.data_dir, "-xpf", &self.kept.to_string()]);
-            let says = format!(
+            let message = format!(
                 "deleted; a copy is on {}; to bring it back into an empty directory of a stopped etcd: {back}",
                 self.kept_on
             );
-            return Ok(json!({ SAYS: says }));
+            return Ok(json!({ SUMMARY_KEY: message }));
         }
         let service = service?;
         let stat = kept.ok_or_else(|| "it is not known where the archive is".to_owned())??;

@@ -14,7 +14,7 @@ use crate::op::{Call, MakeDirectories, Observations};
 use crate::step::actions::service_inspect;
 use crate::step::restoring::{parse_initial_cluster, proof, tool};
 use crate::step::{
-    Action, ActionKind, Deferred, Output, Probe, SAYS, StepContext, Undone, conflict, not_yet, observation,
+    Action, ActionKind, Deferred, Output, Probe, SUMMARY_KEY, StepContext, Undone, conflict, not_yet, observation,
 };
 
 /// Builds a data directory from a backup, with a new cluster token. It is created next to the old one, so etcd can
@@ -58,7 +58,7 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestore>("etcd.restore")
 const OUTPUT: &[Output] = &[
     Output::text("path", "The new data directory."),
     Output::text("sha256", "The SHA-256 of the source file."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 /// A unique cluster token: with that of the old cluster, old members could join.
@@ -107,7 +107,7 @@ pub(super) fn restore_probe(
         Some(found) if found == kind && is_proved => Ok(json!({
             "path": restore.into,
             "sha256": sha256,
-            SAYS: summary(&restore, service.tools.iter().find_map(|(name, version)| (service.tool_command(name) == restore.tool).then_some(version))),
+            SUMMARY_KEY: summary(&restore, service.tools.iter().find_map(|(name, version)| (service.tool_command(name) == restore.tool).then_some(version))),
         })),
         Some(_) if old_proof.kind.is_some() => not_yet(format!(
             "{} was restored by an older etcdops and cannot be verified, so it is moved aside and restored again",

@@ -39,7 +39,7 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestoreFor>("etcd.restor
 const OUTPUT: &[Output] = &[
     Output::text("path", "The archive's path on this host."),
     Output::text("sha256", "The SHA-256 digest."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 impl EtcdRestoreFor {

@@ -10,7 +10,7 @@ use crate::cluster::model::Model;
 use crate::host::service::ServiceState;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, CallError, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SAYS, StepContext, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation};
 
 /// Archives the data directory and WAL of a stopped, fenced member on another host. The data is streamed through this
 /// machine. Nothing is deleted.
@@ -36,7 +36,7 @@ const OUTPUT: &[Output] = &[
     Output::text("path", "The archive's path on the other host."),
     Output::number("size", "The size in bytes."),
     Output::text("sha256", "The SHA-256 digest."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 /// Why the data directory must not be touched.
@@ -102,8 +102,8 @@ impl Action for EtcdSendData {
         match stat.kind.as_deref() {
             Some("file") => {
                 let sha256 = stat.sha256.as_deref().unwrap_or_default();
-                let says = format!("{} in {}:{path}, SHA-256 {sha256}", bytes(stat.size), self.to);
-                return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SAYS: says }));
+                let message = format!("{} in {}:{path}, SHA-256 {sha256}", bytes(stat.size), self.to);
+                return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SUMMARY_KEY: message }));
             }
             Some(_) => return conflict(format!("{path} already exists on {}, and is not a file", self.to)),
             None => {}

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::member::Id;
 use crate::op::data_dir::{DataDirState, MemberRole, SetAsideData};
 use crate::op::{self, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext};
 
 /// Reads a host's data directory and reports its member, WAL and database. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -54,7 +54,7 @@ const OUTPUT: &[Output] = &[
     Output::text("beside", "An intact data directory or `member` directory that was moved aside."),
     Output::text("beside_place", "The original path of that directory."),
     Output::text("beside_log", "Its separate WAL, if that was moved too."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 impl EtcdSurvey {
@@ -134,7 +134,7 @@ fn output(
         "beside": old.map(|old| old.path.as_str()).unwrap_or_default(),
         "beside_place": place,
         "beside_log": old.and_then(|old| old.log.as_deref()).unwrap_or_default(),
-        SAYS: says(data_dir, why),
+        SUMMARY_KEY: describe_data_dir(data_dir, why),
     })
 }
 
@@ -147,7 +147,7 @@ fn why(data_dir: &DataDirState) -> String {
     }
 }
 
-fn says(data_dir: &DataDirState, why: &str) -> String {
+fn describe_data_dir(data_dir: &DataDirState, why: &str) -> String {
     if !data_dir.intact() {
         return why.to_owned();
     }

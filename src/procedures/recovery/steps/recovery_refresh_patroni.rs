@@ -9,7 +9,7 @@ use crate::cluster::observed::Remembered;
 use crate::etcd_files::revocation::Revocation;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::{Assessment, History};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext};
 
 /// Reads Patroni's keys again after etcd has stopped, so that a restore keeps a pause or failover that followed its
 /// plan. Read-only.
@@ -28,7 +28,7 @@ pub struct RecoveryRefreshPatroni {
 }
 
 pub const KIND: ActionKind =
-    ActionKind::of::<RecoveryRefreshPatroni>("recovery.refresh_patroni").gives(&[REVOKE, Output::SAYS]);
+    ActionKind::of::<RecoveryRefreshPatroni>("recovery.refresh_patroni").gives(&[REVOKE, Output::SUMMARY]);
 
 impl Action for RecoveryRefreshPatroni {
     fn risk(&self) -> Risk {
@@ -50,7 +50,7 @@ impl Action for RecoveryRefreshPatroni {
                 election.optime = election.optime.max(last.optime);
             } else {
                 rules.manual = true;
-                output[SAYS] = json!("Patroni will be paused, because its final state could not be read");
+                output[SUMMARY_KEY] = json!("Patroni will be paused, because its final state could not be read");
             }
         }
         output[REVOKE.name] = json!(revoke);

@@ -39,20 +39,20 @@ impl Condition for ClusterVersion {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let mut said = Vec::new();
+        let mut message = Vec::new();
         let urls = self.hosts(context).filter_map(|host| host.client_url.as_deref());
         let answers: Vec<_> = urls.map(|url| observations.http(HttpRequest::get(url, "/version"))).collect();
         for answer in answers {
             let body: Value = serde_json::from_str(&answer?.body).unwrap_or_default();
             let version = body.get("etcdcluster").and_then(Value::as_str).unwrap_or("not known");
-            said.push(version.to_owned());
+            message.push(version.to_owned());
         }
         let series = format!("{}.", self.is);
-        if said.iter().all(|version| version.starts_with(&series)) {
-            return Ok(said.first().cloned().unwrap_or_default());
+        if message.iter().all(|version| version.starts_with(&series)) {
+            return Ok(message.first().cloned().unwrap_or_default());
         }
-        said.sort();
-        said.dedup();
-        refuse(format!("the cluster's version is {}", said.join(", ")), "etcdops health")
+        message.sort();
+        message.dedup();
+        refuse(format!("the cluster's version is {}", message.join(", ")), "etcdops health")
     }
 }

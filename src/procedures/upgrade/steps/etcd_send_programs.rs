@@ -116,16 +116,17 @@ impl Action for SendPrograms {
             PROGRAMS.map(|program| observations.stat(context.host_name(), &place(context, program, &self.version)));
         let binary = EtcdBinary::Sent(place(context, PROGRAMS[0], &self.version));
         let trial = op::CheckFlags { binary, flags: Vec::new() };
-        let (said, missing) = (observations.ask(context.host_name(), trial), self.next_missing(context, observations));
+        let (message, missing) =
+            (observations.ask(context.host_name(), trial), self.next_missing(context, observations));
         server?;
         if let Some(program) = missing.map_err(Undone::Conflict)? {
             return not_yet(format!("{} is not there", program.name));
         }
-        let Ok(said) = said else {
+        let Ok(message) = message else {
             return unknown("the binary was not tested");
         };
         let is_wanted = |version| self.version.parse().is_ok_and(|wanted: WantedVersion| wanted.is(version));
-        let found = match FlagReport::parse(&said.stdout) {
+        let found = match FlagReport::parse(&message.stdout) {
             Ok(report) if is_wanted(report.version) => return Ok(json!({})),
             Ok(report) => format!("it is etcd {}", report.version),
             Err(output) => output,

@@ -18,7 +18,7 @@ use crate::host::service::ServiceState;
 use crate::op::host::{Command, RunOutput};
 use crate::op::http::HttpRequest;
 use crate::op::{self, Answered, DataDirState, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SAYS, StepContext, Undone, membership, observation};
+use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, Undone, membership, observation};
 
 /// Computes the intermediate versions of an upgrade, and checks that etcd can start with each. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -51,7 +51,7 @@ const OUTPUT: &[Output] = &[
     Output::bool("cancels", "An unfinished downgrade must be cancelled first."),
     Output::object("room", "The bytes that each host needs: `own`, `programs` and `etcd`."),
     Output::list("found", "The directories that need this space, by host."),
-    Output::SAYS,
+    Output::SUMMARY,
 ];
 
 /// The installation method, from the step or else from the inventory.
@@ -193,7 +193,7 @@ impl UpgradePath {
         // It keeps the members from agreeing on a newer version.
         let cancels = observed.downgrade_to.is_some_and(|target| !self.down && to.version().series() > target.series());
         Ok(json!({
-            SAYS: format!("etcd {lowest} → {}", if versions.is_empty() { last.clone() } else { versions.join(" → ") }),
+            SUMMARY_KEY: format!("etcd {lowest} → {}", if versions.is_empty() { last.clone() } else { versions.join(" → ") }),
             "versions": versions,
             "steps": checked.details,
             "note": notes.join(" "),

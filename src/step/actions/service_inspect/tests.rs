@@ -12,7 +12,7 @@ fn set((key, value): &(&str, &str)) -> (String, Setting) {
 }
 
 /// The output of `debug-log status` for a member that has run since noon.
-fn says(version: Version, settings: &[(&str, &str)], log: &[&str]) -> String {
+fn status_line(version: Version, settings: &[(&str, &str)], log: &[&str]) -> String {
     let service = ServiceState {
         exists: true,
         active: "active".to_owned(),
@@ -157,9 +157,9 @@ fn the_level_is_the_one_that_was_set_last_by_whichever_way() {
         (new, &[], vec![set("DEBUG")], "info"),
     ] {
         let log: Vec<&str> = log.iter().map(String::as_str).collect();
-        let said = says(version, settings, &log);
+        let message = status_line(version, settings, &log);
         let expected = format!("etcd {version}, active, log level {level}");
-        assert_eq!(said, expected, "{settings:?} {log:?}");
+        assert_eq!(message, expected, "{settings:?} {log:?}");
     }
 }
 

@@ -97,11 +97,11 @@ fn data_that_etcd_has_refused_is_not_intact() {
         ..Listing::default()
     };
     let panic = "panic: assertion failed: Page expected to be: 45, but self identifies as 7";
-    let said = refused_by_etcd(&listing(panic, 100)).unwrap();
-    assert!(said.contains("Page expected to be: 45"), "{said}");
+    let message = refused_by_etcd(&listing(panic, 100)).unwrap();
+    assert!(message.contains("Page expected to be: 45"), "{message}");
     let fatal = r#"{"level":"fatal","msg":"discovery failed","error":"wal: crc mismatch"}"#;
-    let said = refused_by_etcd(&listing(fatal, 100)).unwrap();
-    assert!(said.ends_with("discovery failed: wal: crc mismatch"), "{said}");
+    let message = refused_by_etcd(&listing(fatal, 100)).unwrap();
+    assert!(message.ends_with("discovery failed: wal: crc mismatch"), "{message}");
     assert_eq!(refused_by_etcd(&listing(panic, 101)), None, "other data lies there now");
     for of_the_host in [
         "panic: write /var/lib/etcd/x: no space left on device",

@@ -204,19 +204,19 @@ const OF_THE_DATA: &[&str] = &[
 /// The message with which etcd refused this data, if nothing here has changed since.
 pub(super) fn refused_by_etcd(listing: &Listing) -> Option<String> {
     let (changed, ended) = (listing.changed?, listing.ended?);
-    let said = listing.why_ended.as_deref()?.trim();
-    let holds = |words: &[&str]| words.iter().any(|word| said.contains(word));
-    let panics = said.starts_with("panic: ") || said.contains("\"level\":\"panic\"");
+    let text = listing.why_ended.as_deref()?.trim();
+    let holds = |words: &[&str]| words.iter().any(|word| text.contains(word));
+    let panics = text.starts_with("panic: ") || text.contains("\"level\":\"panic\"");
     if changed > ended || holds(NOT_OF_THE_DATA) || !panics && !holds(OF_THE_DATA) {
         return None;
     }
-    Some(format!("etcd ended because of this data: {}", message(said)))
+    Some(format!("etcd ended because of this data: {}", message(text)))
 }
 
 /// The message with which etcd ended, whatever the reason.
 pub(super) fn describe_exit(listing: &Listing) -> Option<String> {
-    let said = listing.why_ended.as_deref()?.trim();
-    Some(format!("etcd ended with: {}", message(said)))
+    let text = listing.why_ended.as_deref()?.trim();
+    Some(format!("etcd ended with: {}", message(text)))
 }
 
 /// The message in a line of the log, which is JSON from 3.5 on; at most 200 characters.

@@ -34,11 +34,13 @@ pub(super) async fn start(
     let (ciphers, started) = (super::cipher::preferred(settings).await, Instant::now());
     loop {
         match attempt(target, ciphers.as_deref(), control, timeout).await {
-            Err(said) if is_dropped_before_login(&said) && started.elapsed() + RETRY_AFTER < FRESH.min(timeout / 2) => {
+            Err(message)
+                if is_dropped_before_login(&message) && started.elapsed() + RETRY_AFTER < FRESH.min(timeout / 2) =>
+            {
                 tokio::time::sleep(RETRY_AFTER).await;
             }
-            Err(said) if is_unrecognized(&said) && accepts_connection(&ssh_port(settings), timeout / 2).await => {
-                return Err(format!("{said}; {PORT_IS_OPEN}"));
+            Err(message) if is_unrecognized(&message) && accepts_connection(&ssh_port(settings), timeout / 2).await => {
+                return Err(format!("{message}; {PORT_IS_OPEN}"));
             }
             ended => return ended,
         }
@@ -76,11 +78,11 @@ async fn attempt(
     if status.success() {
         return Ok(Session::new_native_mux(dir));
     }
-    Err(said(&dir).unwrap_or_else(|| format!("failed without a message ({status})")))
+    Err(read_log(&dir).unwrap_or_else(|| format!("failed without a message ({status})")))
 }
 
 /// The content of ssh's log, on one line.
-fn said(dir: &TempDir) -> Option<String> {
+fn read_log(dir: &TempDir) -> Option<String> {
     let bytes = std::fs::read(dir.path().join(LOG)).ok()?;
     let text = String::from_utf8_lossy(&bytes);
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());

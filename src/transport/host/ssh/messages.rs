@@ -21,13 +21,13 @@ pub(super) fn chain(error: &openssh::Error) -> String {
 }
 
 /// Shortens ssh's long warning about a changed key to the two keys; other messages only lose their final period.
-pub(super) fn shortened(said: &str) -> String {
-    if !said.contains("HOST IDENTIFICATION HAS CHANGED") {
-        return said.replace(".; ", ". ").trim_end_matches('.').to_owned();
+pub(super) fn shortened(message: &str) -> String {
+    if !message.contains("HOST IDENTIFICATION HAS CHANGED") {
+        return message.replace(".; ", ". ").trim_end_matches('.').to_owned();
     }
     let telling = |line: &&str| line.starts_with("SHA256:") || line.starts_with("Offending");
     let (mut sent, mut known) = (String::new(), String::new());
-    for line in said.split("; ").filter(telling) {
+    for line in message.split("; ").filter(telling) {
         let line = line.trim_end_matches('.');
         match line.strip_prefix("Offending ") {
             Some(offending) => known = format!(", not the known {offending}"),
@@ -38,8 +38,8 @@ pub(super) fn shortened(said: &str) -> String {
 }
 
 /// The fault behind a message of ssh, and advice. `{}` in the advice is replaced by the arguments of ssh.
-pub(super) fn classify(said: &str) -> (Fault, &'static str) {
-    let has = |words: &[&str]| words.iter().any(|word| said.contains(word));
+pub(super) fn classify(message: &str) -> (Fault, &'static str) {
+    let has = |words: &[&str]| words.iter().any(|word| message.contains(word));
     if has(&["HOST IDENTIFICATION HAS CHANGED", "Offending"]) {
         (Fault::HostKey, ". Find out why the host key changed before you connect")
     } else if has(&["Host key verification failed", "No ED25519 host key is known", "host key is known"]) {
@@ -53,9 +53,9 @@ pub(super) fn classify(said: &str) -> (Fault, &'static str) {
         (Fault::Name, ". If SSH knows the host by another name, set `ssh: NAME` for it in the inventory")
     } else if has(&["timed out", "Timeout"]) {
         (Fault::Timeout, "")
-    } else if is_dropped_before_login(said) && has(&[PROXY]) {
+    } else if is_dropped_before_login(message) && has(&[PROXY]) {
         (Fault::Connect, ". Either the jump host or the host behind it is unreachable")
-    } else if is_dropped_before_login(said) {
+    } else if is_dropped_before_login(message) {
         (Fault::Connect, ". The host responds, but drops the connection. Check MaxStartups in its sshd_config")
     } else {
         (Fault::Connect, "")
@@ -63,12 +63,12 @@ pub(super) fn classify(said: &str) -> (Fault, &'static str) {
 }
 
 /// The symptom behind a message of ssh with this fault.
-pub(super) fn symptom(fault: Fault, said: &str) -> Option<Symptom> {
+pub(super) fn symptom(fault: Fault, message: &str) -> Option<Symptom> {
     match fault {
         Fault::Auth => Some(Symptom::SshDenied),
-        Fault::Connect if said.contains("Connection refused") => Some(Symptom::ConnectionRefused),
-        Fault::Connect if is_dropped_before_login(said) && !said.contains(PROXY) => Some(Symptom::SshRestricted),
-        Fault::Connect if said.contains(PORT_IS_OPEN) => Some(Symptom::SshRestricted),
+        Fault::Connect if message.contains("Connection refused") => Some(Symptom::ConnectionRefused),
+        Fault::Connect if is_dropped_before_login(message) && !message.contains(PROXY) => Some(Symptom::SshRestricted),
+        Fault::Connect if message.contains(PORT_IS_OPEN) => Some(Symptom::SshRestricted),
         _ => None,
     }
 }
@@ -80,19 +80,19 @@ const PROXY: &str = "UNKNOWN port 65535";
 pub(super) const PORT_IS_OPEN: &str = "the SSH port is open";
 
 /// Whether the message leaves it open if ssh has reached the host.
-pub(super) fn is_unrecognized(said: &str) -> bool {
-    classify(said).0 == Fault::Connect && !is_dropped_before_login(said) && !said.contains("connect to host")
+pub(super) fn is_unrecognized(message: &str) -> bool {
+    classify(message).0 == Fault::Connect && !is_dropped_before_login(message) && !message.contains("connect to host")
 }
 
 /// Whether the other side accepted the connection, and closed it before the login.
-pub(super) fn is_dropped_before_login(said: &str) -> bool {
+pub(super) fn is_dropped_before_login(message: &str) -> bool {
     let signs = ["exchange_identification", "Connection closed by", "Connection reset by"];
-    signs.iter().any(|sign| said.contains(sign)) && !said.contains("timed out")
+    signs.iter().any(|sign| message.contains(sign)) && !message.contains("timed out")
 }
 
 /// Whether the connection works, but sshd refuses another session on it.
-pub(super) fn is_session_refused(said: &str) -> bool {
-    said.contains("Session open refused")
+pub(super) fn is_session_refused(message: &str) -> bool {
+    message.contains("Session open refused")
 }
 
 /// Why the host did not open a forward to `place`, from the newest of these lines of ssh's log that is about one.

@@ -30,8 +30,8 @@ pub(super) struct CachedSession {
 impl CachedSession {
     /// The error of an attempt that has just failed: it is not repeated at once, nor by callers that have waited for it.
     pub(super) fn just_failed(&self, asked: Instant) -> Option<&str> {
-        let (at, said) = self.failed.as_ref()?;
-        (*at >= asked || at.elapsed() < FRESH).then_some(said)
+        let (at, message) = self.failed.as_ref()?;
+        (*at >= asked || at.elapsed() < FRESH).then_some(message)
     }
 }
 

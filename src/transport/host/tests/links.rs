@@ -230,7 +230,7 @@ async fn an_upgrade_replaces_a_program_through_no_link() {
 /// Replacing one binary can fail for lack of disk space or a directory. etcd and its tools would then have different
 /// versions.
 #[tokio::test]
-async fn an_upgrade_replaces_all_programs_or_none_and_says_why() {
+async fn upgrade_replaces_all_binaries_or_none() {
     let Some(planted) = Planted::new().await else { return };
     let sent = planted.world.path("sent");
     fs::create_dir(&sent).unwrap();

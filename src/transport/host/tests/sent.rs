@@ -18,8 +18,8 @@ async fn cut_off(script: Payload) -> String {
     let mut stdin = child.stdin.take().unwrap();
     stdin.write_all(&sent[..sent.len() / 2]).await.unwrap();
     drop(stdin);
-    let said = child.wait_with_output().await.unwrap().stdout;
-    String::from_utf8(said).unwrap()
+    let message = child.wait_with_output().await.unwrap().stdout;
+    String::from_utf8(message).unwrap()
 }
 
 #[tokio::test]
@@ -32,8 +32,8 @@ async fn nothing_is_written_if_the_input_breaks_off() {
     let op = replace_text(&path, Some("ETCD_NAME=h\n"), "ETCD_NAME=h\nETCD_INITIAL_CLUSTER=h=http://h:2380\n");
     let (values, tag) = (Values::new(), tag("cut"));
     for script in [scripts.direct(&op, &values), scripts.detached(&op, &tag, &values, 9)] {
-        let said = cut_off(script.unwrap()).await;
-        assert!(said.contains("\nlost\n"), "{said}");
+        let message = cut_off(script.unwrap()).await;
+        assert!(message.contains("\nlost\n"), "{message}");
         assert_eq!(world.stat(&path).await.content.as_deref(), Some("ETCD_NAME=h\n"));
     }
     let query = op::Detached { tag };
@@ -42,8 +42,8 @@ async fn nothing_is_written_if_the_input_breaks_off() {
     assert_eq!(world.change(op, "cut").await.unwrap(), HostAnswer::Done);
 
     let op = write_marker(&marker("2026-11-20-1304-aaaa"), false);
-    let said = cut_off(scripts.direct(&op, &values).unwrap()).await;
-    assert!(said.contains("\nlost\n"), "{said}");
+    let message = cut_off(scripts.direct(&op, &values).unwrap()).await;
+    assert!(message.contains("\nlost\n"), "{message}");
     let read = world.ask(op::ReadMarker.into()).await.unwrap();
     assert_eq!(read, HostAnswer::Marker(None));
 }

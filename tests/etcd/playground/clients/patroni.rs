@@ -62,15 +62,15 @@ fn a_recovery_does_not_promote_a_lagging_replica() {
     leave_pg1_behind(&mut patroni);
     lose_the_synchronous_nodes(&mut patroni);
 
-    let said = cluster.run(&restore);
+    let message = cluster.run(&restore);
     patroni.is_not_promoted("pg1");
-    assert!(said.contains("only pg2 or pg3") && !said.contains("kube-apiserver"), "{said}");
+    assert!(message.contains("only pg2 or pg3") && !message.contains("kube-apiserver"), "{message}");
     assert!(!patroni.is_paused());
 
     cluster.lose(&[1, 2, 3]);
-    let said = cluster.run(&restore);
+    let message = cluster.run(&restore);
     patroni.is_not_promoted("pg1");
-    assert!(said.contains("PostgreSQL loses") && said.contains("patronictl resume"), "{said}");
+    assert!(message.contains("PostgreSQL loses") && message.contains("patronictl resume"), "{message}");
     fail_over_to_pg3(&mut patroni);
 }
 

@@ -182,13 +182,13 @@ fn computed_settings_are_not_understood() {
 
 #[test]
 fn a_container_that_cannot_be_found_or_kept_stopped_blocks_changes() {
-    for (script, says) in [
+    for (script, message) in [
         ("docker run -v $(pwd)/data:/data --env-file /etc/etcd.env etcd:3", "computes its path"),
         ("docker run --env-file /etc/etcd.env etcd:3", "mounts no volume"),
         ("docker run --restart=always etcd:3", "--restart"),
         ("podman run --name etcd --restart=always etcd:3", "--restart"),
     ] {
         let blocked = Files::new("ExecStart=/usr/local/bin/etcd", script).read_config().blocked.unwrap();
-        assert!(blocked.says.contains(says) && blocked.remedy.contains(SCRIPT), "{blocked:?}");
+        assert!(blocked.message.contains(message) && blocked.remedy.contains(SCRIPT), "{blocked:?}");
     }
 }

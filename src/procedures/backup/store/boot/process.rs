@@ -55,7 +55,7 @@ pub(super) async fn restore(kept: &StoredBackup, dir: &Path, tools: &Tools) -> R
         return Ok(());
     }
     let last = ended.stderr.lines().last().unwrap_or("no output");
-    Err(BootFailure::said(&format!("{program} cannot restore it"), &ended.stderr, last))
+    Err(BootFailure::from_output(&format!("{program} cannot restore it"), &ended.stderr, last))
 }
 
 /// Unpacks the data directory in the directory `of` of the archive.
@@ -143,7 +143,7 @@ impl<'a> BootedEtcd<'a> {
             ));
         }
         let what = format!("etcd {} ended at its start ({status})", self.tools.version);
-        match BootFailure::said(&what, &log, &last_line(&log)) {
+        match BootFailure::from_output(&what, &log, &last_line(&log)) {
             BootFailure::Failed(error) if self.tools.is_foreign() && error.fault != crate::op::Fault::DiskFull => {
                 BootFailure::NotTried(format!("{}; another version wrote the data", error.message))
             }

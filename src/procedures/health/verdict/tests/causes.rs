@@ -147,9 +147,9 @@ fn members_with_the_same_name_are_distinguished_by_host() {
         state
     };
     let health = judge(&evidence(true, vec![unnamed(row(1)), unnamed(row(2)), unnamed(silent(3))]));
-    let said = hints(&health);
-    assert!(said.contains("default on h3 is "), "{said}");
-    assert!(said.contains("etcdops replace-member h3"), "{said}");
+    let message = hints(&health);
+    assert!(message.contains("default on h3 is "), "{message}");
+    assert!(message.contains("etcdops replace-member h3"), "{message}");
 }
 
 #[test]
@@ -158,8 +158,8 @@ fn members_that_run_behind_a_firewall_may_have_a_quorum_and_are_not_recovered() 
     for host in ["h2", "h3"] {
         cut.services.insert(host.to_owned(), Ok(service("active", &[])));
     }
-    let said = hints(&judge(&cut));
-    assert!(said.contains("may have quorum there") && !said.contains("recover"), "{said}");
+    let message = hints(&judge(&cut));
+    assert!(message.contains("may have quorum there") && !message.contains("recover"), "{message}");
 }
 
 /// Three members that systemd could not keep running, each with this last line in its log.
@@ -272,7 +272,7 @@ fn hosts_that_the_inventory_lacks_are_one_line() {
 }
 
 #[test]
-fn a_member_that_never_started_is_not_said_to_run_on_an_unknown_host() {
+fn unstarted_member_is_not_reported_on_an_unknown_host() {
     let mut unstarted = MemberState { host: None, standing: Standing::Unreachable, ..row(4) };
     let member = unstarted.member.as_mut().unwrap();
     (member.name, member.client_urls) = (String::new(), Vec::new());

@@ -27,9 +27,9 @@ fn members_that_run_with_another_scheme_are_not_called_off() {
         let settings = [("listen-client-urls".to_owned(), urls)].into();
         evidence.services.insert(host.to_owned(), Ok(ServiceState { settings, ..running("active") }));
     }
-    let said = hints(&judge(&evidence));
-    assert_contains(&said, "e1 and e3 are unreachable: etcd is running and serves clients over https");
-    assert!(said.contains("Use https in the inventory") && !said.contains("firewall"), "{said}");
+    let message = hints(&judge(&evidence));
+    assert_contains(&message, "e1 and e3 are unreachable: etcd is running and serves clients over https");
+    assert!(message.contains("Use https in the inventory") && !message.contains("firewall"), "{message}");
 }
 
 #[test]
@@ -40,6 +40,6 @@ fn a_cut_link_is_the_cause_of_a_lost_quorum() {
         let failed = crate::findings::Outcome::Failed("timed out".to_owned());
         evidence.links.tested.insert((from.to_owned(), to.to_owned()), failed);
     }
-    let said = hints(&judge(&evidence));
-    assert!(said.contains("h1 and h2 cannot reach each other") && !said.contains("unknown"), "{said}");
+    let message = hints(&judge(&evidence));
+    assert!(message.contains("h1 and h2 cannot reach each other") && !message.contains("unknown"), "{message}");
 }

@@ -22,7 +22,7 @@ fn sized(size: u64, in_use: u64) -> Evidence {
 }
 
 #[test]
-fn a_full_database_is_said_first_and_its_hint_can_be_pasted() {
+fn full_database_is_reported_first_with_a_runnable_hint() {
     let mut full = sized(QUOTA, QUOTA / 4);
     full.alarms = vec![alarm("NOSPACE", Some(2))];
     let health = judge(&full);
@@ -62,13 +62,13 @@ fn an_alarm_that_is_left_over_is_only_taken_back() {
 fn a_database_that_is_nearly_full_is_one_warning_with_numbers() {
     let health = judge(&sized(QUOTA * 9 / 10, QUOTA * 89 / 100));
     assert_eq!((health.verdict, health.problems().len()), (ClusterVerdict::Healthy, 1));
-    let said = hints(&health);
+    let message = hints(&health);
     for part in [
         "e1, e2 and e3 is 89% full",
         "28.8 MiB (28.5 MiB in use) of the quota of 32 MiB",
         "etcdops settings set 'quota-backend-bytes=64MiB'",
     ] {
-        assert!(said.contains(part), "no `{part}` in {said}");
+        assert!(message.contains(part), "no `{part}` in {message}");
     }
     let roomy = judge(&sized(QUOTA / 2, QUOTA / 2));
     assert_eq!(roomy.problems(), []);

@@ -357,7 +357,7 @@ fn blank_data_dir_is_ignored_if_the_cluster_had_keys() {
 }
 
 #[test]
-fn nothing_is_lost_is_said_only_if_no_host_lost_its_data() {
+fn no_loss_is_claimed_only_if_all_hosts_have_their_data() {
     let better = |third| {
         let choices = found(&[Some(member_data(1, 9, 9)), None, third]).choices(&cluster(), &[], None);
         choices.better.unwrap()

@@ -98,7 +98,7 @@ fn check(situation: &Situation, backup: Option<bool>) {
         Ok(sequence) => {
             keeps_the_newest_data(situation, &sequence);
             keeps_quorum(situation, &sequence);
-            reaches_full_strength_or_says_why(situation, &sequence);
+            reaches_full_strength_or_reports_gaps(situation, &sequence);
         }
         Err(Impasse::Unreachable(_)) => assert!(any(&|member| member.reach == Reach::Unreachable), "{situation:#?}"),
         Err(Impasse::Unmanaged(_)) => assert!(any(&|member| member.reach == Reach::Unmanaged), "{situation:#?}"),
@@ -182,7 +182,7 @@ fn keeps_quorum(situation: &Situation, sequence: &Sequence) {
     assert_eq!(serving, sequence.voters.iter().collect::<Vec<_>>(), "{situation:#?}");
 }
 
-fn reaches_full_strength_or_says_why(situation: &Situation, sequence: &Sequence) {
+fn reaches_full_strength_or_reports_gaps(situation: &Situation, sequence: &Sequence) {
     let is_usable = |host: &String| {
         member(situation, host).map_or_else(
             || situation.spares.contains(host),
