@@ -24,10 +24,10 @@ pub use self::gathered::evidence;
 pub fn is_mute(endpoint: &EndpointAnswers) -> bool {
     let silent = matches!(endpoint.status_error(), Some(error) if error.fault == Fault::Silent);
     let metrics_live = matches!(&endpoint.metrics, Some(Ok(answer)) if answer.status == 200);
-    silent && (peer_lives(endpoint) || metrics_live)
+    silent && (peer_port_responds(endpoint) || metrics_live)
 }
 
-fn peer_lives(endpoint: &EndpointAnswers) -> bool {
+fn peer_port_responds(endpoint: &EndpointAnswers) -> bool {
     match &endpoint.peer_version {
         Some(Ok(answer)) => answer.status == 200,
         Some(Err(error)) => error.fault == Fault::Tls,

@@ -87,7 +87,7 @@ use crate::host::service::{Intent, ServiceState, manager};
 use self::script::{Script, Values};
 use super::Answer;
 pub use super::answer::HostAnswer;
-pub use crate::cluster::runs::marker::{self, Life, Marker};
+pub use crate::cluster::runs::marker::{self, Marker, RunAttempt};
 pub use crate::host::service::LeftoversState;
 
 pub use certificates::{CertificateState, CertificatesState};

@@ -180,7 +180,7 @@ pub(crate) fn refuse_if_running(stored: &Stored) -> Result<(), Failure> {
     let Some(by) = &stored.state.operator else {
         return Ok(());
     };
-    if stored.state.ended.is_none() && operator::lives(by) == Some(true) {
+    if stored.state.ended.is_none() && operator::is_process_alive(by) == Some(true) {
         return Err(Failure::refused(format!("run {} is still running (process {} of {})", stored.id, by.pid, by.who))
             .cause("nothing was changed")
             .hint("wait for the run, or interrupt it with Ctrl-C in its terminal"));

@@ -72,7 +72,7 @@ pub(crate) async fn find(
     let mut found = Vec::new();
     for (marker, hosts) in leftovers::markers(left) {
         let known = runs.find(&marker.run);
-        let other = if let Some(run) = known.filter(|run| run.summary.operator.life() == marker.life()) {
+        let other = if let Some(run) = known.filter(|run| run.summary.operator.attempt() == marker.attempt()) {
             OtherRun::summarized(&run.summary, run.from.clone())
         } else {
             // An earlier version writes no summary, and a resumed run sets its marker first.

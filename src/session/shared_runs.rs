@@ -151,7 +151,7 @@ pub(super) async fn share_settled_hosts(context: &Context, plan: &Plan, transpor
     let summary = stored.summary();
     if !summary.changes.settled.is_empty() {
         let (run, summary) = (plan.run.clone(), summary.into());
-        let op = op::AppendJournal { run, life: None, held: false, from_seq: 1, text, summary };
+        let op = op::AppendJournal { run, attempt: None, held: false, from_seq: 1, text, summary };
         copy_to_hosts(plan, op, &plan.dead, transport).await;
     }
 }

@@ -143,7 +143,7 @@ fn standing_of(abandoned: bool, ended: Option<RunOutcome>, by: Option<&Operator>
     }
     match ended {
         Some(outcome) => of_outcome(outcome),
-        None => match by.and_then(operator::lives) {
+        None => match by.and_then(operator::is_process_alive) {
             Some(true) => RunStanding::Running,
             Some(false) => RunStanding::Crashed,
             None => RunStanding::Elsewhere,

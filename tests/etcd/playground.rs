@@ -60,11 +60,11 @@ impl Play {
     fn kill(&self, number: usize) {
         let pid = rustix::process::Pid::from_raw(i32::try_from(self.pid(number)).unwrap()).unwrap();
         rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
-        wait_for("the killed member is gone", || !lives(self.pid(number)));
+        wait_for("the killed member is gone", || !attempts(self.pid(number)));
     }
 }
 
-fn lives(pid: u32) -> bool {
+fn attempts(pid: u32) -> bool {
     fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| {
         let state = stat.rsplit_once(") ").and_then(|(_, rest)| rest.chars().next());
         !matches!(state, Some('Z' | 'X') | None)
@@ -101,7 +101,7 @@ fn up_twice_status_and_down_twice() {
     let _ = play.run(&["health", "--cluster", "playground"]).code(0);
 
     let _ = play.run(&["playground", "down"]).code(0).shows(&["Stopped etcd-1, etcd-2, etcd-3", "Removed"]);
-    assert!(pids.iter().all(|pid| !lives(*pid)));
+    assert!(pids.iter().all(|pid| !attempts(*pid)));
     let left: Vec<_> = fs::read_dir(play.cli.dir("data").join("etcdops")).unwrap().collect();
     assert!(left.is_empty(), "{left:?}");
     let _ = play.run(&["playground", "down"]).code(0).shows(&["No playground to delete"]);

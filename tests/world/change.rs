@@ -62,8 +62,8 @@ impl State {
                 return Ok(HostAnswer::Ran(self.run_command(host, command)));
             }
             HostOp::WriteMarker(op::WriteMarker { marker, adopt }) => self.write_marker(host, marker, *adopt)?,
-            HostOp::ClearMarker(op::ClearMarker { run, life }) => {
-                let own = |marker: &Marker| life.as_ref().is_none_or(|life| marker.life() == *life);
+            HostOp::ClearMarker(op::ClearMarker { run, attempt }) => {
+                let own = |marker: &Marker| attempt.as_ref().is_none_or(|attempt| marker.attempt() == *attempt);
                 self.hosts[host].marker.take_if(|marker| marker.run == *run && own(marker));
             }
             HostOp::AppendJournal(_) => self.append_journal(host, op)?,
@@ -79,14 +79,16 @@ impl State {
     }
 
     fn append_journal(&mut self, host: usize, op: &HostOp) -> Result<(), (Fault, String)> {
-        let HostOp::AppendJournal(op::AppendJournal { run, life, held, from_seq, text, summary }) = op else {
+        let HostOp::AppendJournal(op::AppendJournal { run, attempt, held, from_seq, text, summary }) = op else {
             return Ok(());
         };
         let marker = self.hosts[host].marker.as_ref();
         if *held && marker.is_none() {
             return Err((Fault::Refused, "the run's marker is gone".to_owned()));
         }
-        if let Some(marker) = marker.filter(|marker| life.as_ref().is_some_and(|life| marker.life() != *life)) {
+        if let Some(marker) =
+            marker.filter(|marker| attempt.as_ref().is_some_and(|attempt| marker.attempt() != *attempt))
+        {
             return Err((Fault::Refused, held_by(marker)));
         }
         self.hosts[host].space_for("/var/lib/etcdops")?;
@@ -186,7 +188,7 @@ impl State {
     fn write_marker(&mut self, host: usize, marker: &Marker, adopt: bool) -> Result<(), (Fault, String)> {
         self.hosts[host].space_for("/var/lib/etcdops")?;
         if let Some(other) = &self.hosts[host].marker
-            && (other.run != marker.run || !adopt && other.life() != marker.life())
+            && (other.run != marker.run || !adopt && other.attempt() != marker.attempt())
         {
             return Err((Fault::Refused, held_by(other)));
         }

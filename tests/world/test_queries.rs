@@ -98,7 +98,7 @@ impl World {
         let mut told = Vec::new();
         for host in &state.hosts {
             let marked = host.marker.iter();
-            told.extend(marked.map(|marker| format!("{}: {} {:?}", host.name, marker.run, marker.life())));
+            told.extend(marked.map(|marker| format!("{}: {} {:?}", host.name, marker.run, marker.attempt())));
         }
         told
     }

@@ -60,15 +60,15 @@ impl Marker {
     }
 
     /// The process that wrote it.
-    pub fn life(&self) -> Life {
-        Life { machine: self.machine.clone(), pid: self.pid, pid_started: self.pid_started }
+    pub fn attempt(&self) -> RunAttempt {
+        RunAttempt { machine: self.machine.clone(), pid: self.pid, pid_started: self.pid_started }
     }
 }
 
 /// One process of a run. Each `resume` starts another process, maybe on another bastion. The fields are those of [`Marker`], in the same
 /// order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Life {
+pub struct RunAttempt {
     pub machine: String,
     pub pid: u32,
     pub pid_started: u64,
@@ -85,11 +85,11 @@ pub fn held_by(marker: &str) -> String {
 }
 
 /// The text that only this process's marker contains. Empty: any process may have written the marker.
-pub fn in_marker(life: Option<&Life>) -> Result<String, String> {
-    let Some(life) = life else {
+pub fn in_marker(attempt: Option<&RunAttempt>) -> Result<String, String> {
+    let Some(attempt) = attempt else {
         return Ok(String::new());
     };
-    let text = serde_json::to_string(life).map_err(|error| error.to_string())?;
+    let text = serde_json::to_string(attempt).map_err(|error| error.to_string())?;
     Ok(format!("{},", text.trim_matches(['{', '}'])))
 }
 

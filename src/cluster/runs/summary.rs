@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::marker::Life;
+use super::marker::RunAttempt;
 use crate::base::id::RunId;
 use crate::cluster::member::Id;
 
@@ -22,8 +22,8 @@ pub struct Operator {
 }
 
 impl Operator {
-    pub fn life(&self) -> Life {
-        Life { machine: self.machine.clone(), pid: self.pid, pid_started: self.pid_started }
+    pub fn attempt(&self) -> RunAttempt {
+        RunAttempt { machine: self.machine.clone(), pid: self.pid, pid_started: self.pid_started }
     }
 }
 

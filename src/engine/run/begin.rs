@@ -133,14 +133,14 @@ async fn lock_and_drive(
             // one.
             let hosts: Vec<&str> = locked.hosts.iter().map(String::as_str).collect();
             if let Some(run) = other::EarlierRun::on_hosts(&plan.run, &hosts, transport).await {
-                let left = lock::clear(&plan.run, transport, &locked.to_clear(&operator.life())).await;
+                let left = lock::clear(&plan.run, transport, &locked.to_clear(&operator.attempt())).await;
                 let ending = Ending::new(RunOutcome::Refused, run.text).unchanged().hints([run.hint]);
                 return refused(recorder, lock::left_behind(ending, plan, &left, began));
             }
         }
         let event = EventKind::Locked { hosts: locked.hosts.clone(), unreachable: locked.unreachable.clone() };
         if let Err(error) = recorder.record(event) {
-            let left = lock::clear(&plan.run, transport, &locked.to_clear(&operator.life())).await;
+            let left = lock::clear(&plan.run, transport, &locked.to_clear(&operator.attempt())).await;
             return lock::left_behind(unrecorded(&error), plan, &left, began);
         }
     }
@@ -165,7 +165,7 @@ async fn take(
             return taken;
         };
         // Remove only this exact marker, because a concurrent resume writes a new one.
-        let stale_markers = [(host.clone(), Some(marker.life()))];
+        let stale_markers = [(host.clone(), Some(marker.attempt()))];
         let is_free = marker.run != plan.run
             && freed.insert(host.clone())
             && other::holder((host, marker), recorder).await.is_over_here()

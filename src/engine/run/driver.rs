@@ -14,14 +14,14 @@ use crate::base::duration::Span;
 use crate::engine::event::{CallEnd, EventKind, Operator, Outcome, RunOutcome};
 use crate::engine::plan::promises::Promises;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
-use crate::op::host::Life;
+use crate::op::host::RunAttempt;
 use crate::op::{self, Call, CallError, Fault, Reply, Watch};
 use crate::transport::Transport;
 
 pub use self::halt::{Ending, Halt};
 pub use self::recheck::undone_services;
-use super::attempt::{Attempt, later};
 use super::consent::Consent;
+use super::executor::{CallExecutor, later};
 use super::interrupt::Interrupt;
 use super::lock::{self, LockLost, Locked};
 use super::next::{Next, next};
@@ -37,7 +37,7 @@ pub struct Driver<'a, 'r> {
     pub(super) recorder: &'a Recorder<'r>,
     pub(super) interrupt: &'a Interrupt,
     /// Identifies this process in the lock markers.
-    life: Life,
+    attempt: RunAttempt,
     operator: Operator,
     pub(super) locked: Locked,
     pub(super) promises: Promises,
@@ -61,7 +61,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             transport: recorder.transport,
             recorder,
             interrupt,
-            life: operator.life(),
+            attempt: operator.attempt(),
             operator: operator.clone(),
             locked,
             promises: Promises::of(consent.plan()),
@@ -154,8 +154,8 @@ impl<'a, 'r> Driver<'a, 'r> {
     /// Removes the markers. This happens before the end is recorded, so that a finished run never blocks the next one.
     /// After a takeover, only markers that certainly belong to this process are removed.
     async fn unlock(&self, ending: Ending, taken: bool) -> Ending {
-        let mut markers = self.locked.to_clear(&self.life);
-        markers.retain(|(_, life)| life.is_some() || !taken);
+        let mut markers = self.locked.to_clear(&self.attempt);
+        markers.retain(|(_, attempt)| attempt.is_some() || !taken);
         let left = lock::clear(&self.plan.run, self.transport, &markers).await;
         if left.is_empty() {
             return ending;
@@ -225,9 +225,9 @@ impl<'a, 'r> Driver<'a, 'r> {
         let end = match known {
             Some(end @ CallEnd::Done { .. }) => end,
             _ => {
-                let end = match (refusal, Attempt::new(self, step, call)) {
+                let end = match (refusal, CallExecutor::new(self, step, call)) {
                     (Some(refusal), _) => refusal.clone(),
-                    (None, Ok(attempt)) => Box::pin(attempt.carry_out()).await?,
+                    (None, Ok(executor)) => Box::pin(executor.carry_out()).await?,
                     (None, Err(why)) => CallEnd::Failed { why, hint: None },
                 };
                 self.recorder.record(EventKind::CallEnded { step: step.path.clone(), host, end: end.clone() })?;
@@ -253,7 +253,7 @@ impl<'a, 'r> Driver<'a, 'r> {
 
     /// Returns `Some` if this process has lost the lock.
     pub(super) async fn lost(&self) -> Option<LockLost> {
-        lock::lost(self.plan, &self.life, self.transport, &self.locked.hosts).await
+        lock::lost(self.plan, &self.attempt, self.transport, &self.locked.hosts).await
     }
 
     /// Copies new records to the hosts, so that another bastion can resume the run. Returns whether all hosts are up to
@@ -274,7 +274,7 @@ impl<'a, 'r> Driver<'a, 'r> {
         let copies = missing.iter().map(|(host, (from_seq, text))| {
             let op = op::AppendJournal {
                 run: self.plan.run.clone(),
-                life: Some(self.life.clone()),
+                attempt: Some(self.attempt.clone()),
                 held: change,
                 from_seq: *from_seq,
                 text: text.clone(),

@@ -13,7 +13,7 @@ use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::engine::event::{Operator, RunOutcome};
 use crate::engine::plan::types::Plan;
-use crate::op::host::{HostOp, Life, Marker};
+use crate::op::host::{HostOp, Marker, RunAttempt};
 use crate::op::{self, Call, CallError, Fault, Reply, To, Unwatched};
 use crate::transport::{SUSPICIOUS, Transport, ask_host};
 
@@ -47,7 +47,7 @@ pub struct Locked {
 }
 
 /// A host that may have a marker, and the process that wrote it. `None` matches any process of the run.
-pub type LeftMarker = (String, Option<Life>);
+pub type LeftMarker = (String, Option<RunAttempt>);
 
 impl Locked {
     /// `earlier`: the hosts on which an earlier process of the run has set its marker.
@@ -60,8 +60,8 @@ impl Locked {
     }
 
     /// The hosts from which markers of the run must be removed.
-    pub(super) fn to_clear(&self, life: &Life) -> Vec<LeftMarker> {
-        let ours = self.hosts.iter().map(|host| (host.clone(), Some(life.clone())));
+    pub(super) fn to_clear(&self, attempt: &RunAttempt) -> Vec<LeftMarker> {
+        let ours = self.hosts.iter().map(|host| (host.clone(), Some(attempt.clone())));
         ours.chain(self.maybe_marked.iter().map(|host| (host.clone(), None))).collect()
     }
 }
@@ -124,7 +124,7 @@ pub async fn take(
     locked.unreachable.sort_unstable();
     match failure {
         Some(error) => {
-            let left = locked.to_clear(&operator.life());
+            let left = locked.to_clear(&operator.attempt());
             Err((error, clear(&plan.run, transport, &left).await))
         }
         None => Ok(locked),
@@ -172,12 +172,14 @@ impl Locking<'_> {
             return (Locked { unreachable: name(), ..Locked::default() }, None);
         }
         match read(self.transport, host).await {
-            Ok(Some(other)) if other.run != self.plan.run || !self.adopt && other.life() != self.marker.life() => {
+            Ok(Some(other))
+                if other.run != self.plan.run || !self.adopt && other.attempt() != self.marker.attempt() =>
+            {
                 let (host, marker) = (host.to_owned(), Box::new(other));
                 (Locked::default(), Some(LockError::Taken { host, marker }))
             }
             // The marker was written, and only the reply was lost.
-            Ok(Some(own)) if own.life() == self.marker.life() => (ours, None),
+            Ok(Some(own)) if own.attempt() == self.marker.attempt() => (ours, None),
             // A newer version of etcdops has written the marker.
             Err(unread) if unread.fault == Fault::Garbage => {
                 (Locked::default(), Some(LockError::Unread { host: host.to_owned(), why: unread.message }))
@@ -232,14 +234,14 @@ pub(super) enum LockLost {
 }
 
 impl LockLost {
-    fn of(plan: &Plan, life: &Life, host: &str, marker: Option<&Marker>) -> Option<Self> {
+    fn of(plan: &Plan, attempt: &RunAttempt, host: &str, marker: Option<&Marker>) -> Option<Self> {
         let run = &plan.run;
         match marker {
             None => Some(Self::Gone(format!("the lock on {host} is gone, so the run may have been abandoned"))),
             Some(marker) if marker.run != *run => {
                 Some(Self::Other(format!("{host} was taken over by run {} of {}", marker.run, marker.who)))
             }
-            Some(marker) if marker.life() != *life => Some(Self::Adopted(format!(
+            Some(marker) if marker.attempt() != *attempt => Some(Self::Adopted(format!(
                 "{} took over this run on {host} (process {}, since {})",
                 marker.who, marker.pid, marker.since
             ))),
@@ -258,10 +260,15 @@ impl LockLost {
 }
 
 /// Returns `Some` if any host shows that this process has lost the lock. Unreachable hosts are ignored.
-pub(super) async fn lost(plan: &Plan, life: &Life, transport: &dyn Transport, hosts: &[String]) -> Option<LockLost> {
+pub(super) async fn lost(
+    plan: &Plan,
+    attempt: &RunAttempt,
+    transport: &dyn Transport,
+    hosts: &[String],
+) -> Option<LockLost> {
     let markers = join_all(hosts.iter().map(|host| read(transport, host))).await;
     let reasons =
-        hosts.iter().zip(markers).filter_map(|(host, marker)| LockLost::of(plan, life, host, marker.ok()?.as_ref()));
+        hosts.iter().zip(markers).filter_map(|(host, marker)| LockLost::of(plan, attempt, host, marker.ok()?.as_ref()));
     // Reverse to prefer the first host, because `max_by_key` returns the last maximum.
     reasons.rev().max_by_key(LockLost::weight)
 }
@@ -291,8 +298,8 @@ pub async fn clear(run: &RunId, transport: &dyn Transport, left: &[LeftMarker]) 
         if attempt > 0 {
             transport.pause(Duration::from_secs(1)).await;
         }
-        let clears = left.iter().map(|(host, life)| {
-            let op = op::ClearMarker { run: run.clone(), life: life.clone() };
+        let clears = left.iter().map(|(host, owner)| {
+            let op = op::ClearMarker { run: run.clone(), attempt: owner.clone() };
             call_host(transport, host, op.into())
         });
         let cleared = join_all(clears).await;

@@ -1,9 +1,9 @@
 //! Executes plans. A run is one execution of a plan, including its retries and resumes.
 
-pub mod attempt;
 pub mod begin;
 pub mod consent;
 pub mod driver;
+pub mod executor;
 pub mod guard;
 mod index;
 pub mod interrupt;

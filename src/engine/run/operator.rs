@@ -20,7 +20,7 @@ pub fn here() -> Operator {
 ///
 /// A process ID may have been reused. Where `/proc` exists, the start time decides, because that also works for processes of other
 /// accounts and of earlier releases. Elsewhere, each process holds a file lock.
-pub fn lives(operator: &Operator) -> Option<bool> {
+pub fn is_process_alive(operator: &Operator) -> Option<bool> {
     if operator.machine != machine::id() {
         None
     } else if !machine::has_process(operator.pid) {
@@ -77,7 +77,7 @@ fn start_of(stat: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{here, lives, start_of};
+    use super::{here, is_process_alive, start_of};
 
     #[test]
     fn a_killed_process_that_is_still_listed_is_dead() {
@@ -93,11 +93,11 @@ mod tests {
     #[test]
     fn a_reused_process_id_is_another_process() {
         let me = here();
-        assert_eq!(lives(&me), Some(true));
+        assert_eq!(is_process_alive(&me), Some(true));
         assert_eq!(
-            lives(&crate::engine::event::Operator { pid_started: me.pid_started + 1, ..me.clone() }),
+            is_process_alive(&crate::engine::event::Operator { pid_started: me.pid_started + 1, ..me.clone() }),
             Some(false)
         );
-        assert_eq!(lives(&crate::engine::event::Operator { machine: "elsewhere".to_owned(), ..me }), None);
+        assert_eq!(is_process_alive(&crate::engine::event::Operator { machine: "elsewhere".to_owned(), ..me }), None);
     }
 }

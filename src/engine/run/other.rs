@@ -66,7 +66,7 @@ impl OtherRun {
         // The local journal is outdated if another account or machine has resumed the run.
         let has_set_marker = |event: &Event| match &event.kind {
             EventKind::Created { operator, .. } | EventKind::Resumed { operator, .. } => {
-                operator.life() == marker.life()
+                operator.attempt() == marker.attempt()
             }
             _ => false,
         };
@@ -135,7 +135,7 @@ fn progress(summary: &RunSummary) -> RunProgress {
     let state = &summary.progress;
     let mut holds = state.holds.clone();
     if state.ended.is_none() && !state.abandoned {
-        match operator::lives(&summary.operator) {
+        match operator::is_process_alive(&summary.operator) {
             Some(true) => return RunProgress::UnderWay,
             None => return RunProgress::Elsewhere,
             Some(false) if state.changes_began && holds.is_empty() => {

@@ -14,8 +14,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use self::judge::{AT_ONCE, Expected, Gravity, Issue};
-use super::attempt::{ELECTION, later};
 use super::driver::{Driver, Halt};
+use super::executor::{ELECTION, later};
 use super::next::Next;
 use super::state::State;
 use super::watchdog::{Needs, Watchdog};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::attempt::{ELECTION, later};
 use super::driver::Driver;
+use super::executor::{ELECTION, later};
 use super::guard;
 use crate::base::hint::etcdops;
 use crate::cluster::model::Model;

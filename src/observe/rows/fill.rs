@@ -10,7 +10,7 @@ use crate::observe::answers::EndpointAnswers;
 use crate::op::etcd::StatusAnswer;
 use crate::op::{Fault, HttpAnswer};
 
-use super::{is_mute, is_not_ready, peer_lives};
+use super::{is_mute, is_not_ready, peer_port_responds};
 
 pub(super) fn fill(endpoint: &EndpointAnswers) -> MemberState {
     let mut row = MemberState::without_answer(&endpoint.url);
@@ -41,7 +41,7 @@ pub(super) fn fill(endpoint: &EndpointAnswers) -> MemberState {
             } else if waits {
                 etcd_cause(&format!(
                     "the client port accepts connections but does not respond. Only the {} responds",
-                    if peer_lives(endpoint) { "peer port" } else { "metrics port" }
+                    if peer_port_responds(endpoint) { "peer port" } else { "metrics port" }
                 ))
             } else {
                 error.cause()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::marker::in_marker;
 use super::script::{RECORD, Script};
-use super::{Life, Op};
+use super::{Op, RunAttempt};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
 use crate::cluster::runs::summary::RunSummary;
@@ -12,7 +12,7 @@ use crate::cluster::runs::summary::RunSummary;
 #[derive(Clone, Debug, PartialEq)]
 pub struct AppendJournal {
     pub run: RunId,
-    pub life: Option<Life>,
+    pub attempt: Option<RunAttempt>,
     /// Fail if the marker is missing, because a change follows. Another process's marker is always an error.
     pub held: bool,
     pub from_seq: u64,
@@ -30,7 +30,7 @@ impl Op for AppendJournal {
     fn script(&self, _host: &Host) -> Result<Script, String> {
         Ok(Script::new(&[RECORD, include_str!("append_journal.sh")], "op_append_journal")
             .with("from", self.from_seq.max(1))
-            .with("life", in_marker(self.life.as_ref())?)
+            .with("life", in_marker(self.attempt.as_ref())?)
             .flag("held", self.held))
     }
 

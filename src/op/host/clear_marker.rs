@@ -2,7 +2,7 @@
 
 use super::marker::in_marker;
 use super::script::{RECORD, Script};
-use super::{Life, Op};
+use super::{Op, RunAttempt};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
 use crate::host::service::manager;
@@ -11,7 +11,7 @@ use crate::host::service::manager;
 pub struct ClearMarker {
     pub run: RunId,
     /// Only the marker of this process is removed: another process may have resumed the run.
-    pub life: Option<Life>,
+    pub attempt: Option<RunAttempt>,
 }
 
 impl Op for ClearMarker {
@@ -21,7 +21,7 @@ impl Op for ClearMarker {
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let functions = [manager(host).script(), RECORD, include_str!("clear_marker.sh")];
-        Ok(Script::new(&functions, "op_clear_marker").with("life", in_marker(self.life.as_ref())?))
+        Ok(Script::new(&functions, "op_clear_marker").with("life", in_marker(self.attempt.as_ref())?))
     }
 
     fn run(&self) -> Option<&RunId> {

@@ -19,7 +19,7 @@ impl Op for WriteMarker {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        let only = (!self.adopt).then(|| self.marker.life());
+        let only = (!self.adopt).then(|| self.marker.attempt());
         Ok(Script::new(&[RECORD, include_str!("write_marker.sh")], "op_write_marker")
             .with("life", in_marker(only.as_ref())?))
     }

@@ -59,9 +59,9 @@ pub fn incidents(samples: &Samples) -> Vec<Incident> {
     let mut all = elections(samples);
     for member in &samples.members {
         let events = member.events.as_deref().unwrap_or_default();
-        for life in events.split_inclusive(|event| event.kind == Kind::Restarted) {
-            if let Some(start) = life.last().filter(|event| event.kind == Kind::Restarted) {
-                let reason = exit(life.iter()).unwrap_or(Reason::Vanished);
+        for attempt in events.split_inclusive(|event| event.kind == Kind::Restarted) {
+            if let Some(start) = attempt.last().filter(|event| event.kind == Kind::Restarted) {
+                let reason = exit(attempt.iter()).unwrap_or(Reason::Vanished);
                 all.push(Incident { at: start.at, what: What::Restart, reason, member: member.name.clone() });
             }
         }

@@ -305,14 +305,14 @@ async fn a_hanging_query_ends_in_time_and_leaves_no_process() {
     let error =
         world.hosts.perform("h", &query.into(), None, Duration::from_millis(400), &Unwatched).await.unwrap_err();
     assert!(error.fault == Fault::Timeout && !error.maybe_done, "{error:?}");
-    let lives = || {
+    let is_alive = || {
         std::fs::read_dir("/proc").unwrap().flatten().any(|entry| {
             std::fs::read(entry.path().join("cmdline"))
                 .is_ok_and(|line| String::from_utf8_lossy(&line).replace('\0', " ").trim() == mark)
         })
     };
     let deadline = std::time::Instant::now() + Duration::from_secs(10);
-    while lives() {
+    while is_alive() {
         assert!(std::time::Instant::now() < deadline, "the look still runs");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

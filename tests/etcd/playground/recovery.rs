@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::{Play, lives, programs, wait_for};
+use super::{Play, attempts, programs, wait_for};
 use crate::support::etcd::etcdctl;
 
 impl Play {
@@ -69,7 +69,7 @@ fn where_all_data_is_lost_nothing_is_started_empty_and_the_backup_brings_it_back
         "has its data",
         "etcd-1 has no data",
     ]);
-    assert!((1..=3).all(|number| !lives(play.pid(number))), "nothing was started");
+    assert!((1..=3).all(|number| !attempts(play.pid(number))), "nothing was started");
     let _ = play.run(&["recover", "--from-backup", "--yes"]).code(0).shows(&["Restored", "is healthy"]);
     // They were stopped before etcd was, and came back before the last look at all members.
     let around = ["clients/hold", "clients/old/stop", "clients/agreed", "clients/give-back", "frozen/members/verify"];

@@ -241,7 +241,7 @@ impl Sweep<'_> {
     /// command that does; and only then.
     fn begin_again(&self, world: &World, what: &str, left: &Left) {
         world.revive();
-        let anew = |life| match self.scenario.job().plan(world, life) {
+        let anew = |attempt| match self.scenario.job().plan(world, attempt) {
             Ok(plan) => {
                 let record = Record::default();
                 let ending = live(world, &agreed(&plan), &record, Fate::Peace);

@@ -260,12 +260,12 @@ pub struct Job<'a> {
 
 impl Job<'_> {
     /// The plan for the present world. `life` distinguishes runs.
-    pub fn plan(&self, world: &World, life: u64) -> Result<Plan, Vec<Refusal>> {
+    pub fn plan(&self, world: &World, attempt: u64) -> Result<Plan, Vec<Refusal>> {
         // The plan names the backups that have expired at the time in the run's ID.
         let has_retention = self.cluster.backups.keep != etcdops::cluster::host::Keep::default();
         let planned =
             if has_retention { etcdops::transport::Transport::now(world) } else { jiff::Timestamp::UNIX_EPOCH };
-        self.plan_run(world, &RunId::from_parts(planned, life))
+        self.plan_run(world, &RunId::from_parts(planned, attempt))
     }
 
     /// The plan of this run for the present world.
@@ -287,13 +287,13 @@ impl Job<'_> {
 }
 
 /// The conditions of a life.
-struct Life<'a> {
+struct RunAttempt<'a> {
     /// It is the life that kept the record, between two steps; otherwise it starts again, as a resumed run if the record shows a start.
     same: bool,
     witness: Option<Witness<'a>>,
 }
 
-const NEW: Life<'_> = Life { same: false, witness: None };
+const NEW: RunAttempt<'_> = RunAttempt { same: false, witness: None };
 
 /// `--yes`, once for all lives of a plan.
 pub fn agreed(plan: &Plan) -> Consent<'_> {
@@ -315,8 +315,8 @@ pub fn live(world: &World, consent: &Consent<'_>, record: &Record, fate: Fate<'_
 pub fn live_truly(world: &World, consent: &Consent<'_>, record: &Record) -> (Option<Ending>, Vec<String>, Vec<Moment>) {
     let state = Mutex::default();
     let witness = Witness { world, plan: consent.plan(), seen: &state };
-    let life = Life { witness: Some(witness), ..NEW };
-    let ending = drive(world, consent, record, Fate::Peace, life);
+    let attempt = RunAttempt { witness: Some(witness), ..NEW };
+    let ending = drive(world, consent, record, Fate::Peace, attempt);
     let state = state.into_inner().unwrap_or_else(PoisonError::into_inner);
     (ending, state.wrong, state.moments)
 }
@@ -338,16 +338,22 @@ pub fn before(
 
 /// Goes on with the life of [`before`].
 pub fn live_on(world: &World, consent: &Consent<'_>, record: &Record, fate: Fate<'_>) -> Option<Ending> {
-    drive(world, consent, record, fate, Life { same: true, ..NEW })
+    drive(world, consent, record, fate, RunAttempt { same: true, ..NEW })
 }
 
-fn drive(world: &World, consent: &Consent<'_>, record: &Record, fate: Fate<'_>, life: Life<'_>) -> Option<Ending> {
+fn drive(
+    world: &World,
+    consent: &Consent<'_>,
+    record: &Record,
+    fate: Fate<'_>,
+    attempt: RunAttempt<'_>,
+) -> Option<Ending> {
     let records = record.events().clone();
     // Each life is a process of its own.
     let begun = |event: &&journal::Record| matches!(event.kind, EventKind::Created { .. } | EventKind::Resumed { .. });
-    let lives = records.iter().filter(begun).count() + usize::from(!life.same || records.is_empty());
+    let attempts = records.iter().filter(begun).count() + usize::from(!attempt.same || records.is_empty());
     let interrupt = Interrupt::default();
-    let sink = Sink { record: record.clone(), fate, interrupt: &interrupt, witness: life.witness };
+    let sink = Sink { record: record.clone(), fate, interrupt: &interrupt, witness: attempt.witness };
     let means = RunContext {
         transport: world,
         journal: Box::new(sink),
@@ -356,13 +362,13 @@ fn drive(world: &World, consent: &Consent<'_>, record: &Record, fate: Fate<'_>, 
         operator: Operator {
             who: "op@bastion".to_owned(),
             machine: "m".to_owned(),
-            pid: u32::try_from(lives).unwrap(),
+            pid: u32::try_from(attempts).unwrap(),
             pid_started: 1,
         },
     };
     let ending = if records.is_empty() {
         world.drive(begin(consent, means))
-    } else if life.same {
+    } else if attempt.same {
         world.drive(go_on(consent, &records, means))
     } else {
         world.drive(resume(consent, &records, None, means))

@@ -12,12 +12,12 @@ use super::harness::{Fate, Record, agreed, before, is_done, live, live_on, live_
 use super::scenarios::{self, Clusters, Outline, Scenario};
 
 /// One more command of the operator, carried out to its good end.
-fn then(catalogue: &Catalogue, scenario: &mut Scenario, world: &World, (name, with): (&str, Value), life: u64) {
+fn then(catalogue: &Catalogue, scenario: &mut Scenario, world: &World, (name, with): (&str, Value), attempt: u64) {
     name.clone_into(&mut scenario.name);
     scenario.runbook = catalogue.load(name).unwrap().runbook.clone();
     scenario.parameters = serde_json::from_value::<BTreeMap<String, Value>>(with).unwrap();
     scenario.dead = Vec::new();
-    let plan = scenario.job().plan(world, life).unwrap_or_else(|why| panic!("{name}: {why:#?}"));
+    let plan = scenario.job().plan(world, attempt).unwrap_or_else(|why| panic!("{name}: {why:#?}"));
     let record = Record::default();
     let ending = live(world, &agreed(&plan), &record, Fate::Peace);
     assert!(is_done(ending.as_ref()), "{name}: {ending:?}");

@@ -37,7 +37,7 @@ fn of_two_recoveries_at_once_exactly_one_continues() {
         for later in LATER {
             let world = scenario.world.fork();
             world.allow_quorum_loss();
-            let plans = [1, 2].map(|life| scenario.job().plan(&world, life).unwrap());
+            let plans = [1, 2].map(|attempt| scenario.job().plan(&world, attempt).unwrap());
             let consents = plans.each_ref().map(agreed);
             let records = [Record::default(), Record::default()];
             let endings = both(&world, &consents, &records, later).expect("nobody kills them");

@@ -12,7 +12,7 @@ use crate::base::duration::Span;
 use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::plan::targets::Touch;
 use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
-use crate::engine::run::attempt::{give_back, why_not_start};
+use crate::engine::run::executor::{give_back, why_not_start};
 use crate::engine::run::left;
 use crate::engine::run::lock::LockLost;
 use crate::op::{self, DataDirState, Observations};

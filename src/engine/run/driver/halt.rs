@@ -6,7 +6,7 @@ use crate::base::id::RunId;
 use crate::engine::event::{CallEnd, EventKind, Outcome, RunOutcome};
 use crate::engine::plan::promises::{Promise, Shortfall};
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
-use crate::engine::run::attempt;
+use crate::engine::run::executor;
 use crate::engine::run::journal::JournalError;
 use crate::engine::run::lock::LockLost;
 use crate::engine::run::next::owed_give_backs;
@@ -187,7 +187,7 @@ impl Driver<'_, '_> {
         let mut lines = Vec::new();
         for step in owed_give_backs(self.plan, &state) {
             for call in &step.calls {
-                let result = if attempt::give_back(self, step, call).await { "done" } else { "FAILED" };
+                let result = if executor::give_back(self, step, call).await { "done" } else { "FAILED" };
                 lines.push(format!("Cleanup {result}: {}", action(call)));
             }
         }

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use super::{Driver, Halt};
 use crate::engine::event::EventKind;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
-use crate::engine::run::attempt;
+use crate::engine::run::executor;
 use crate::engine::run::state::{State, doubtful_holds, doubtful_services};
 use crate::observe::together::together;
 use crate::op::host::HostAnswer;
@@ -62,7 +62,7 @@ impl Driver<'_, '_> {
             let done = |taken: &&PlannedCall| self.recorder.with_state(|state| state.is_call_done(&take.path, taken));
             let pairs = take.calls.iter().filter(done).filter_map(|taken| {
                 let given = give.calls.iter().find(|given| given.host == taken.host)?;
-                Some(async move { Some((taken, attempt::hold_lost(self, (take, taken), (give, given)).await?)) })
+                Some(async move { Some((taken, executor::hold_lost(self, (take, taken), (give, given)).await?)) })
             });
             for (taken, saw) in join_all(pairs).await.into_iter().flatten() {
                 self.done_again(take, taken, &saw)?;
@@ -97,7 +97,7 @@ impl Driver<'_, '_> {
             self.recorder
                 .with_state(|state| named.filter(|(step, call)| state.is_call_done(&step.path, call)).collect())
         };
-        let probes = prepared(&["etcd.restore"]).into_iter().map(|(step, call)| attempt::probe(self, step, call));
+        let probes = prepared(&["etcd.restore"]).into_iter().map(|(step, call)| executor::probe(self, step, call));
         let gone = join_all(probes).await.into_iter().find_map(|probe| match probe {
             Some(Err(Undone::NotYet(saw))) => Some(saw),
             _ => None,

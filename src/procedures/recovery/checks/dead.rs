@@ -71,7 +71,12 @@ pub(super) const LEAVE_OUT: &str = "leave it out of --dead, so that its data is 
 impl Dead {
     /// Lists what still responds on a host that was declared dead, as checked from the bastion and each other host.
     /// Example: `its peer port, asked from etcd-1,`.
-    fn signs_of_life(&self, context: &StepContext<'_>, observations: &Observations, host: &Host) -> Vec<String> {
+    fn list_responding_services(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        host: &Host,
+    ) -> Vec<String> {
         let mut signs = Vec::new();
         if has_answered(observations.service(&host.name)) {
             signs.push("its shell".to_owned());
@@ -95,7 +100,7 @@ impl Dead {
     fn alive(&self, context: &StepContext<'_>, observations: &Observations) -> Vec<String> {
         let hosts = self.hosts.iter().filter_map(|name| context.cluster.host(name));
         let first_sign = |host: &Host| {
-            let what = self.signs_of_life(context, observations, host).into_iter().next()?;
+            let what = self.list_responding_services(context, observations, host).into_iter().next()?;
             Some(format!("{} is not dead: {what} responds", host.name))
         };
         hosts.filter_map(first_sign).collect()

@@ -38,12 +38,12 @@ async fn unread_input_is_not_run_as_the_next_script() {
     let first = reader(&world).await;
     let run = "2026-11-20-1304-aaaa";
     let marker = marker(run);
-    let mut life = marker.life();
+    let mut attempt = marker.attempt();
     world.ask(write_marker(&marker, false)).await.unwrap();
-    life.pid += 1;
+    attempt.pid += 1;
     let append = op::AppendJournal {
         run: run.parse().unwrap(),
-        life: Some(life),
+        attempt: Some(attempt),
         held: true,
         from_seq: 1,
         text: tempting(&world),

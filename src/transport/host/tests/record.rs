@@ -14,7 +14,7 @@ async fn exactly_one_of_two_operators_gets_the_marker() {
     let (winner, loser) = if one.is_ok() { (&ours, &theirs) } else { (&theirs, &ours) };
     let refused = if one.is_ok() { two } else { one }.unwrap_err();
     assert!(refused.fault == Fault::Refused && refused.message.contains(winner.run.as_str()), "{refused}");
-    let clear = |run: &Marker| op::ClearMarker { run: run.run.clone(), life: None };
+    let clear = |run: &Marker| op::ClearMarker { run: run.run.clone(), attempt: None };
     assert_eq!(world.ask(clear(loser).into()).await.unwrap(), HostAnswer::Done);
     let observed = world.ask(op::ReadMarker.into()).await.unwrap();
     assert_eq!(observed, HostAnswer::Marker(Some(winner.clone())), "only its own run clears it");
@@ -42,7 +42,7 @@ async fn a_process_whose_run_was_taken_over_changes_neither_marker_nor_journal()
     let second = Marker { pid_started: first.pid_started * 10 + 1, ..first.clone() };
     let append = |by: &Marker, from_seq: u64| op::AppendJournal {
         run: by.run.clone(),
-        life: Some(by.life()),
+        attempt: Some(by.attempt()),
         held: from_seq < 3,
         from_seq,
         text: format!("{{\"seq\":{from_seq}}}\n"),
@@ -58,7 +58,7 @@ async fn a_process_whose_run_was_taken_over_changes_neither_marker_nor_journal()
     let refused = world.ask(append(&first, 2).into()).await.unwrap_err();
     assert_eq!(refused.fault, Fault::Refused);
     assert!(refused.message.contains(&second.who), "{refused}");
-    let clear = |by: &Marker| op::ClearMarker { run: by.run.clone(), life: Some(by.life()) };
+    let clear = |by: &Marker| op::ClearMarker { run: by.run.clone(), attempt: Some(by.attempt()) };
     world.ask(clear(&first).into()).await.unwrap();
     assert_eq!(world.ask(op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(Some(second.clone())));
     world.ask(clear(&second).into()).await.unwrap();
@@ -74,7 +74,7 @@ async fn the_copy_of_the_journal_has_each_record_once() {
     let run = tag("x").run;
     let append = |from_seq: u64, text: &str| op::AppendJournal {
         run: run.clone(),
-        life: None,
+        attempt: None,
         held: false,
         from_seq,
         text: text.to_owned(),
@@ -129,7 +129,7 @@ async fn the_last_summary_of_each_run_is_read_back_and_one_of_another_format_is_
     let newer = RunSummary { schema: "etcdops/run-summary/v99".to_owned(), ..sample(2, "stop") };
     for (from_seq, summary) in [(1, sample(1, "restart")), (2, last.clone()), (1, newer)] {
         let (run, text) = (summary.run.clone(), format!("{{\"seq\":{from_seq}}}\n"));
-        let append = op::AppendJournal { run, life: None, held: false, from_seq, text, summary: summary.into() };
+        let append = op::AppendJournal { run, attempt: None, held: false, from_seq, text, summary: summary.into() };
         world.ask(append.into()).await.unwrap();
     }
     let left = world.ask(op::Leftovers { any_freeze: false }.into()).await.unwrap();

@@ -48,7 +48,7 @@ async fn clusters_on_one_host_have_their_own_marker_and_fence() {
         }
         let Some((_, hosts, _)) = all.get(gone) else { break };
         for other in &runs {
-            let op = op::ClearMarker { run: other.run.clone(), life: None };
+            let op = op::ClearMarker { run: other.run.clone(), attempt: None };
             ask(hosts, op.into()).await;
         }
         ask(hosts, start.clone().into()).await;
@@ -97,7 +97,7 @@ async fn runs_exclude_each_other_if_inventories_name_one_cluster_differently() {
     assert!(refused.fault == Fault::Refused && refused.message.contains(first.run.as_str()), "{refused}");
     assert_eq!(ask(&two, op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(Some(first.clone())));
     // The other operator may also give the run up.
-    let clear = op::ClearMarker { run: first.run.clone(), life: None };
+    let clear = op::ClearMarker { run: first.run.clone(), attempt: None };
     ask(&two, clear.into()).await.unwrap();
     assert_eq!(ask(&one, op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(None));
     ask(&two, write_marker(&second, false)).await.unwrap();

@@ -5,7 +5,7 @@ use futures_util::FutureExt;
 use futures_util::future::{Either, LocalBoxFuture, ready, select};
 use serde_json::json;
 
-use super::Attempt;
+use super::CallExecutor;
 use super::holding::{Conditions, Objection};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
@@ -47,7 +47,7 @@ pub(super) struct EarlyGuards<'d> {
     lost: LocalBoxFuture<'d, Option<LockLost>>,
 }
 
-impl<'d> Attempt<'d, '_, '_> {
+impl<'d> CallExecutor<'d, '_, '_> {
     /// Runs the probe. The first probe is nearly always followed by a call, so it also prefetches the guards' queries.
     pub(super) async fn probe_with_guards(
         &self,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::Attempt;
+use super::CallExecutor;
 use super::wait::WaitTracker;
 use crate::base::duration::Span;
 use crate::engine::event::CallEnd;
@@ -44,7 +44,7 @@ impl From<Unmet> for Objection {
     }
 }
 
-impl Attempt<'_, '_, '_> {
+impl CallExecutor<'_, '_, '_> {
     /// Whether the step's `done_when` holds, so that there is nothing to do.
     pub(super) async fn holds_already(&self) -> Result<bool, Halt> {
         Ok(!self.call.done_when.is_empty() && self.judge(&self.call.done_when).await?.is_ok())

@@ -1,6 +1,6 @@
 //! Starts a member again if its stop has cost the quorum although the plan promised no outage.
 
-use super::{Attempt, LONGEST_PAUSE};
+use super::{CallExecutor, LONGEST_PAUSE};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::model::Model;
@@ -20,7 +20,7 @@ pub(in crate::engine::run) const ELECTION: Span = Span::seconds(15);
 const RETURN: Span = Span::seconds(120);
 const THAW_ATTEMPTS: usize = 3;
 
-impl Attempt<'_, '_, '_> {
+impl CallExecutor<'_, '_, '_> {
     /// Verifies the quorum after a stop. Returns the call's failure if quorum was lost.
     pub(super) async fn keep_quorum(&self) -> Result<Option<CallEnd>, Halt> {
         if self.so_far().attempts == 0 || !self.promises_quorum() || self.await_quorum(ELECTION).await {

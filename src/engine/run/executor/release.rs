@@ -1,6 +1,6 @@
 //! Probes calls and releases holds outside the executor's loop, without writing to the journal.
 
-use super::{Attempt, LONGEST_PAUSE};
+use super::{CallExecutor, LONGEST_PAUSE};
 use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::driver::Driver;
 use crate::step::{Probe, Undone};
@@ -12,7 +12,7 @@ pub(in crate::engine::run) async fn hold_lost(
     (take, taken): StepCall<'_>,
     (give, given): StepCall<'_>,
 ) -> Option<String> {
-    let (take, give) = (Attempt::new(driver, take, taken).ok()?, Attempt::new(driver, give, given).ok()?);
+    let (take, give) = (CallExecutor::new(driver, take, taken).ok()?, CallExecutor::new(driver, give, given).ok()?);
     if give.probe().await.is_err() {
         return None;
     }
@@ -28,29 +28,29 @@ pub(in crate::engine::run) async fn probe(
     step: &PlannedStep,
     call: &PlannedCall,
 ) -> Option<Probe> {
-    Some(Attempt::new(driver, step, call).ok()?.probe().await)
+    Some(CallExecutor::new(driver, step, call).ok()?.probe().await)
 }
 
 /// Returns whether the probe confirms the release. Nothing is recorded in the journal.
 pub(in crate::engine::run) async fn give_back(driver: &Driver<'_, '_>, step: &PlannedStep, call: &PlannedCall) -> bool {
-    let Ok(attempt) = Attempt::new(driver, step, call) else {
+    let Ok(executor) = CallExecutor::new(driver, step, call) else {
         return false;
     };
-    let context = attempt.context();
-    while attempt.has_time() {
-        let (probe, observations) = driver.observe(|observations| attempt.ask(None, observations)).await;
+    let context = executor.context();
+    while executor.has_time() {
+        let (probe, observations) = driver.observe(|observations| executor.ask(None, observations)).await;
         if probe.is_ok() {
             return true;
         }
-        if let Some(next) = attempt.action.call(&context, &observations) {
-            let _replied = driver.transport.perform(&next, &attempt).await;
+        if let Some(next) = executor.action.call(&context, &observations) {
+            let _replied = driver.transport.perform(&next, &executor).await;
         }
         driver.transport.pause(LONGEST_PAUSE).await;
     }
     false
 }
 
-impl Attempt<'_, '_, '_> {
+impl CallExecutor<'_, '_, '_> {
     async fn probe(&self) -> Probe {
         let (context, before) = (self.context(), self.so_far().before);
         self.driver.observe(|observations| self.action.probe(&context, before.as_ref(), observations)).await.0

@@ -2,12 +2,12 @@
 
 use std::sync::PoisonError;
 
-use super::Attempt;
+use super::CallExecutor;
 use crate::engine::event::EventKind;
 use crate::op::host::{HostAnswer, HostOp};
 use crate::op::{Call, CallError, Fault, Reply, THIS_MACHINE, To, Watch};
 
-impl Watch for Attempt<'_, '_, '_> {
+impl Watch for CallExecutor<'_, '_, '_> {
     fn bytes(&self, done: u64, total: Option<u64>) {
         if !self.is_progress_due(done, total) {
             return;
@@ -25,7 +25,7 @@ impl Watch for Attempt<'_, '_, '_> {
 /// The shortest time between two progress messages. The last one is always shown.
 const PROGRESS_EVERY: jiff::SignedDuration = jiff::SignedDuration::from_millis(200);
 
-impl Attempt<'_, '_, '_> {
+impl CallExecutor<'_, '_, '_> {
     fn is_progress_due(&self, done: u64, total: Option<u64>) -> bool {
         let now = self.driver.transport.now();
         let mut last = self.progress_shown.lock().unwrap_or_else(PoisonError::into_inner);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::holding::{Conditions, Objection};
-use super::{Attempt, later};
+use super::{CallExecutor, later};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::engine::registry;
@@ -134,7 +134,7 @@ impl WaitTracker {
     }
 }
 
-impl Attempt<'_, '_, '_> {
+impl CallExecutor<'_, '_, '_> {
     /// Returns a status line if the wait should continue, and an error otherwise. `saw` says why the expectations are
     /// unmet.
     pub(super) async fn check_progress(

@@ -37,7 +37,7 @@ use super::watchdog::{DeadEnd, Needs, Watchdog};
 const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
-pub(super) struct Attempt<'d, 'a, 'r> {
+pub(super) struct CallExecutor<'d, 'a, 'r> {
     driver: &'d Driver<'a, 'r>,
     step: &'d PlannedStep,
     call: &'d PlannedCall,
@@ -68,7 +68,7 @@ enum Turn {
     End(CallEnd),
 }
 
-impl<'d, 'a, 'r> Attempt<'d, 'a, 'r> {
+impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     pub(super) fn new(
         driver: &'d Driver<'a, 'r>,
         step: &'d PlannedStep,

@@ -1,12 +1,12 @@
 //! Checks the findings of `health` again, right before a change that they can forbid.
 
-use super::Attempt;
+use super::CallExecutor;
 use super::holding::Objection;
 use crate::engine::plan::guarded::{Concern, Guarded};
 use crate::findings::{Change, Report};
 use crate::op::{Observations, Query};
 
-impl<'d> Attempt<'d, '_, '_> {
+impl<'d> CallExecutor<'d, '_, '_> {
     pub(super) fn guarded(&self) -> Option<Guarded<'d>> {
         let mut all = Guarded::all(&self.driver.plan.steps);
         all.find(|guarded| guarded.step.path == self.step.path && guarded.call.host == self.call.host)

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{Attempt, LONGEST_PAUSE, SHORTEST_PAUSE, Turn, later};
+use super::{CallExecutor, LONGEST_PAUSE, SHORTEST_PAUSE, Turn, later};
 use crate::engine::event::CallEnd;
 use crate::engine::run::driver::Halt;
 use crate::op::host::{DetachedState, HostAnswer};
 use crate::op::{self, Call, CallError, Fault, Observation, Observations, Query, To};
 
-impl Attempt<'_, '_, '_> {
+impl CallExecutor<'_, '_, '_> {
     /// Decides whether to retry a failed call whose effect the probe does not show.
     pub(super) fn after_failure(&mut self, error: &CallError, saw: &str, observations: &Observations) -> Turn {
         let again = error.maybe_done || self.action.is_temporary(error);
