@@ -84,8 +84,9 @@ fn newest(wanted: WantedVersion, to: WantedVersion, available: Option<&[Version]
         let mut sorted = available.to_vec();
         sorted.sort_unstable();
         let known: Vec<String> = sorted.iter().map(ToString::to_string).collect();
-        let on_the_way = if wanted == to { String::new() } else { format!(", which the upgrade path to {to} needs,") };
-        format!("etcd {wanted}{on_the_way} is not available; found: {}", known.join(", "))
+        let intermediate_note =
+            if wanted == to { String::new() } else { format!(", which the upgrade path to {to} needs,") };
+        format!("etcd {wanted}{intermediate_note} is not available; found: {}", known.join(", "))
     })
 }
 
@@ -96,7 +97,10 @@ fn newest(wanted: WantedVersion, to: WantedVersion, available: Option<&[Version]
 pub fn path_up(from: Version, to: WantedVersion, available: Option<&[Version]>) -> Result<Vec<WantedVersion>, String> {
     let goal = to.version();
     if goal.major != from.major {
-        return Err(format!("no supported upgrade path from etcd {from} to {to}: choose a version of etcd {}", from.major));
+        return Err(format!(
+            "no supported upgrade path from etcd {from} to {to}: choose a version of etcd {}",
+            from.major
+        ));
     }
     if goal.series() < from.series() || to.patch.is_some() && goal < from {
         return Err(format!("members run etcd {from} already: etcdops downgrade --to {to}"));

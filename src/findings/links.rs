@@ -42,7 +42,7 @@ impl Links {
     }
 
     /// Whether quorum may depend on the link between two members.
-    fn both_ways(&self, one: &str, other: &str) -> Outcome<String> {
+    fn check_both_directions(&self, one: &str, other: &str) -> Outcome<String> {
         match (self.connection(one, other), self.connection(other, one)) {
             (Outcome::Passed, Outcome::Passed)
             | (Outcome::Failed(_), Outcome::Failed(_))
@@ -88,7 +88,7 @@ impl Links {
         }
         let possible = self.can_elect(&left, needed, Untested::Working);
         let pairs = left.iter().enumerate().flat_map(|(at, one)| left[at + 1..].iter().map(move |other| (one, other)));
-        let outcomes = pairs.map(|(one, other)| self.both_ways(one, other));
+        let outcomes = pairs.map(|(one, other)| self.check_both_directions(one, other));
         let (mut gaps, mut broken) = (Vec::new(), Vec::new());
         for outcome in outcomes {
             match outcome {
@@ -124,7 +124,7 @@ impl Links {
 
     /// A leader needs links to a quorum, itself included. Its followers need no links to each other.
     fn can_elect(&self, up: &[&str], needed: usize, untested: Untested) -> bool {
-        let linked = |leader: &str, voter: &str| match self.both_ways(leader, voter) {
+        let linked = |leader: &str, voter: &str| match self.check_both_directions(leader, voter) {
             Outcome::Passed => true,
             Outcome::Failed(_) => false,
             Outcome::NotChecked(Gap::Failed(_)) => untested == Untested::Working,

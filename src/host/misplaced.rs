@@ -229,8 +229,8 @@ impl<'a> Homes<'a> {
 
 /// Whether two hosts of the inventory lead to one unit on one machine.
 fn is_same_unit((one, found): (&Host, &ServiceState), (other, there): (&Host, &ServiceState)) -> bool {
-    let same_way = one.shell == other.shell && one.service.unit == other.service.unit;
-    same_way || found.invocation.is_some() && found.invocation == there.invocation
+    let same_target = one.shell == other.shell && one.service.unit == other.service.unit;
+    same_target || found.invocation.is_some() && found.invocation == there.invocation
 }
 
 #[cfg(test)]

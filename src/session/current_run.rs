@@ -36,19 +36,19 @@ impl Connections {
         if context.global.no_ssh {
             return Self::default();
         }
-        let mut ways = BTreeMap::new();
+        let mut connections = BTreeMap::new();
         for stored in runs.filter(|stored| is_open(&runs_view::row(stored))) {
             let cluster = &stored.plan.cluster;
-            if !ways.contains_key(&cluster.name) {
+            if !connections.contains_key(&cluster.name) {
                 let settings = context.settings_of(cluster).await.ok();
-                let way = settings.and_then(|settings| {
+                let connection = settings.and_then(|settings| {
                     let transport = RealTransport::of_cluster(&settings.cluster, None, None).ok()?;
                     Some((settings.cluster, transport))
                 });
-                ways.insert(cluster.name.clone(), way);
+                connections.insert(cluster.name.clone(), connection);
             }
         }
-        Self(ways)
+        Self(connections)
     }
 
     /// Builds a run's row from its record and any host responses that arrive within `HOST_TIMEOUT`.

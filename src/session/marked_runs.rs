@@ -81,7 +81,7 @@ pub(crate) async fn find(
             OtherRun::find(marker, context.runs().load(&marker.run).ok(), &asked, transport).await
         };
         let needed_hosts = known.map(|run| run.summary.needed_hosts.clone()).unwrap_or_default();
-        let has_ended = !matches!(other.progress, RunProgress::UnderWay | RunProgress::Elsewhere);
+        let has_ended = !matches!(other.progress, RunProgress::Running | RunProgress::Elsewhere);
         let is_failed_recovery = has_ended && known.is_some_and(takeover::is_possible);
         let hosts = hosts.into_iter().map(str::to_owned).collect();
         found.push(MarkedRun { marker: marker.clone(), hosts, other, needed_hosts, is_failed_recovery });

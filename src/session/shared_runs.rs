@@ -124,7 +124,7 @@ pub(crate) fn named<'r>(runs: &'r KnownRuns, name: &str) -> Option<&'r KnownRun>
 /// needed.
 pub(crate) fn to_take_over(run: &KnownRun) -> Result<(String, Option<String>), Failure> {
     let other = OtherRun::summarized(&run.summary, run.from.clone());
-    if !matches!(other.progress, RunProgress::Elsewhere | RunProgress::UnderWay) {
+    if !matches!(other.progress, RunProgress::Elsewhere | RunProgress::Running) {
         return Ok((other.run.to_string(), other.from));
     }
     Err(Failure::refused(format!("run {} of {} {}", other.run, run.summary.operator.who, other.state()))

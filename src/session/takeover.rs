@@ -36,7 +36,7 @@ fn is_part_of_recovery(run: &RunSummary) -> bool {
 /// Whether the run belongs to a recovery, and its process is known to have ended.
 pub(crate) fn is_possible(run: &KnownRun) -> bool {
     let progress = OtherRun::summarized(&run.summary, None).progress;
-    is_part_of_recovery(&run.summary) && !matches!(progress, RunProgress::UnderWay | RunProgress::Elsewhere)
+    is_part_of_recovery(&run.summary) && !matches!(progress, RunProgress::Running | RunProgress::Elsewhere)
 }
 
 /// The recoveries that have changed something, and are neither done nor abandoned.

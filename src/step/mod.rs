@@ -217,7 +217,7 @@ pub trait Action: Send + Sync {
     }
     /// The host has accepted an earlier call and is still completing it. Meanwhile only the probe is repeated: no call is made, and an error
     /// that the earlier call reported does not fail the step.
-    fn is_under_way(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {
+    fn is_in_progress(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {
         false
     }
     /// The calls that `--manual` prints. No observations are available.

@@ -175,17 +175,17 @@ type Connected = (Box<dyn Socket>, Option<Forward>);
 /// The local Unix socket that leads to the target through ssh.
 async fn forward_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNotes) -> Result<Forward, DialError> {
     with_notes(notes, |notes| notes.stage = Stage::Connecting);
-    let way = hosts.forward_to(&target.host, target.port).await;
-    way.map_err(|error| {
+    let forward = hosts.forward_to(&target.host, target.port).await;
+    forward.map_err(|error| {
         DialError::new(error.fault, format!("through ssh: {}", error.message)).with_symptom(error.symptom)
     })
 }
 
 async fn connect_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNotes) -> Result<Connected, DialError> {
-    let way = forward_through_ssh(hosts, target, notes).await?;
-    let socket = UnixStream::connect(&way.socket).await;
+    let forward = forward_through_ssh(hosts, target, notes).await?;
+    let socket = UnixStream::connect(&forward.socket).await;
     let socket = socket.map_err(|error| DialError::new(Fault::Connect, format!("through ssh: {error}")))?;
-    Ok((Box::new(socket), Some(way)))
+    Ok((Box::new(socket), Some(forward)))
 }
 
 async fn resolve(target: &Address, notes: &SharedNotes) -> Result<Vec<SocketAddr>, DialError> {

@@ -69,7 +69,7 @@ impl SentRequest<'_> {
             // The port did not respond before. The dialer knows how long to wait for such a port.
             self.dialer.dial(&self.target, Protocol::Http1, &self.notes).await?;
         }
-        if self.dialer.tries_both_ways(&self.target)
+        if self.dialer.tries_both_routes(&self.target)
             && let Ok(direct) = self.dialer.client(&self.target, true, &self.notes).await
         {
             match self.exchange(&direct).await {

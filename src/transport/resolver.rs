@@ -48,8 +48,8 @@ impl HostAccess<'_> {
 
     async fn socket_to(&self, server: &str) -> Result<Box<dyn Socket>, String> {
         match self.hosts.forward(self.host, server, PORT, TIMEOUT).await {
-            Ok(way) => {
-                let socket = UnixStream::connect(&way.socket).await.map_err(|error| error.to_string())?;
+            Ok(forward) => {
+                let socket = UnixStream::connect(&forward.socket).await.map_err(|error| error.to_string())?;
                 Ok(Box::new(socket))
             }
             // The host is this machine.

@@ -325,19 +325,19 @@ mod tests {
 
     #[test]
     fn a_closed_stdout_is_not_an_error_and_a_full_disk_is() {
-        let ways: [fn(&Ui, &str); 2] = [Ui::data, |ui, text| ui.raw(text.as_bytes())];
+        let writers: [fn(&Ui, &str); 2] = [Ui::data, |ui, text| ui.raw(text.as_bytes())];
         for (kind, error) in [
             (std::io::ErrorKind::BrokenPipe, ""),
             (std::io::ErrorKind::StorageFull, "error: the results cannot be written: no storage space\n"),
         ] {
-            for write in ways {
+            for write in writers {
                 let talk = Buffer::default();
                 let (data, screen) = (Box::new(Failing(vec![kind])), Screen::plain(80));
                 let ui = Ui::with(OutputOptions::default(), screen, data, Box::new(talk.clone()));
                 write(&ui, "one");
                 assert!(ui.data_closed());
                 // Another attempt would end with a closed pipe, and the loss would be forgotten.
-                for write in ways {
+                for write in writers {
                     write(&ui, "two");
                 }
                 assert_eq!(ui.data_lost(), !error.is_empty());
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_under_way_stays_below_other_text_and_leaves_nothing_behind() {
+    fn status_line_stays_last_and_is_cleared() {
         let screen = Screen { live: true, ..Screen::plain(80) };
         let (ui, captured) = Ui::captured(OutputOptions::default(), screen);
         ui.status(Some("waiting"));

@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn items_change_in_their_own_way_of_writing() {
+    fn edits_preserve_quoting_style() {
         assert_eq!(set(TEXT, "/a/0", "--x=a,b=c").unwrap(), TEXT.replace("--x=1", "--x=a,b=c"));
         assert_eq!(set(TEXT, "/a/1", "--y=3: 3 # no").unwrap(), TEXT.replace("--y=2", "--y=3: 3 # no"));
         assert_eq!(set(TEXT, "/a/0", "--y=3: 3 # no").unwrap(), TEXT.replace("--x=1", "'--y=3: 3 # no'"));

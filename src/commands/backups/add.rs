@@ -24,8 +24,8 @@ impl BackupCommands<'_> {
             reuse: false,
         };
         let added = self.perform(BackupStoreOp::Add(add)).await.map_err(|error| {
-            let way = way_in(&args.file, &error, "etcdops backups add");
-            Failure::of(Exit::Refused, &error).hint(way.unwrap_or_else(|| NOTHING_ADDED.to_owned()))
+            let hint = import_hint(&args.file, &error, "etcdops backups add");
+            Failure::of(Exit::Refused, &error).hint(hint.unwrap_or_else(|| NOTHING_ADDED.to_owned()))
         })?;
         if let BackupStoreResponse::Found(Some(kept)) = added {
             let ui = &self.context.ui;
@@ -45,7 +45,7 @@ impl BackupCommands<'_> {
 }
 
 /// Suggests a command that makes a rejected file usable, by unpacking or salvaging it.
-pub(in crate::commands) fn way_in(file: &Path, error: &CallError, then: &str) -> Option<String> {
+pub(in crate::commands) fn import_hint(file: &Path, error: &CallError, then: &str) -> Option<String> {
     let is_damaged = || {
         let source = File::open(file).and_then(FileSource::new);
         error.fault == Fault::Garbage && (file.is_dir() || source.is_ok_and(|source| Database::begins(&source)))

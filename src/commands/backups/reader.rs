@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tokio::task::block_in_place;
 
-use super::add::way_in;
+use super::add::import_hint;
 use super::{backup_list_of, find, newest_or_named, revision};
 use crate::base::hint::etcdops;
 use crate::etcd_files::keys::DatabasePart;
@@ -37,7 +37,7 @@ pub(in crate::commands) fn unusable(path: &str, error: &CallError) -> Failure {
             .hint("check the path, or list the backups: etcdops backups list");
     }
     let failure = Failure::refused(format!("cannot {}", error.what)).cause(&error.message);
-    match way_in(Path::new(path), error, "etcdops backups verify") {
+    match import_hint(Path::new(path), error, "etcdops backups verify") {
         Some(hint) => failure.hint(hint),
         None => failure,
     }

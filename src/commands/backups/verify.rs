@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::add::way_in;
+use super::add::import_hint;
 use super::reader::{BackupReader, path_of, unusable};
 use super::{backup_list_of, no_backups};
 use crate::base::hint::etcdops;
@@ -86,7 +86,7 @@ fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failu
         count => format!("{} failed verification", text::count(count, "backup")),
     };
     let hint = match (is_path(name), damaged.is_empty()) {
-        (true, _) => way_in(Path::new(name), error, "etcdops backups verify")
+        (true, _) => import_hint(Path::new(name), error, "etcdops backups verify")
             .unwrap_or_else(|| format!("check the file, then run: {}", etcdops("backups verify").arg(name))),
         (false, true) => "no corruption was found. Fix the error above, then run: etcdops backups verify".to_owned(),
         (false, false) => "take a new backup: etcdops backup".to_owned(),

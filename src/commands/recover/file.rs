@@ -5,7 +5,7 @@ use std::path::Path;
 use super::from_backup::Chosen;
 use super::{ADDING, Restorer};
 use crate::base::quote::quote;
-use crate::commands::backups::add::{own_name, way_in};
+use crate::commands::backups::add::{import_hint, own_name};
 use crate::op::backup_store::Add;
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
 use crate::session::calls::call_backup_store;
@@ -46,6 +46,6 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
 
 fn refused(file: &Path, error: &CallError) -> Failure {
     let hint = "nothing was changed; list the backups with: etcdops backups list";
-    let way = way_in(file, error, "etcdops recover --from-backup");
-    Failure::of(Exit::Refused, error).hint(way.unwrap_or(hint.to_owned()))
+    let specific_hint = import_hint(file, error, "etcdops recover --from-backup");
+    Failure::of(Exit::Refused, error).hint(specific_hint.unwrap_or(hint.to_owned()))
 }

@@ -27,12 +27,12 @@ pub(super) async fn query_again(
     }
     let now = observe(cluster, transport, cluster.call_timeout, Depth::Brief).await;
     // The plan was made with the other lines, and the run itself may have changed settings that this check reads.
-    let way = |cluster: &ClusterConfig, host: &str| {
+    let route = |cluster: &ClusterConfig, host: &str| {
         let host = cluster.host(host)?;
         Some((host.shell.clone(), host.service.unit.clone()))
     };
     let mut changed = stored.plan.hosts();
-    changed.retain(|host| way(planned, host) != way(cluster, host));
+    changed.retain(|host| route(planned, host) != route(cluster, host));
     if !changed.is_empty() {
         let found = misplaced::find(settings, &cluster.hosts, &now, transport).await;
         if let Some(found) = found.iter().find(|found| changed.contains(&found.host.as_str())) {

@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unfinished_addition_is_reported_with_both_ways_out() {
+    fn unfinished_addition_is_reported_with_both_options() {
         let entry = crate::cluster::inventory::ClusterEntry::empty("c");
         let cluster = ClusterConfig { hosts: vec![Host::named("etcd-4")], ..entry.config };
         let told = |name: &str, learner| {

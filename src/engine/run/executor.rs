@@ -228,7 +228,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         observations: &Observations,
         early_guards: Option<EarlyGuards<'d>>,
     ) -> Result<Turn, Halt> {
-        if self.action.is_under_way(&self.context(), observations) {
+        if self.action.is_in_progress(&self.context(), observations) {
             return Ok(self.wait_for_effect(&saw));
         }
         if let Some(error) = self.failure.take() {

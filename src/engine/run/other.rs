@@ -20,7 +20,7 @@ use crate::transport::{Transport, ask_host};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunProgress {
     /// Its process is running on this machine.
-    UnderWay,
+    Running,
     /// It has ended, or was cut off before its first change, and holds nothing.
     Over,
     /// It has failed, was stopped, or could not clean up, and holds nothing: it blocks no other run, and can be resumed.
@@ -102,7 +102,7 @@ impl OtherRun {
     /// Completes a sentence that starts with the run's name.
     pub fn state(&self) -> String {
         match &self.progress {
-            RunProgress::UnderWay => "is running on this machine".to_owned(),
+            RunProgress::Running => "is running on this machine".to_owned(),
             RunProgress::Over => "has finished, but its lock remains".to_owned(),
             RunProgress::Resumable => "did not finish and can be resumed".to_owned(),
             RunProgress::Unfinished(holds) => format!("is unfinished ({})", holds.join("; ")),
@@ -116,10 +116,10 @@ impl OtherRun {
         let (resume, abandon) = (self.command("resume"), self.command("runs abandon"));
         match &self.progress {
             // `runs show` would fail, because another account has the journal.
-            RunProgress::UnderWay if self.from.is_some() => {
+            RunProgress::Running if self.from.is_some() => {
                 Hint::text("wait for the run, or interrupt it with Ctrl-C in its terminal")
             }
-            RunProgress::UnderWay => etcdops("runs show").arg(self.run.to_string()).arg("--follow").into(),
+            RunProgress::Running => etcdops("runs show").arg(self.run.to_string()).arg("--follow").into(),
             RunProgress::Over => abandon.into(),
             RunProgress::Resumable => Hint::from(resume).line(Hint::when("or abandon the run", abandon)),
             RunProgress::Unfinished(_) => Hint::from(resume).line(Hint::when("if it cannot be resumed", abandon)),
@@ -136,7 +136,7 @@ fn progress(summary: &RunSummary) -> RunProgress {
     let mut holds = state.holds.clone();
     if state.ended.is_none() && !state.abandoned {
         match operator::is_process_alive(&summary.operator) {
-            Some(true) => return RunProgress::UnderWay,
+            Some(true) => return RunProgress::Running,
             None => return RunProgress::Elsewhere,
             Some(false) if state.changes_began && holds.is_empty() => {
                 holds.push("its process was killed".to_owned());

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_changes_in_its_own_way_of_writing() {
+    fn edit_preserves_flag_syntax() {
         for (text, wanted) in [
             ("etcd --name a --x", "etcd --name b --x"),
             ("etcd --name=a --x", "etcd --name=b --x"),

@@ -79,13 +79,13 @@ pub(super) fn values(service: &ServiceState, tls: bool, end: End) -> Values {
     let prefix = if end == End::Client && !set("client-cert-file").is_empty() { "client-" } else { "" };
     let mut variables = vec![("user", service.user.clone().unwrap_or_default())];
     let cert = set(&format!("{prefix}cert-file"));
-    let way = match (tls, cert.is_empty(), tls_switch(settings, "peer-", "auto-tls")) {
+    let mode = match (tls, cert.is_empty(), tls_switch(settings, "peer-", "auto-tls")) {
         (false, ..) | (true, true, true) => "plain",
         (true, false, _) => "tls",
         (true, true, false) => "none",
     };
-    let file = |value: String| if way == "tls" { value } else { String::new() };
-    variables.push(("way", way.to_owned()));
+    let file = |value: String| if mode == "tls" { value } else { String::new() };
+    variables.push(("way", mode.to_owned()));
     variables.push(("cert", file(cert)));
     variables.push(("key", file(set(&format!("{prefix}key-file")))));
     let ca = file(set("trusted-ca-file"));

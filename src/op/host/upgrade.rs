@@ -70,14 +70,14 @@ impl Op for Upgrade {
             SETTINGS,
             FUNCTIONS,
         ];
-        let (way, what) = match &self.from {
+        let (method, what) = match &self.from {
             Install::Binaries(dir) => ("programs", dir),
             Install::Package(name) => ("package", name),
             Install::Command(command) => ("command", command),
         };
         Ok(Script::new(&functions, "op_upgrade")
             .with("version", &self.version)
-            .with("way", way)
+            .with("way", method)
             .with("what", what)
             .with("flags", self.flags.join("\n"))
             .with("name", OFTEN))

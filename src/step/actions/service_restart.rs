@@ -58,7 +58,7 @@ impl Action for ServiceRestart {
     }
 
     /// systemd restarts a unit after the call has returned. A second call would stop the new process.
-    fn is_under_way(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
+    fn is_in_progress(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
         is_being_restarted(context, observations)
     }
 
@@ -116,7 +116,7 @@ mod tests {
                 let observations: Observations =
                     restart.asks(&context).into_iter().zip(unit(active, sub, "old")).collect();
                 assert_eq!(
-                    restart.is_under_way(&context, &observations),
+                    restart.is_in_progress(&context, &observations),
                     waits,
                     "{active} ({sub}) after {attempts} calls"
                 );

@@ -15,7 +15,7 @@ use crate::transport::tls::{Protocol, no_tls};
 
 impl Dialer {
     /// Whether a direct connection is tried before ssh.
-    pub fn tries_both_ways(&self, target: &Address) -> bool {
+    pub fn tries_both_routes(&self, target: &Address) -> bool {
         self.route_to(target) == Route::Auto
     }
 

@@ -54,9 +54,9 @@ impl Dialer {
         let (Err(_), Some(hosts)) = (&direct, &self.hosts) else {
             return direct.map(|(socket, _)| socket);
         };
-        let way = hosts.forward(host, &target.host, target.port, TIMEOUT).await;
-        let way = way.map_err(|error| DialError::new(error.fault, error.message))?;
-        let socket = UnixStream::connect(way.socket).await;
+        let forward = hosts.forward(host, &target.host, target.port, TIMEOUT).await;
+        let forward = forward.map_err(|error| DialError::new(error.fault, error.message))?;
+        let socket = UnixStream::connect(forward.socket).await;
         let socket = socket.map_err(|error| DialError::new(Fault::Connect, error.to_string()))?;
         Ok(Box::new(socket))
     }

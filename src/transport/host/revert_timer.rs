@@ -46,7 +46,7 @@ pub(super) fn values(
         None if by_restart => return Err("it is not known under which peer URL this member is reached".to_owned()),
         None => String::new(),
     };
-    let way = if by_restart { "restart" } else { "put" };
+    let method = if by_restart { "restart" } else { "put" };
     let by_key = known_by_key(settings, "") || by_restart && known_by_key(settings, "peer-");
     if by_key && !service.programs.iter().any(|program| program == "curl") {
         return Err("curl is missing, and only curl can recognise etcd by the key of its certificate".to_owned());
@@ -59,7 +59,7 @@ pub(super) fn values(
     };
     let tls = |of, flags| tls_flags(settings, of, flags);
     let revert_timer = Script::new(&[manager(host).script(), REVERT_TIMER], "")
-        .with("way", way)
+        .with("way", method)
         .with("name", name)
         .with("turn", turn.0.as_secs())
         .with("round", round.0.as_secs())
@@ -75,7 +75,7 @@ pub(super) fn values(
         .with("level", to_set(service));
     let script = scripts.step(&revert_timer, Feed::Lifeline)?.text;
     Ok(vec![
-        ("way", way.to_owned()),
+        ("way", method.to_owned()),
         ("instead", instead.to_owned()),
         ("lease_script", encode_base64(script.as_bytes())),
     ])
@@ -126,10 +126,10 @@ mod tests {
     }
 
     #[test]
-    fn the_way_to_revert_depends_on_the_version() {
-        for (version, way) in [(Version::new(3, 4, 23), "put"), (Version::new(3, 5, 0), "restart")] {
+    fn revert_method_depends_on_the_version() {
+        for (version, method) in [(Version::new(3, 4, 23), "put"), (Version::new(3, 5, 0), "restart")] {
             let values = revert_timer_values(&service_state(version)).unwrap();
-            assert_eq!(values[0], ("way", way.to_owned()));
+            assert_eq!(values[0], ("way", method.to_owned()));
         }
         assert!(revert_timer_values(&ServiceState::default()).is_err());
     }

@@ -70,7 +70,7 @@ fn a_line_of_ours_reads_back() {
 const FILE: &str = "# etcd\n\nETCD_NAME=a\nETCD_DATA_DIR='/var/lib/etcd'\n  ETCD_LOG = \"x\" \n;old\nDAEMON_ARGS=\"--token 'one' \\\n--state 'new' --x\"\nETCD_NAME=b\nLAST=1";
 
 #[test]
-fn a_value_changes_in_its_own_way_of_writing_and_nothing_else_does() {
+fn edit_preserves_quoting_and_other_lines() {
     let cases = [
         ("ETCD_NAME", "c", "ETCD_NAME=b\n", "ETCD_NAME=c\n"),
         ("ETCD_DATA_DIR", "/srv", "'/var/lib/etcd'", "'/srv'"),

@@ -14,7 +14,7 @@ use crate::transport::process;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The advice if credentials are missing.
-const WAYS: &str =
+const CREDENTIALS_HINT: &str =
     "put them into ~/.aws/credentials (`aws configure` does), or set $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY";
 
 /// An access key with its secret.
@@ -154,9 +154,9 @@ pub(super) async fn access(place: &OffSite, environment: &AwsEnvironment<'_>) ->
             access.from
         )
     } else if let Some(named) = named {
-        format!("the files of the AWS tools have no credentials for profile {named}: {WAYS}")
+        format!("the files of the AWS tools have no credentials for profile {named}: {CREDENTIALS_HINT}")
     } else {
-        format!("there are no credentials: {WAYS}")
+        format!("there are no credentials: {CREDENTIALS_HINT}")
     })
 }
 

@@ -40,8 +40,10 @@ impl BackupStore {
             return Err(refused(format!("it is damaged: {why}")));
         }
         let entry = match entries.iter().find(|entry| entry.path == DATABASE) {
-            None => return Err(refused(v2_way(&kept, "it holds only what `etcdctl backup` made"))),
-            Some(_) if only_v2(&whole) => return Err(refused(v2_way(&kept, "it holds data of the v2 API alone"))),
+            None => return Err(refused(v2_restore_hint(&kept, "it holds only what `etcdctl backup` made"))),
+            Some(_) if only_v2(&whole) => {
+                return Err(refused(v2_restore_hint(&kept, "it holds data of the v2 API alone")));
+            }
             Some(entry) => entry,
         };
         let path = draft.dir().join(SNAPSHOT);
@@ -106,7 +108,7 @@ fn only_v2(whole: &Inspected) -> bool {
     whole.v2_data && whole.content.keys == 0
 }
 
-fn v2_way(kept: &StoredBackup, what: &str) -> String {
+fn v2_restore_hint(kept: &StoredBackup, what: &str) -> String {
     let name = &kept.manifest.name;
     format!("{what}: etcdops recover --from-backup {name} brings that back")
 }

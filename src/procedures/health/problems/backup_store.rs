@@ -18,7 +18,7 @@ pub(crate) fn complete(health: &mut Health, evidence: &Evidence, backup_list: &B
     // A backup that was taken after the loss has only the present state.
     let lost_at = record.findings.iter().filter_map(|finding| finding.found.parse().ok());
     let kept = lost_at.min().and_then(|at| backup_list.furthest(record.cluster_id, at));
-    let way = match kept {
+    let restore_hint = match kept {
         Some(kept) => from_backup(Some(&kept.manifest.name)),
         None => Hint::when(
             "The backup store has no backup from before the loss. If you have one elsewhere",
@@ -27,6 +27,7 @@ pub(crate) fn complete(health: &mut Health, evidence: &Evidence, backup_list: &B
     };
     let unnamed = from_backup(None);
     for problem in health.problems_mut() {
-        problem.hint = problem.hint.lines().map(|line| if line == unnamed { way.clone() } else { line }).collect();
+        problem.hint =
+            problem.hint.lines().map(|line| if line == unnamed { restore_hint.clone() } else { line }).collect();
     }
 }

@@ -13,13 +13,14 @@ use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Ver
 /// The hosts have the tools, such as curl, to turn off debug logging on their own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct WayBack {
+pub struct LogLevelRevertible {
     /// The hosts; default: the step's.
     #[schemars(extend("x-host" = true))]
     pub of: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<WayBack>("way_back").asks_steps_host(HostParameter::List("of"));
+pub const KIND: ConditionKind =
+    ConditionKind::of::<LogLevelRevertible>("way_back").asks_steps_host(HostParameter::List("of"));
 
 /// What the host lacks to send a request to its own etcd, and what to install.
 fn missing(host: Option<&Host>, service: &ServiceState) -> Option<(&'static str, &'static str)> {
@@ -45,7 +46,7 @@ fn missing(host: Option<&Host>, service: &ServiceState) -> Option<(&'static str,
     (!has(other)).then_some((lacks, wants))
 }
 
-impl Condition for WayBack {
+impl Condition for LogLevelRevertible {
     fn text(&self, context: &StepContext<'_>) -> String {
         let of = hosts(&self.of, context).join(", ");
         format!("{of} can turn debug logging off without this machine")
@@ -115,7 +116,7 @@ mod tests {
                 ..ServiceState::default()
             };
             let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
-            let condition = WayBack { of: vec!["etcd-1".to_owned()] };
+            let condition = LogLevelRevertible { of: vec!["etcd-1".to_owned()] };
             let mut verdict = None;
             with_context(|context| verdict = Some(condition.judged(context, &observations)));
             verdict.unwrap()
@@ -137,7 +138,7 @@ mod tests {
                 ..ServiceState::default()
             };
             let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
-            let condition = WayBack { of: vec!["etcd-1".to_owned()] };
+            let condition = LogLevelRevertible { of: vec!["etcd-1".to_owned()] };
             let mut verdict = None;
             with_context(|context| verdict = Some(condition.judged(context, &observations)));
             verdict.unwrap()
@@ -154,7 +155,7 @@ mod tests {
             let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
             let mut verdict = None;
             with_context(|context| {
-                verdict = Some(WayBack { of: vec!["etcd-1".to_owned()] }.judged(context, &observations))
+                verdict = Some(LogLevelRevertible { of: vec!["etcd-1".to_owned()] }.judged(context, &observations))
             });
             verdict.unwrap()
         };

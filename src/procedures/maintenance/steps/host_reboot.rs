@@ -81,7 +81,7 @@ impl Action for HostReboot {
     }
 
     /// A host stays reachable while it shuts down, for example for the seconds that etcd waits for its watchers, but starts nothing new.
-    fn is_under_way(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
+    fn is_in_progress(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
         request(context, observations)
             .is_some_and(|request| request.map_or_else(CallError::is_connection_fault, is_accepted))
     }
@@ -159,7 +159,7 @@ mod tests {
         let failed = |fault| Observation::Failed(CallError::new(fault, "look", "etcd-1", "failed"));
         let reboot = HostReboot { starts_etcd: true };
         with_context(|context| {
-            assert!(!reboot.is_under_way(context, &Observations::default()), "nothing was requested");
+            assert!(!reboot.is_in_progress(context, &Observations::default()), "nothing was requested");
             let context = StepContext { attempts: 1, last_attempt: 1, ..*context };
             for (request, waits) in [
                 (state(DetachedState::Vanished), true),
@@ -172,7 +172,7 @@ mod tests {
             ] {
                 let answers: Observations =
                     reboot.asks(&context).into_iter().zip([boot_observation("a"), request.clone()]).collect();
-                assert_eq!(reboot.is_under_way(&context, &answers), waits, "{request:?}");
+                assert_eq!(reboot.is_in_progress(&context, &answers), waits, "{request:?}");
             }
         });
     }

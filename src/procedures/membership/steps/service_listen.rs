@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_is_refused_if_another_listener_of_etcd_is_in_the_way() {
+    fn port_of_another_etcd_listener_is_refused() {
         let clients = ("listen-client-urls", "http://10.0.0.1:4001, http://127.0.0.1:4001");
         let set = [clients, ("listen-metrics-urls", "http://127.0.0.1:2381")];
         let refused = |now: &str, url: &str| moved(now, &set, url).unwrap_err();

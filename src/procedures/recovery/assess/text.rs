@@ -167,13 +167,13 @@ pub fn start_as_it_is(hosts: &[String]) -> String {
 /// command that takes `--dead`.
 pub fn how_to_read(unread: &[Unread], command: &str) -> String {
     let (silent, answering): (Vec<&Unread>, Vec<&Unread>) = unread.iter().partition(|unread| unread.is_silent());
-    let mut ways: Vec<String> =
+    let mut hints: Vec<String> =
         answering.iter().map(|Unread { host, error }| format!("{host}: {}", error.message)).collect();
     if !silent.is_empty() {
         let dead: Vec<String> = silent.iter().map(|unread| format!("--dead {}", quote(&unread.host))).collect();
-        ways.push(format!("make the host reachable or, if it is gone for good: {command}{}", dead.join(" ")));
+        hints.push(format!("make the host reachable or, if it is gone for good: {command}{}", dead.join(" ")));
     }
-    ways.join("; ")
+    hints.join("; ")
 }
 
 /// The names of these hosts.

@@ -119,7 +119,7 @@ fn a_survivor_and_a_backup_show_what_they_lose() {
             ("from-survivor", "3 log entries (possibly acknowledged); writes that only etcd-1 and etcd-3 had"),
             ("from-backup", "at least 1,204 revisions since the backup, 41 minutes ago"),
         ]
-        .map(|(way, loses)| (way, loses.to_owned()))
+        .map(|(method, loses)| (method, loses.to_owned()))
     );
     assert_eq!(
         choices.all[0].refusal().as_deref(),

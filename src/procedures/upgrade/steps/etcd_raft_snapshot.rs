@@ -57,7 +57,7 @@ impl Action for RaftSnapshot {
         Some(context.call(To::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::LogEntries { count: ENTRIES } }))
     }
 
-    fn is_under_way(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
+    fn is_in_progress(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
         crate::step::actions::service_restart::is_being_restarted(context, observations)
     }
 

@@ -119,7 +119,7 @@ fn what_runs_beside_its_unit_could_not_be_stopped() {
 }
 
 #[test]
-fn a_masked_unit_is_in_the_way_only_while_etcd_runs_in_it() {
+fn masked_unit_conflicts_only_while_running() {
     let mut service = ServiceState {
         active: "active".to_owned(),
         main_pid: Some(41),
@@ -142,7 +142,7 @@ fn a_masked_unit_is_in_the_way_only_while_etcd_runs_in_it() {
 }
 
 #[test]
-fn the_level_is_the_one_that_was_set_last_by_whichever_way() {
+fn latest_log_level_change_wins() {
     let set = |level: &str| format!("2025-11-20T12:30:00Z etcd[1]: globalLogLevel set to \"{level}\"");
     let (old, new) = (Version::new(3, 4, 23), Version::new(3, 5, 30));
     for (version, settings, log, level) in [

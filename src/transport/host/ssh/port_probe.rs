@@ -68,8 +68,8 @@ mod tests {
         let read = |told: &str| destination(&SshSettings::from(told));
         let told = "user ops\nhostname 10.0.0.7\nport 2222\nproxyusefdpass no\n";
         assert_eq!(read(told), Some(("10.0.0.7".to_owned(), 2222)));
-        for way in ["proxyjump bastion", "proxycommand nc %h %p"] {
-            assert_eq!(read(&format!("{told}{way}\n")), None, "{way}");
+        for route in ["proxyjump bastion", "proxycommand nc %h %p"] {
+            assert_eq!(read(&format!("{told}{route}\n")), None, "{route}");
         }
         assert_eq!(read(&format!("{told}proxyjump none\n")), Some(("10.0.0.7".to_owned(), 2222)));
         for text in ["", "hostname x\n", "hostname x\nport many\n"] {

@@ -116,7 +116,7 @@ fn three_clusters_of_one_with_the_same_ids_are_three() {
 }
 
 #[test]
-fn two_ways_to_one_member_are_one_member() {
+fn member_with_two_endpoints_counts_once() {
     let mut cluster = cluster(1);
     cluster.hosts[0].client_url = Some(url(1));
     let started =

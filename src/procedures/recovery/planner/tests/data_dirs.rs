@@ -45,7 +45,11 @@ fn damaged_data_dir_with_intact_database_is_restored() {
 
     let none = [1, 2, 3].map(|number| broken(number, "database: page 45: calls itself page 7", false));
     let choices = found(&none).choices(&cluster(), &[backup(400)], None);
-    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("from-backup"), "nothing whole is left on the disks");
+    assert_eq!(
+        recommended(&choices).map(|(method, ..)| method),
+        Some("from-backup"),
+        "nothing whole is left on the disks"
+    );
 }
 
 /// Every host has got a new address: enough intact data directories, and no quorum ever.
@@ -92,7 +96,7 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
     let still =
         |number| Some(DataDirState { sound_database: true, consistent_index: 50, ..member_data(number, 50, 50) });
     let choices = found(&[moved(1), still(2), still(3)]).choices(&cluster(), &[], None);
-    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
+    assert_eq!(recommended(&choices).map(|(method, ..)| method), Some("start"));
 }
 
 /// A restore left its log in another place than the one that the unit names.
@@ -154,11 +158,11 @@ fn members_that_never_started_are_counted_and_not_waited_for() {
     let wanted = ("from-survivor", "etcdops recover --from-survivor etcd-1", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
     let choices = found(&[grown(1, 2), grown(2, 2), grown(3, 2)]).choices(&cluster(), &[], None);
-    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"), "3 of 5 are enough");
+    assert_eq!(recommended(&choices).map(|(method, ..)| method), Some("start"), "3 of 5 are enough");
 }
 
 #[test]
-fn a_way_that_has_just_failed_is_not_recommended_again() {
+fn failed_method_is_not_recommended_again() {
     let mut findings = found(&[Some(member_data(1, 9, 9)), Some(member_data(2, 9, 9)), None]);
     findings.services.insert("etcd-1".to_owned(), ServiceState { exists: true, ..ServiceState::default() });
     let mut after_failure_on = |hosts: &[&str]| {
@@ -204,10 +208,10 @@ fn a_majority_that_has_forgotten_is_not_started() {
         &[],
         None,
     );
-    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
+    assert_eq!(recommended(&choices).map(|(method, ..)| method), Some("start"));
     let choices =
         found(&[Some(member_data(1, 106, 106)), Some(member_data(2, 6, 6)), None]).choices(&cluster(), &[], None);
-    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
+    assert_eq!(recommended(&choices).map(|(method, ..)| method), Some("start"));
 }
 
 /// The cluster serves, and knows less than it did.
@@ -303,7 +307,7 @@ fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
     // Without the old data only the restored data can be started, which is not done without a question.
     let alone = |number| restored(number).map(|data_dir| DataDirState { beside: Vec::new(), ..data_dir });
     let choices = found(&[alone(1), alone(2), alone(3)]).choices(&cluster(), &[], Some(&record));
-    assert_eq!(recommended(&choices).map(|(way, ..)| way), Some("start"));
+    assert_eq!(recommended(&choices).map(|(method, ..)| method), Some("start"));
     assert_eq!(choices.without_loss(), None);
 }
 
@@ -328,7 +332,7 @@ fn sound(number: u64, commit: u64, revision: u64) -> DataDirState {
     DataDirState { sound_database: true, revision, ..member_data(number, commit, commit) }
 }
 
-fn ways(choices: &Choices) -> Vec<&str> {
+fn list_methods(choices: &Choices) -> Vec<&str> {
     choices.all.iter().filter(|choice| choice.refused.is_none()).map(|choice| choice.method.name()).collect()
 }
 
@@ -340,7 +344,7 @@ fn blank_data_dir_is_ignored_if_the_cluster_had_keys() {
     let off = found(&[Some(blank.clone()), None, Some(empty())]);
     for (backups, record) in [(vec![backup(3000)], None), (vec![backup(3000)], Some(&record))] {
         let choices = off.choices(&cluster(), &backups, record);
-        assert_eq!((ways(&choices), choices.recommended), (vec!["from-backup"], None));
+        assert_eq!((list_methods(&choices), choices.recommended), (vec!["from-backup"], None));
     }
     let better = off.choices(&cluster(), &[], Some(&record)).better.unwrap();
     assert_contains(&better, "Start etcd-2 if you can. No other host has intact data");
@@ -353,7 +357,7 @@ fn blank_data_dir_is_ignored_if_the_cluster_had_keys() {
     assert_contains(&survivor.loses(), "No data was found on etcd-1 and etcd-3");
 
     let new = found(&[Some(sound(1, 4, 1)), Some(sound(2, 4, 1)), None]);
-    assert_eq!(recommended(&new.choices(&cluster(), &[], None)).map(|(way, ..)| way), Some("start"));
+    assert_eq!(recommended(&new.choices(&cluster(), &[], None)).map(|(method, ..)| method), Some("start"));
 }
 
 #[test]
@@ -368,10 +372,10 @@ fn no_loss_is_claimed_only_if_all_hosts_have_their_data() {
 
 /// A backup without a host that is off loses two revisions, and old data on all others loses nearly everything.
 #[test]
-fn nothing_is_recommended_if_a_way_for_a_person_to_decide_loses_less() {
+fn nothing_is_recommended_if_a_manual_choice_loses_less() {
     let aside = |number| Some(DataDirState { beside: vec![old(number, 5)], ..empty() });
     let choices = found(&[aside(1), None, aside(3)]).choices(&cluster(), &[backup(998)], None);
-    assert_eq!(ways(&choices), ["from-backup", "put-back"]);
+    assert_eq!(list_methods(&choices), ["from-backup", "put-back"]);
     assert_eq!(choices.recommended, None);
 }
 
@@ -393,7 +397,7 @@ fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommende
         let wanted = ("put-back", "etcdops recover --put-back etcd-1,etcd-2,etcd-3", "nothing".to_owned());
         assert_eq!(recommended(&choices), Some(wanted));
         assert_contains(&choices.all[choices.recommended.unwrap()].what, "/srv/after on etcd-1");
-        assert_eq!(ways(&choices), ["put-back", "from-backup"], "the older data is not offered");
+        assert_eq!(list_methods(&choices), ["put-back", "from-backup"], "the older data is not offered");
     }
 
     // Nothing is left of the newer data.

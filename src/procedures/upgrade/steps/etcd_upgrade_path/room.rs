@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn room_is_needed_for_all_that_is_sent_and_for_the_way_back() {
+    fn space_is_needed_for_uploads_and_rollback() {
         let installed = BTreeMap::from([("/opt/bin/etcd".to_owned(), 28), ("/usr/bin/etcdctl".to_owned(), 12)]);
         let unit = ServiceState { installed, data_dir: Some("/srv/data".to_owned()), ..ServiceState::default() };
         let units = BTreeMap::from([("etcd-1", &unit)]);
