@@ -12,7 +12,7 @@ use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
 use crate::cluster::url_policy::{Guarded, UrlPolicy};
 use crate::observe::services;
 use crate::op::host::RunOutput;
-use crate::op::{self, Call, CallError, Fault, HostAnswer, HostOp, Reply, THIS_MACHINE, Tag, To, Watch};
+use crate::op::{self, Call, CallError, Fault, HostOp, HostResponse, Reply, THIS_MACHINE, Tag, To, Watch};
 use crate::procedures::backup::store::{BackupStore, Plain};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::transport::dial::Dialer;
@@ -144,11 +144,11 @@ impl RealTransport {
             },
             To::Bastion { command, .. } => Box::pin(run_locally(command, timeout)).await.map(Reply::Ran),
             To::Host { host, op, tag } => {
-                let mut answer = Box::pin(self.on_host(host, op, tag.as_ref(), timeout, watch)).await;
-                if let (Ok(HostAnswer::Service(service)), Some(records)) = (&mut answer, &self.records) {
+                let mut response = Box::pin(self.on_host(host, op, tag.as_ref(), timeout, watch)).await;
+                if let (Ok(HostResponse::Service(service)), Some(records)) = (&mut response, &self.records) {
                     services::remember(records, &self.cluster, host, service);
                 }
-                answer.map(Reply::Host)
+                response.map(Reply::Host)
             }
         }
     }
@@ -160,7 +160,7 @@ impl RealTransport {
         tag: Option<&Tag>,
         timeout: Duration,
         watch: &dyn Watch,
-    ) -> Result<HostAnswer, CallError> {
+    ) -> Result<HostResponse, CallError> {
         let failed = |fault, why: &str| CallError::new(fault, "use the shell", host, why);
         let Some(hosts) = &self.hosts else {
             return Err(failed(Fault::Unsupported, "hosts cannot be reached from here"));
@@ -202,9 +202,9 @@ impl Transport for RealTransport {
         }
         Box::pin(async move {
             let watch = scrub::Watched(watch);
-            let mut answer = self.carry_out(call, &watch).await;
-            scrub::answer(&mut answer);
-            answer
+            let mut response = self.carry_out(call, &watch).await;
+            scrub::redact_response(&mut response);
+            response
         })
     }
 

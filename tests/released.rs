@@ -68,7 +68,7 @@ impl Release {
     }
 
     /// The commands of `alone.txt` give the same results for the release's inventory and runbook.
-    fn assert_answers_without_a_cluster(self, cli: &Cli) {
+    fn assert_works_without_a_cluster(self, cli: &Cli) {
         for name in ["etcdops.yaml", "notice.yaml"] {
             cli.write(name, &text(&self.file(name)));
         }
@@ -81,7 +81,7 @@ impl Release {
     }
 
     /// Applies the saved plan of `restore-keys`, undoes the earlier run, and runs the commands of `cluster.txt`.
-    fn restore_keys_and_compare_answers(self, lab: &Lab) {
+    fn restore_keys_and_compare_responses(self, lab: &Lab) {
         let keys = || lab.etcdctl(&["get", "--prefix", "/app/"]);
 
         lab.etcdops(&["apply", fixture(&self.file("keys.plan.json")).to_str().unwrap(), "--yes"]).good();

@@ -132,7 +132,7 @@ impl PrivateKeys {
         let content = private_bytes(path)?;
         let shown = path.display().to_string();
         let other = |why: String| KeyError::Other(shown.clone(), why);
-        let asking = Asking { ask: ask.cloned(), answers: Arc::default() };
+        let asking = Asking { ask: ask.cloned(), passphrases: Arc::default() };
         let bytes = content.expose().as_slice();
         if bytes.starts_with(b"-----BEGIN") && !bytes.starts_with(b"-----BEGIN AGE") {
             let key = age::ssh::Identity::from_buffer(bytes, Some(shown.clone()));
@@ -177,7 +177,7 @@ impl PrivateKeys {
 #[derive(Clone)]
 struct Asking {
     ask: Option<Arc<AskPassphrase>>,
-    answers: Arc<Mutex<HashMap<String, Secret<String>>>>,
+    passphrases: Arc<Mutex<HashMap<String, Secret<String>>>>,
 }
 
 impl age::Callbacks for Asking {
@@ -192,13 +192,13 @@ impl age::Callbacks for Asking {
     }
 
     fn request_passphrase(&self, description: &str) -> Option<SecretString> {
-        let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = answers.get(description) {
+        let mut passphrases = self.passphrases.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = passphrases.get(description) {
             return Some(known.expose().clone().into());
         }
-        let answer = self.ask.as_ref()?(description)?;
-        answers.insert(description.to_owned(), answer.clone());
-        Some(answer.expose().clone().into())
+        let passphrase = self.ask.as_ref()?(description)?;
+        passphrases.insert(description.to_owned(), passphrase.clone());
+        Some(passphrase.expose().clone().into())
     }
 }
 

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_torn_or_foreign_is_no_answer() {
+    fn truncated_or_malformed_output_is_rejected() {
         for torn in ["", "a:3\nxy", "a:3\nxyz\n", "a!Zm9v"] {
             assert_eq!(Frame::parse(torn.as_bytes(), "N"), Err(FrameError::Torn), "{torn}");
         }

@@ -17,7 +17,7 @@ pub(super) fn requesting_shell() -> Option<CompletedShell> {
 }
 
 /// Prints the candidates; nothing if anything fails.
-pub(super) fn answer(shell: CompletedShell, argv: impl Iterator<Item = OsString>, command: Command) {
+pub(super) fn print_completions(shell: CompletedShell, argv: impl Iterator<Item = OsString>, command: Command) {
     std::panic::set_hook(Box::new(|_| {}));
     let lines = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| match shell {
         CompletedShell::Bash => for_bash(command),

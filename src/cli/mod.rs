@@ -61,7 +61,7 @@ pub fn accepts(argv: &[impl AsRef<std::ffi::OsStr>]) -> Result<(), clap::Error> 
 /// Runs etcdops and returns the exit code. Never exits or panics. `argv[0]` is the binary name.
 pub fn run(argv: impl IntoIterator<Item = OsString>) -> u8 {
     if let Some(shell) = complete::requesting_shell() {
-        complete::answer(shell, argv.into_iter(), command());
+        complete::print_completions(shell, argv.into_iter(), command());
         return Exit::Done.code();
     }
     catch_panics();

@@ -105,13 +105,13 @@ fn make_resolver(address: Option<SocketAddr>, timeout: Duration) -> Result<Tokio
 /// The URLs in the SRV records of a name; none if DNS says that there are no such records.
 async fn lookup(resolver: &TokioResolver, records: &str, is_https: bool) -> Result<Vec<String>, String> {
     // With the dot at the end no search domain is tried.
-    let answer = match resolver.lookup(format!("{records}."), RecordType::SRV).await {
-        Ok(answer) => answer,
+    let response = match resolver.lookup(format!("{records}."), RecordType::SRV).await {
+        Ok(response) => response,
         Err(error) if does_not_exist(&error) => return Ok(Vec::new()),
         Err(error) => return Err(unanswered(records, &error.to_string())),
     };
     let mut found = Vec::new();
-    for record in answer.answers() {
+    for record in response.answers() {
         let RData::SRV(srv) = &record.data else {
             continue;
         };

@@ -179,7 +179,7 @@ impl MemberState {
     }
 
     /// The state of an endpoint that has not responded.
-    pub fn without_answer(endpoint: &str) -> Self {
+    pub fn unreachable(endpoint: &str) -> Self {
         Self { endpoint: endpoint.to_owned(), ..Self::default() }
     }
 }

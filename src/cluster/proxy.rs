@@ -41,7 +41,7 @@ mod tests {
             let proxies = vec![Proxy { url: "http://proxy:23790".to_owned(), serves }];
             Observed { members, proxies, ..Observed::default() }.hidden_by_proxy().is_some()
         };
-        let silent = || vec![MemberState::without_answer("http://etcd-1:2379")];
+        let silent = || vec![MemberState::unreachable("http://etcd-1:2379")];
         assert!(hidden(true, Vec::new()) && hidden(false, Vec::new()) && hidden(true, silent()));
         assert!(!hidden(false, silent()));
     }

@@ -55,8 +55,8 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     let remaining = || Span(timeout.0.saturating_sub(started.elapsed()));
     let cluster = &settings.cluster;
     let mut evidence = observe_with_evidence(cluster, &transport, remaining(), Depth::Thorough).await;
-    let answers = |state: &MemberState| state.standing == Standing::Healthy;
-    if !evidence.observed.members.iter().any(answers) {
+    let is_healthy = |state: &MemberState| state.standing == Standing::Healthy;
+    if !evidence.observed.members.iter().any(is_healthy) {
         return Err(Failure::new(Exit::Unknown, "cannot list alarms: no member is healthy").hint("etcdops health"));
     }
     compare(

@@ -65,19 +65,19 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
     let reads = async {
         let checked = misplaced::unknown_services(context, &settings, &transport, (&hosts, !args.hosts.is_empty()));
         let first = async { tokio::join!(query(context, &transport, &hosts, args, timeout, &stream), checked) };
-        let (answers, unknown) = tokio::select! {
+        let (responses, unknown) = tokio::select! {
             found = first => found,
             // A silent host is given up sooner if its etcd does not respond either.
             never = observe_endlessly(&settings.cluster, &transport, timeout) => match never {},
         };
         // What another service has logged is not the member's log.
-        let known = answers.into_iter().filter(|answer| unknown.iter().all(|one| one.host != answer.host.name));
-        show_answers(context, known, &mut stream);
+        let known = responses.into_iter().filter(|response| unknown.iter().all(|one| one.host != response.host.name));
+        show_responses(context, known, &mut stream);
         misplaced::require_known("read the log", &unknown)?;
         while args.follow && !context.ui.data_closed() {
             tokio::time::sleep(INTERVAL).await;
-            let answers = query(context, &transport, &hosts, args, timeout, &stream).await;
-            show_answers(context, answers, &mut stream);
+            let responses = query(context, &transport, &hosts, args, timeout, &stream).await;
+            show_responses(context, responses, &mut stream);
         }
         Ok::<(), Failure>(())
     };
@@ -99,7 +99,7 @@ async fn observe_endlessly(cluster: &ClusterConfig, transport: &dyn Transport, t
 }
 
 /// The reply of a host, and when it arrived.
-struct Answer<'h> {
+struct Response<'h> {
     host: &'h Host,
     log: Result<LogState, CallError>,
     now: Timestamp,
@@ -113,18 +113,18 @@ async fn query<'h>(
     args: &LogsArgs,
     timeout: Span,
     stream: &LogStream,
-) -> Vec<Answer<'h>> {
+) -> Vec<Response<'h>> {
     let queries = hosts.iter().map(|host| {
         let query = stream.next_query(&host.name, args.grep.as_deref(), context.now(), timeout);
-        async move { Answer { host, log: ask_host(&host.name, query, transport, timeout).await, now: context.now() } }
+        async move { Response { host, log: ask_host(&host.name, query, transport, timeout).await, now: context.now() } }
     });
     join_all(queries).await
 }
 
 /// Shows new lines, sorted by time.
-fn show_answers<'h>(context: &Context, answers: impl IntoIterator<Item = Answer<'h>>, stream: &mut LogStream) {
+fn show_responses<'h>(context: &Context, responses: impl IntoIterator<Item = Response<'h>>, stream: &mut LogStream) {
     let mut records = Vec::new();
-    for Answer { host, log, now } in answers {
+    for Response { host, log, now } in responses {
         match log {
             Ok(log) => {
                 if let Some((gap, rest)) = stream.missed_lines(host, &log) {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::base::clock::rfc3339;
 use crate::base::machine;
 use crate::cluster::observed::Observed;
-use crate::playground::{self, MemberAnswer, Options, PlaygroundError, Status, Up, UpKind, default_root, layout};
+use crate::playground::{self, MemberResponse, Options, PlaygroundError, Status, Up, UpKind, default_root, layout};
 use crate::session::{Context, Exit, Failure, remembered};
 use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
@@ -152,22 +152,23 @@ async fn status(context: &Context, root: &Path) -> Result<Exit, Failure> {
     };
     let transport = playground::connect(root, &status.state);
     let observed = playground::query_members(root, &status.state, &transport).await;
-    let answers = playground::answers(root, &status.state, &observed);
+    let responses = playground::member_responses(root, &status.state, &observed);
     if ui.is_json() {
-        ui.json(&status_json(root, &status, &answers));
+        ui.json(&status_json(root, &status, &responses));
     } else {
-        ui.data(&status_table(&status, &answers).render(ui.paint(), ui.screen.data_columns));
+        ui.data(&status_table(&status, &responses).render(ui.paint(), ui.screen.data_columns));
     }
-    let exit = verdict(&observed, &answers);
+    let exit = verdict(&observed, &responses);
     if exit != Exit::Done {
         ui.hint("to start stopped members: etcdops playground up\nfor details: etcdops health");
     }
     Ok(exit)
 }
 
-fn verdict(observed: &Observed, answers: &[(String, MemberAnswer)]) -> Exit {
-    let whole =
-        answers.iter().all(|(_, answer)| matches!(answer, MemberAnswer::Healthy { .. } | MemberAnswer::NoMember));
+fn verdict(observed: &Observed, responses: &[(String, MemberResponse)]) -> Exit {
+    let whole = responses
+        .iter()
+        .all(|(_, response)| matches!(response, MemberResponse::Healthy { .. } | MemberResponse::NoMember));
     match (observed.quorum_proved, whole) {
         (true, true) => Exit::Done,
         (true, false) => Exit::Degraded,
@@ -175,7 +176,7 @@ fn verdict(observed: &Observed, answers: &[(String, MemberAnswer)]) -> Exit {
     }
 }
 
-fn status_table(status: &Status, answers: &[(String, MemberAnswer)]) -> Table {
+fn status_table(status: &Status, responses: &[(String, MemberResponse)]) -> Table {
     let mut table = Table::new([
         Column::Name("HOST"),
         Column::Name("PROCESS"),
@@ -184,12 +185,12 @@ fn status_table(status: &Status, answers: &[(String, MemberAnswer)]) -> Table {
         Column::Name("VERSION"),
         Column::Prose("MEMBER"),
     ]);
-    for (host, (_, answer)) in status.hosts.iter().zip(answers) {
-        let (member, version, tone) = match answer {
-            MemberAnswer::Healthy { role, version } => (format!("healthy, {role}"), version.as_str(), Tone::Good),
-            MemberAnswer::Ill(why) => (why.clone(), "", Tone::Bad),
-            MemberAnswer::NoProcess => ("not running".to_owned(), "", Tone::Bad),
-            MemberAnswer::NoMember => ("none (spare)".to_owned(), "", Tone::Plain),
+    for (host, (_, response)) in status.hosts.iter().zip(responses) {
+        let (member, version, tone) = match response {
+            MemberResponse::Healthy { role, version } => (format!("healthy, {role}"), version.as_str(), Tone::Good),
+            MemberResponse::Ill(why) => (why.clone(), "", Tone::Bad),
+            MemberResponse::NoProcess => ("not running".to_owned(), "", Tone::Bad),
+            MemberResponse::NoMember => ("none (spare)".to_owned(), "", Tone::Plain),
         };
         table.row([
             Cell::new(&host.host),
@@ -203,13 +204,13 @@ fn status_table(status: &Status, answers: &[(String, MemberAnswer)]) -> Table {
     table
 }
 
-fn status_json(root: &Path, status: &Status, answers: &[(String, MemberAnswer)]) -> Value {
-    let hosts = status.hosts.iter().zip(answers).map(|(host, (_, answer))| {
-        let (healthy, role, cause) = match answer {
-            MemberAnswer::Healthy { role, .. } => (Some(true), Some(role), None),
-            MemberAnswer::Ill(why) => (Some(false), None, Some(why.as_str())),
-            MemberAnswer::NoProcess => (Some(false), None, Some("its process does not run")),
-            MemberAnswer::NoMember => (None, None, None),
+fn status_json(root: &Path, status: &Status, responses: &[(String, MemberResponse)]) -> Value {
+    let hosts = status.hosts.iter().zip(responses).map(|(host, (_, response))| {
+        let (healthy, role, cause) = match response {
+            MemberResponse::Healthy { role, .. } => (Some(true), Some(role), None),
+            MemberResponse::Ill(why) => (Some(false), None, Some(why.as_str())),
+            MemberResponse::NoProcess => (Some(false), None, Some("its process does not run")),
+            MemberResponse::NoMember => (None, None, None),
         };
         json!({
             "host": host.host, "process": host.process, "pid": host.pid, "endpoint": host.client_url,

@@ -17,7 +17,7 @@ use crate::etcd_files::StoredBackup;
 use crate::op::CallError;
 use crate::procedures::backup::store::{BackupStore, is_path};
 use crate::procedures::keys::restore::KeyRestorer;
-use crate::session::act::{Answer, carry_out, given, make_plan, show};
+use crate::session::act::{ConfirmMode, carry_out, given, make_plan, show};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::closing::Inventory;
 use crate::session::inventory_change::Update;
@@ -116,7 +116,7 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
         return Ok(Exit::Done);
     }
     let inventory = Inventory { settings: &settings, update: Update::Suggest };
-    let ended = carry_out(context, Answer::of(args.act.yes), &plan, &transport, begin, inventory).await;
+    let ended = carry_out(context, ConfirmMode::of(args.act.yes), &plan, &transport, begin, inventory).await;
     run_retention::prune(context, &settings);
     let is_over = |failure: &Failure| matches!(failure.exit, Exit::Declined | Exit::Refused);
     if ended.as_ref().is_err_and(is_over) {

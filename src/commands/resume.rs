@@ -83,7 +83,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     }
     secrets::load_for_plan(context, &stored.plan, from.is_some()).await?;
     context.ensure_keys_for_plan(&settings, &transport, stored).await?;
-    let consent = act::obtain_consent(context, act::Answer::of(args.yes), &stored.plan, &state).await?;
+    let consent = act::obtain_consent(context, act::ConfirmMode::of(args.yes), &stored.plan, &state).await?;
     // Checked again: the operator may have taken minutes to answer.
     adopt::refuse_if_continued_elsewhere(&run, &transport).await?;
     let journal = run.open()?;

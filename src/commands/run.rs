@@ -102,7 +102,7 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
         act::show_before_consent(context, &plan, (&[], None), args.yes);
     }
     let inventory = Inventory { settings: &settings, update: Update::of(args.write_inventory, args.yes) };
-    let ended = act::carry_out(context, act::Answer::of(args.yes), &plan, &transport, begin_kept, inventory).await;
+    let ended = act::carry_out(context, act::ConfirmMode::of(args.yes), &plan, &transport, begin_kept, inventory).await;
     run_retention::prune(context, &settings);
     ended?;
     Ok(Exit::Done)

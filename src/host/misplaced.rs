@@ -283,7 +283,7 @@ mod tests {
         let seen = |member: Member| MemberState {
             host: cluster.host_of_member(&member).map(|host| host.name.clone()),
             member: Some(member),
-            ..MemberState::without_answer("")
+            ..MemberState::unreachable("")
         };
         let observed = Observed { members: members.map(seen).collect(), ..Observed::default() };
         let before = Remembered::default();

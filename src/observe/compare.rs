@@ -234,7 +234,7 @@ fn counts_differ(evidence: &Evidence) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observe::answers::Counted;
+    use crate::observe::responses::Counted;
     use crate::observe::sample;
 
     fn store(hash: u32, keys: u64, compacted: u64) -> StoreState {
@@ -247,7 +247,7 @@ mod tests {
             standing: Standing::Healthy,
             raft_applied_index: Some(index),
             revision: Some(revision),
-            ..MemberState::without_answer(&format!("http://e{number}"))
+            ..MemberState::unreachable(&format!("http://e{number}"))
         }
     }
 

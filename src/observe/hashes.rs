@@ -83,7 +83,7 @@ mod tests {
         let row = |(number, revision)| MemberState {
             member: Some(member(number)),
             revision: Some(revision),
-            ..MemberState::without_answer(&format!("e{number}"))
+            ..MemberState::unreachable(&format!("e{number}"))
         };
         Observed { members: (1..).zip(revisions).map(row).collect(), ..Observed::default() }
     }

@@ -58,12 +58,12 @@ impl KnownRuns {
     /// Adds the summaries in the hosts' `Leftovers` responses. A host outside the cluster may still store runs of a
     /// previous cluster, so it contributes only the run that locks it.
     #[must_use]
-    pub fn with_answers(&self, cluster: &ClusterConfig, observed: &Observed, answers: &[LeftOnHost]) -> Self {
+    pub fn with_leftovers(&self, cluster: &ClusterConfig, observed: &Observed, responses: &[LeftOnHost]) -> Self {
         let counts = |host: &String| {
             let serves = observed.sides.iter().any(|side| side.places.contains(host));
             !observed.member_list_known || serves || observed.on_host(host).is_some()
         };
-        let runs = answers.iter().filter_map(|(host, left)| {
+        let runs = responses.iter().filter_map(|(host, left)| {
             let LeftoversState { runs, marker, .. } = left.as_ref().ok()?;
             let locking = || runs.iter().find(|run| marker.as_ref().is_some_and(|marker| marker.run == run.run));
             Some((host.as_str(), if counts(host) { runs.as_slice() } else { std::slice::from_ref(locking()?) }))

@@ -4,7 +4,6 @@
 //! I/O goes through `Transport`, so tests can simulate the cluster.
 
 pub mod alarms;
-pub mod answers;
 pub mod compare;
 pub mod explained;
 pub mod hashes;
@@ -12,6 +11,7 @@ pub mod known_runs;
 pub mod losses;
 pub mod peer_ports;
 pub mod record;
+pub mod responses;
 mod routine;
 pub mod rows;
 #[cfg(test)]
@@ -44,10 +44,10 @@ use crate::op::{Call, CallError, EtcdOp, Fault, HostQuery, Observation, Query, T
 use crate::transport::{Transport, ask_host};
 
 use self::alarms::Alarm;
-use self::answers::Counted;
 use self::compare::Comparison;
 use self::losses::{CurrentState, UnexplainedLoss};
 use self::record::LastKnown;
+use self::responses::Counted;
 use self::separate::SeparateCluster;
 
 /// How thoroughly a cluster is queried.
@@ -228,12 +228,12 @@ pub fn observe_with_metrics<'a>(
         let record = LastKnown::load(cluster, transport);
         let mut survey = survey::Survey::new(cluster, transport, timeout, depth).with_metrics(metrics);
         survey.run().await;
-        let mut evidence = rows::evidence(cluster, survey.into_answers());
+        let mut evidence = rows::evidence(cluster, survey.into_responses());
         if evidence.observed.is_forked() {
             let mut again =
                 survey::Survey::new(cluster, transport, timeout.min(Span(FIRST_ATTEMPT_TIMEOUT)), Depth::Brief);
             again.run().await;
-            if rows::evidence(cluster, again.into_answers()).observed.is_forked() {
+            if rows::evidence(cluster, again.into_responses()).observed.is_forked() {
                 sides::mark_fork(&mut evidence);
             } else {
                 sides::dismiss_fork(&mut evidence);
@@ -253,7 +253,7 @@ pub(crate) async fn ask_hosts<Q: HostQuery + Clone>(
     query: Q,
     transport: &dyn Transport,
     timeout: Span,
-) -> Vec<(String, Result<Q::Answer, CallError>)> {
+) -> Vec<(String, Result<Q::Response, CallError>)> {
     let asked = hosts
         .iter()
         .map(async |host| (host.name.clone(), ask_host(&host.name, query.clone(), transport, timeout).await));

@@ -11,7 +11,7 @@ use std::future::Future;
 use futures_util::future::{Either, join_all, select};
 use jiff::{SignedDuration, Timestamp};
 
-use crate::op::host::{HostAnswer, HostOp, PeerProof, PeerState};
+use crate::op::host::{HostOp, HostResponse, PeerProof, PeerState};
 use crate::op::{self, Observation, Query};
 
 /// The maximum number of 5 s listening rounds in one test.
@@ -31,7 +31,7 @@ enum ListenerState {
 
 struct Ended<'a> {
     query: &'a Query,
-    answer: Observation,
+    response: Observation,
     at: Timestamp,
 }
 
@@ -47,56 +47,59 @@ where
     F: Future<Output = Observation>,
 {
     let (listeners, others): (Vec<&Query>, Vec<&Query>) = queries.iter().partition(|query| listens_without_end(query));
-    let have_answered = Cell::new(false);
+    let clients_done = Cell::new(false);
     let states: Vec<(&Query, Cell<ListenerState>)> =
         listeners.iter().map(|query| (*query, Cell::new(ListenerState::Rounds(0)))).collect();
     let listen = async |query: &'a Query, state: &Cell<ListenerState>| {
-        let mut answer = one(query).await;
+        let mut response = one(query).await;
         for round in 1..MOST_LISTENERS {
-            if have_answered.get() || !has_listened(&answer) {
+            if clients_done.get() || !has_listened(&response) {
                 break;
             }
             state.set(ListenerState::Rounds(round));
-            answer = one(query).await;
+            response = one(query).await;
         }
         state.set(ListenerState::Ended);
-        answer
+        response
     };
     let ask = async |query: &'a Query| {
         let listener = states.iter().find(|(listener, _)| connects_to(query, listener));
         let state = || listener.map_or(ListenerState::Ended, |(_, state)| state.get());
         let mut attempts = 1;
         loop {
-            let (before, answer) = (state(), one(query).await);
+            let (before, response) = (state(), one(query).await);
             let is_late = before != ListenerState::Ended && before == state();
-            if !is_late || !was_refused(&answer) || attempts == MOST_ATTEMPTS {
-                return answer;
+            if !is_late || !was_refused(&response) || attempts == MOST_ATTEMPTS {
+                return response;
             }
             attempts += 1;
         }
     };
     let listening = Box::pin(join_all(states.iter().map(|(query, state)| listen(query, state))));
     let asking = Box::pin(async {
-        let timed = async |query: &'a Query| Ended { query, answer: ask(query).await, at: now() };
+        let timed = async |query: &'a Query| Ended { query, response: ask(query).await, at: now() };
         let mut attempts = 1;
         loop {
             let ended = join_all(others.iter().map(|query| timed(query))).await;
             if attempts == MOST_ATTEMPTS || !may_have_missed(&ended) {
-                have_answered.set(true);
-                return ended.into_iter().map(|ended| ended.answer).collect::<Vec<_>>();
+                clients_done.set(true);
+                return ended.into_iter().map(|ended| ended.response).collect::<Vec<_>>();
             }
             attempts += 1;
         }
     });
-    let (heard, answers) = match select(listening, asking).await {
-        Either::Left((heard, answers)) => (heard, answers.await),
-        Either::Right((answers, heard)) => match answer_of_listener(&others, &answers) {
-            Some(answer) => (vec![answer; listeners.len()], answers),
-            None => (heard.await, answers),
+    let (heard, responses) = match select(listening, asking).await {
+        Either::Left((heard, responses)) => (heard, responses.await),
+        Either::Right((responses, heard)) => match infer_listener_response(&others, &responses) {
+            Some(response) => (vec![response; listeners.len()], responses),
+            None => (heard.await, responses),
         },
     };
-    let (mut heard, mut answers) = (heard.into_iter(), answers.into_iter());
-    queries.iter().filter_map(|query| if listens_without_end(query) { heard.next() } else { answers.next() }).collect()
+    let (mut heard, mut responses) = (heard.into_iter(), responses.into_iter());
+    queries
+        .iter()
+        .filter_map(|query| if listens_without_end(query) { heard.next() } else { responses.next() })
+        .collect()
 }
 
 /// The listeners in `earlier` that must be restarted for `queries`. They become open-ended, because the earlier clients
@@ -133,32 +136,33 @@ fn connects_to(query: &Query, listener: &Query) -> bool {
 
 /// Whether a client was refused, and its listener may not have been running at that time.
 fn may_have_missed(all: &[Ended<'_>]) -> bool {
-    all.iter().filter(|host| was_refused(&host.answer)).any(|host| {
+    all.iter().filter(|host| was_refused(&host.response)).any(|host| {
         let mut listeners = all.iter().filter(|other| connects_to(host.query, other.query));
         listeners.any(|listener| {
-            has_listened(&listener.answer) && listener.at.duration_since(host.at).abs() > FURTHEST_APART
+            has_listened(&listener.response) && listener.at.duration_since(host.at).abs() > FURTHEST_APART
         })
     })
 }
 
-fn was_refused(answer: &Observation) -> bool {
-    answer.read().is_ok_and(PeerState::is_refused)
+fn was_refused(response: &Observation) -> bool {
+    response.read().is_ok_and(PeerState::is_refused)
 }
 
 /// Whether the test listener bound the port and ran until its timeout.
-fn has_listened(answer: &Observation) -> bool {
-    matches!(answer.read(), Ok(PeerState { proof: PeerProof::Tcp | PeerProof::Tls, trouble: None, .. }))
+fn has_listened(response: &Observation) -> bool {
+    matches!(response.read(), Ok(PeerState { proof: PeerProof::Tcp | PeerProof::Tls, trouble: None, .. }))
 }
 
 /// Infers the listener's response from the clients' responses. Returns `None` unless all of them connected.
-fn answer_of_listener(queries: &[&Query], observations: &[Observation]) -> Option<Observation> {
+fn infer_listener_response(queries: &[&Query], observations: &[Observation]) -> Option<Observation> {
     let mut proof = None;
-    for (query, answer) in queries.iter().zip(observations) {
+    for (query, response) in queries.iter().zip(observations) {
         let Query::Host { op, .. } = query else { continue };
         if !matches!(op, HostOp::PeerReach(op::PeerReach { retry_refused: true, .. })) {
             continue;
         }
-        let Observation::Host(HostAnswer::Peer(PeerState { proof: found, fault: None, trouble: None })) = answer else {
+        let Observation::Host(HostResponse::Peer(PeerState { proof: found, fault: None, trouble: None })) = response
+        else {
             return None;
         };
         if proof != Some(PeerProof::Tls) {
@@ -166,7 +170,7 @@ fn answer_of_listener(queries: &[&Query], observations: &[Observation]) -> Optio
         }
     }
     let proof = proof?;
-    Some(Observation::Host(HostAnswer::Peer(PeerState { proof, ..PeerState::default() })))
+    Some(Observation::Host(HostResponse::Peer(PeerState { proof, ..PeerState::default() })))
 }
 
 #[cfg(test)]
@@ -191,7 +195,7 @@ mod tests {
     }
 
     fn peer(proof: PeerProof, trouble: Option<&str>) -> Observation {
-        Observation::Host(HostAnswer::Peer(PeerState {
+        Observation::Host(HostResponse::Peer(PeerState {
             proof,
             trouble: trouble.map(str::to_owned),
             ..PeerState::default()
@@ -276,7 +280,7 @@ mod tests {
                 }
                 tokio::task::yield_now().await;
             }
-            Observation::Host(HostAnswer::Peer(PeerState {
+            Observation::Host(HostResponse::Peer(PeerState {
                 proof: PeerProof::Tcp,
                 fault: Some(LinkFault::Refused),
                 ..PeerState::default()
@@ -290,8 +294,8 @@ mod tests {
     async fn a_host_tries_again_only_while_the_listener_is_late() {
         assert_eq!(reached(15, false).await, (peer(PeerProof::Tcp, None), 2));
         for (listens_from, is_blocked, expected) in [(0, true, 1), (500, false, MOST_ATTEMPTS)] {
-            let (answer, attempts) = reached(listens_from, is_blocked).await;
-            assert_eq!((was_refused(&answer), attempts), (true, expected));
+            let (response, attempts) = reached(listens_from, is_blocked).await;
+            assert_eq!((was_refused(&response), attempts), (true, expected));
         }
     }
 
@@ -324,7 +328,7 @@ mod tests {
                 }
                 tokio::task::yield_now().await;
             }
-            Observation::Host(HostAnswer::Peer(PeerState {
+            Observation::Host(HostResponse::Peer(PeerState {
                 proof: PeerProof::Tcp,
                 fault: Some(LinkFault::Refused),
                 ..PeerState::default()

@@ -6,7 +6,7 @@ mod gathered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::alarms::Alarm;
-use super::answers::EndpointAnswers;
+use super::responses::EndpointResponses;
 use super::separate::SeparateCluster;
 use super::views::{compare_lists, most_reported};
 use crate::cluster::host::{ClusterConfig, Host};
@@ -14,31 +14,31 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, MemberState, OwnList, Role, Standing};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op::Fault;
-use crate::op::etcd::StatusAnswer;
+use crate::op::etcd::EndpointStatus;
 
 use self::fill::{etcd_cause, fill, kinds};
 pub use self::gathered::evidence;
 
 /// Whether the client port accepts connections but never responds, although the peer or metrics port does. A TLS error
 /// from the peer port counts as a response.
-pub fn is_mute(endpoint: &EndpointAnswers) -> bool {
+pub fn is_mute(endpoint: &EndpointResponses) -> bool {
     let silent = matches!(endpoint.status_error(), Some(error) if error.fault == Fault::Silent);
-    let metrics_live = matches!(&endpoint.metrics, Some(Ok(answer)) if answer.status == 200);
+    let metrics_live = matches!(&endpoint.metrics, Some(Ok(response)) if response.status == 200);
     silent && (peer_port_responds(endpoint) || metrics_live)
 }
 
-fn peer_port_responds(endpoint: &EndpointAnswers) -> bool {
+fn peer_port_responds(endpoint: &EndpointResponses) -> bool {
     match &endpoint.peer_version {
-        Some(Ok(answer)) => answer.status == 200,
+        Some(Ok(response)) => response.status == 200,
         Some(Err(error)) => error.fault == Fault::Tls,
         None => false,
     }
 }
 
 /// Whether `/health` reports that linearizable reads fail.
-pub fn is_not_ready(endpoint: &EndpointAnswers) -> bool {
+pub fn is_not_ready(endpoint: &EndpointResponses) -> bool {
     let no_read = |body: &str| body.contains("RAFT NO LEADER") || body.contains("RANGE ERROR");
-    matches!(&endpoint.ready, Some(Ok(answer)) if answer.status == 503 && no_read(&answer.body))
+    matches!(&endpoint.ready, Some(Ok(response)) if response.status == 503 && no_read(&response.body))
 }
 
 /// Builds the member rows from the responses of all endpoints.
@@ -46,7 +46,7 @@ struct Reports<'a> {
     cluster: &'a ClusterConfig,
     cluster_id: Option<Id>,
     member_list_known: bool,
-    endpoints: &'a [EndpointAnswers],
+    endpoints: &'a [EndpointResponses],
     /// The endpoints that serve a separate cluster, by index.
     separate: &'a BTreeMap<usize, SeparateCluster>,
 }
@@ -65,7 +65,7 @@ impl Reports<'_> {
             }
             rows.push(row);
         }
-        self.assign_hosts_by_answers(&mut rows);
+        self.assign_hosts_by_endpoint(&mut rows);
         for (index, endpoint) in self.endpoints.iter().enumerate().filter(|(index, _)| !used[*index]) {
             let twin = self.separate.get(&index).filter(|found| found.twin);
             rows.extend(match twin {
@@ -83,7 +83,7 @@ impl Reports<'_> {
     /// Builds a member's row. Endpoints are matched by the member ID that they report, or else by URL.
     fn member_row(&self, member: &Member, common: &[Member], used: &mut [bool]) -> MemberState {
         let host = self.cluster.host_of_member(member);
-        let mut best: Option<&EndpointAnswers> = None;
+        let mut best: Option<&EndpointResponses> = None;
         let mut impostor = None;
         let others = self.endpoints.iter().enumerate();
         for (index, endpoint) in others.filter(|(index, _)| !self.separate.contains_key(index)) {
@@ -112,7 +112,7 @@ impl Reports<'_> {
             .or_else(|| Some((*UrlPolicy::of(self.cluster).to_contact(&member.client_urls).first()?).to_owned()))
             .or_else(|| host.and_then(|host| host.client_url.clone()))
             .unwrap_or_default();
-        let mut row = best.map_or_else(|| MemberState::without_answer(&url), fill);
+        let mut row = best.map_or_else(|| MemberState::unreachable(&url), fill);
         if row.cause.is_none() && best.is_none() {
             row.cause = Some(why_not_asked(member, impostor));
         }
@@ -136,7 +136,7 @@ impl Reports<'_> {
     }
 
     /// Whether this member of the cluster reported the status.
-    fn is_from(&self, status: &StatusAnswer, member: &Member) -> bool {
+    fn is_from(&self, status: &EndpointStatus, member: &Member) -> bool {
         status.member_id == member.id.0 && belongs(status, self.cluster_id)
     }
 
@@ -148,7 +148,7 @@ impl Reports<'_> {
 
     /// All alarms that members of this cluster report.
     fn alarms(&self) -> Vec<Alarm> {
-        let answering = self.endpoints.iter().filter_map(EndpointAnswers::status_ok);
+        let answering = self.endpoints.iter().filter_map(EndpointResponses::status_ok);
         let ours = answering.filter(|status| belongs(status, self.cluster_id));
         let errors = ours.filter_map(|status| status.errors.as_ref()).flatten();
         let all: BTreeSet<Alarm> = errors.filter_map(|error| Alarm::read(error)).collect();
@@ -156,7 +156,7 @@ impl Reports<'_> {
     }
 
     /// If a member's name and URLs match no host, assigns the host at whose endpoint the member responded.
-    fn assign_hosts_by_answers(&self, rows: &mut [MemberState]) {
+    fn assign_hosts_by_endpoint(&self, rows: &mut [MemberState]) {
         // If the inventory has fewer hosts than members, an endpoint may be a load balancer that leads to several of them.
         if self.cluster.hosts.len() < rows.len() {
             return;
@@ -164,7 +164,7 @@ impl Reports<'_> {
         let taken: BTreeSet<String> = rows.iter().filter_map(|row| row.host.clone()).collect();
         for row in rows.iter_mut().filter(|row| row.host.is_none()) {
             let Some(member) = &row.member else { continue };
-            let own = |endpoint: &&EndpointAnswers| {
+            let own = |endpoint: &&EndpointResponses| {
                 let status = endpoint.status_ok();
                 status.is_some_and(|status| self.is_from(status, member))
             };
@@ -180,7 +180,7 @@ impl Reports<'_> {
     }
 
     /// A row for an endpoint that is not a member, or has no known member.
-    fn stray_row(&self, endpoint: &EndpointAnswers) -> Option<MemberState> {
+    fn stray_row(&self, endpoint: &EndpointResponses) -> Option<MemberState> {
         // Endpoints from the inventory or a member list that belong to no member only matter if nothing else is known.
         if !endpoint.configured && (self.member_list_known || endpoint.expected.is_some()) {
             return None;
@@ -202,7 +202,7 @@ impl Reports<'_> {
     }
 }
 
-fn belongs(status: &StatusAnswer, cluster_id: Option<Id>) -> bool {
+fn belongs(status: &EndpointStatus, cluster_id: Option<Id>) -> bool {
     cluster_id.is_none_or(|id| id.0 == status.cluster_id)
 }
 
@@ -243,7 +243,7 @@ fn mark_as_separate(row: &mut MemberState, found: &SeparateCluster) {
 }
 
 /// The row of a separate etcd process that has the same IDs as a member.
-fn twin_row(endpoint: &EndpointAnswers, found: &SeparateCluster) -> MemberState {
+fn twin_row(endpoint: &EndpointResponses, found: &SeparateCluster) -> MemberState {
     MemberState {
         host: found.host.clone(),
         standing: Standing::Unhealthy,
@@ -259,11 +259,11 @@ fn has_url(member: &Member, host: Option<&Host>, url: &str) -> bool {
 }
 
 /// Ranks the endpoints of one member; the highest is shown. First comes one with a status, then its own URL, then a configured one.
-fn rank(endpoint: &EndpointAnswers, own_url: bool) -> (bool, bool, bool) {
+fn rank(endpoint: &EndpointResponses, own_url: bool) -> (bool, bool, bool) {
     (endpoint.status_ok().is_some(), own_url, endpoint.configured)
 }
 
-fn why_not_asked(member: &Member, impostor: Option<&EndpointAnswers>) -> Cause {
+fn why_not_asked(member: &Member, impostor: Option<&EndpointResponses>) -> Cause {
     match impostor.and_then(|endpoint| Some((endpoint, endpoint.status_ok()?))) {
         Some((endpoint, status)) => {
             etcd_cause(&format!("the client URL {} leads to another member ({:x})", endpoint.url, status.member_id))

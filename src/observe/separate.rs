@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::answers::EndpointAnswers;
+use super::responses::EndpointResponses;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 
@@ -30,7 +30,7 @@ pub struct SeparateCluster {
 /// Separate clusters, each by the index of its endpoint.
 pub(super) fn find(
     cluster: &ClusterConfig,
-    endpoints: &[EndpointAnswers],
+    endpoints: &[EndpointResponses],
     cluster_id: Option<Id>,
     members: &[Member],
 ) -> BTreeMap<usize, SeparateCluster> {
@@ -69,8 +69,8 @@ fn same_url(one: &str, other: &str) -> bool {
 
 /// Whether another process with the same IDs should count as the member instead. The one with more data wins, then the
 /// earlier endpoint.
-fn is_twin(endpoints: &[EndpointAnswers], place: usize) -> bool {
-    let weight = |endpoint: &EndpointAnswers| {
+fn is_twin(endpoints: &[EndpointResponses], place: usize) -> bool {
+    let weight = |endpoint: &EndpointResponses| {
         let revision = endpoint.status_ok().map(|status| status.revision);
         (endpoint.keys.map(|counted| counted.keys), revision)
     };
@@ -81,14 +81,14 @@ fn is_twin(endpoints: &[EndpointAnswers], place: usize) -> bool {
     })
 }
 
-pub(super) fn have_same_ids(one: &EndpointAnswers, other: &EndpointAnswers) -> bool {
-    let ids = |endpoint: &EndpointAnswers| endpoint.status_ok().map(|status| (status.cluster_id, status.member_id));
+pub(super) fn have_same_ids(one: &EndpointResponses, other: &EndpointResponses) -> bool {
+    let ids = |endpoint: &EndpointResponses| endpoint.status_ok().map(|status| (status.cluster_id, status.member_id));
     ids(one).is_some() && ids(one) == ids(other)
 }
 
 /// Two endpoints of one member (a load balancer, an alias) report the same name, URLs and start time.
-fn are_one_process(one: &EndpointAnswers, other: &EndpointAnswers) -> bool {
-    let own = |endpoint: &EndpointAnswers| {
+fn are_one_process(one: &EndpointResponses, other: &EndpointResponses) -> bool {
+    let own = |endpoint: &EndpointResponses| {
         let id = Id(endpoint.status_ok()?.member_id);
         let member = endpoint.member_list()?.iter().find(|member| member.id == id)?.clone();
         Some((member.name, member.client_urls))
@@ -99,7 +99,7 @@ fn are_one_process(one: &EndpointAnswers, other: &EndpointAnswers) -> bool {
         return false;
     }
     // A load balancer may send the query for the start time to another member than the query for the status.
-    let state = |endpoint: &EndpointAnswers| endpoint.status_ok().map(|status| (status.leader, status.raft_term));
+    let state = |endpoint: &EndpointResponses| endpoint.status_ok().map(|status| (status.leader, status.raft_term));
     if one.member_list().is_some_and(|members| members.len() > 1) && state(one) == state(other) {
         return true;
     }

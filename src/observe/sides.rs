@@ -1,7 +1,7 @@
 //! Detects a split brain. A side is a group of members that serve under one leader.
 
 use super::Evidence;
-use super::answers::EndpointAnswers;
+use super::responses::EndpointResponses;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{Cause, CauseKind, MemberState, OwnList, Role, Standing};
@@ -9,7 +9,7 @@ use crate::cluster::side::ServingSide;
 use crate::op::comparison::place_of;
 
 /// Groups the serving members by leader. Members that report different leaders during an election count as one side.
-pub(super) fn find(cluster: &ClusterConfig, endpoints: &[EndpointAnswers]) -> Vec<ServingSide> {
+pub(super) fn find(cluster: &ClusterConfig, endpoints: &[EndpointResponses]) -> Vec<ServingSide> {
     let mut by_leader: Vec<(ServingSide, bool)> = Vec::new();
     for endpoint in endpoints {
         let Some(own) = of_endpoint(cluster, endpoint) else { continue };
@@ -32,7 +32,7 @@ pub(super) fn find(cluster: &ClusterConfig, endpoints: &[EndpointAnswers]) -> Ve
     sides
 }
 
-fn of_endpoint(cluster: &ClusterConfig, endpoint: &EndpointAnswers) -> Option<ServingSide> {
+fn of_endpoint(cluster: &ClusterConfig, endpoint: &EndpointResponses) -> Option<ServingSide> {
     let (status, members) = (endpoint.status_ok()?, endpoint.member_list().unwrap_or_default());
     // The endpoint may be a load balancer.
     let own = members.iter().find(|member| member.id.0 == status.member_id);
@@ -112,23 +112,23 @@ mod tests {
     use super::*;
     use crate::observe::known_runs::tests::cluster;
     use crate::observe::sample::member;
-    use crate::op::EtcdAnswer;
-    use crate::op::etcd::StatusAnswer;
+    use crate::op::EtcdResponse;
+    use crate::op::etcd::EndpointStatus;
 
     /// The hosts of each side. Each tuple holds a member's leader, its member list, and whether it serves reads.
-    fn sides(answers: [(u64, &[u64], bool); 3]) -> Vec<String> {
+    fn sides(responses: [(u64, &[u64], bool); 3]) -> Vec<String> {
         let endpoint = |(number, (leader, list, serves)): (u64, (u64, &[u64], bool))| {
             let status =
-                StatusAnswer { cluster_id: 7, member_id: number, leader: Some(Id(leader)), ..Default::default() };
+                EndpointStatus { cluster_id: 7, member_id: number, leader: Some(Id(leader)), ..Default::default() };
             let list: Vec<_> = list.iter().copied().map(member).collect();
-            EndpointAnswers {
+            EndpointResponses {
                 status: Some(Ok((status, 1.0))),
                 members: Some(Ok((Id(7), list.into()))),
-                read: serves.then_some(Ok(EtcdAnswer::ReadDenied)),
-                ..EndpointAnswers::new(&format!("http://etcd-{number}:2379"), true, None)
+                read: serves.then_some(Ok(EtcdResponse::ReadDenied)),
+                ..EndpointResponses::new(&format!("http://etcd-{number}:2379"), true, None)
             }
         };
-        let endpoints: Vec<_> = (1..).zip(answers).map(endpoint).collect();
+        let endpoints: Vec<_> = (1..).zip(responses).map(endpoint).collect();
         find(&cluster(), &endpoints).iter().map(|side| side.places.join(" ")).collect()
     }
 

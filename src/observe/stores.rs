@@ -8,7 +8,7 @@ use crate::base::duration::Span;
 use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::op::comparison::place_of;
 use crate::op::etcd::COMPACTED;
-use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Reply, StoreState, To, Unwatched};
+use crate::op::{Call, CallError, EtcdOp, EtcdResponse, Fault, Reply, StoreState, To, Unwatched};
 use crate::transport::Transport;
 
 /// The lowest rate at which etcd hashes a database, in bytes per second. A fast host takes 5 s for 8 GB.
@@ -98,7 +98,7 @@ impl<'a> StoreReader<'a> {
 
     pub async fn count_keys(&self, revision: u64) -> Result<u64, CallError> {
         match self.query(EtcdOp::CountKeys { revision }).await? {
-            Reply::Etcd(EtcdAnswer::Counted { keys, .. }) => Ok(keys),
+            Reply::Etcd(EtcdResponse::Counted { keys, .. }) => Ok(keys),
             _ => Err(self.unexpected_reply()),
         }
     }
@@ -136,7 +136,9 @@ impl<'a> StoreReader<'a> {
 
     async fn query_hash(&self, revision: u64) -> Result<StoreHash, CallError> {
         match self.query(EtcdOp::HashKv { revision }).await? {
-            Reply::Etcd(EtcdAnswer::Hash { hash, revision, compacted }) => Ok(StoreHash { hash, revision, compacted }),
+            Reply::Etcd(EtcdResponse::Hash { hash, revision, compacted }) => {
+                Ok(StoreHash { hash, revision, compacted })
+            }
             _ => Err(self.unexpected_reply()),
         }
     }

@@ -17,13 +17,13 @@ use futures_util::future::{Either, select};
 use futures_util::stream::FuturesUnordered;
 use jiff::Timestamp;
 
-use super::answers::{Answers, Counted, EndpointAnswers, EndpointQuestion};
+use super::responses::{Counted, EndpointQuestion, EndpointResponses, Responses};
 use super::{Depth, FIRST_ATTEMPT_TIMEOUT};
 use crate::base::duration::{Span, in_seconds};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::metrics::Metrics;
-use crate::op::{Call, CallError, EtcdAnswer, Fault, Reply, Unwatched, answer_in};
+use crate::op::{Call, CallError, EtcdResponse, Fault, Reply, Unwatched, extract_response};
 use crate::transport::{SUSPICIOUS, Transport};
 
 /// The minimum time that a brief survey gives unresponsive members if the others have confirmed quorum.
@@ -61,7 +61,7 @@ pub struct Survey<'a> {
     depth: Depth,
     /// Whether to fetch each endpoint's metrics along with its status.
     reads_metrics: bool,
-    answers: Answers,
+    responses: Responses,
     /// The members of all lists that were reported.
     known: Vec<Member>,
     outstanding: BTreeSet<(usize, EndpointQuestion)>,
@@ -91,7 +91,7 @@ impl<'a> Survey<'a> {
             timeout: timeout.0,
             depth,
             reads_metrics: false,
-            answers: Answers::default(),
+            responses: Responses::default(),
             known: Vec::new(),
             outstanding: BTreeSet::new(),
             asked_twice: BTreeSet::new(),
@@ -111,8 +111,8 @@ impl<'a> Survey<'a> {
         Self { reads_metrics, ..self }
     }
 
-    pub fn into_answers(self) -> Answers {
-        self.answers
+    pub fn into_responses(self) -> Responses {
+        self.responses
     }
 
     /// Runs until all needed responses have arrived or the timeout expires.
@@ -125,7 +125,7 @@ impl<'a> Survey<'a> {
                 self.add_endpoint(url, false, None);
             }
         }
-        if self.depth == Depth::Thorough && !self.answers.endpoints.is_empty() {
+        if self.depth == Depth::Thorough && !self.responses.endpoints.is_empty() {
             self.ask_old_keys(0);
         }
         while let Some(response) = self.next().await {
@@ -166,7 +166,7 @@ impl<'a> Survey<'a> {
 
     fn spares_are_open(&self) -> bool {
         self.outstanding.iter().any(|(endpoint, _)| {
-            let place = &self.answers.endpoints[*endpoint];
+            let place = &self.responses.endpoints[*endpoint];
             let is_spare = match self.depth {
                 Depth::Thorough => !place.configured && place.expected.is_none(),
                 Depth::Brief => self.member(*endpoint).is_none() && self.transport.silent_for(&place.url) < SUSPICIOUS,
@@ -182,7 +182,7 @@ impl<'a> Survey<'a> {
         }
         let elapsed = self.transport.now().duration_since(self.asked).unsigned_abs();
         let silent_for = |(endpoint, _): &(usize, EndpointQuestion)| {
-            self.transport.silent_for(&self.answers.endpoints[*endpoint].url)
+            self.transport.silent_for(&self.responses.endpoints[*endpoint].url)
         };
         let shortest = self.outstanding.iter().map(silent_for).min().unwrap_or_default();
         let were_silent = shortest >= SUSPICIOUS + elapsed;
@@ -198,7 +198,7 @@ impl<'a> Survey<'a> {
             return self.pending.next().await;
         }
         for (endpoint, question) in std::mem::take(&mut self.outstanding) {
-            let place = &mut self.answers.endpoints[endpoint];
+            let place = &mut self.responses.endpoints[endpoint];
             if question == EndpointQuestion::Status && place.status.is_none() {
                 let text =
                     format!("no answer within {}, although other members responded", in_seconds(shortest.max(enough)));
@@ -219,13 +219,13 @@ impl<'a> Survey<'a> {
     }
 
     fn add_endpoint(&mut self, url: &str, configured: bool, expected: Option<Id>) {
-        let same = |known: &EndpointAnswers| known.url.trim_end_matches('/') == url.trim_end_matches('/');
-        if let Some(known) = self.answers.endpoints.iter_mut().find(|known| same(known)) {
+        let same = |known: &EndpointResponses| known.url.trim_end_matches('/') == url.trim_end_matches('/');
+        if let Some(known) = self.responses.endpoints.iter_mut().find(|known| same(known)) {
             known.expected = known.expected.or(expected);
             return;
         }
-        self.answers.endpoints.push(EndpointAnswers::new(url, configured, expected));
-        let index = self.answers.endpoints.len() - 1;
+        self.responses.endpoints.push(EndpointResponses::new(url, configured, expected));
+        let index = self.responses.endpoints.len() - 1;
         for question in [EndpointQuestion::Status, EndpointQuestion::Members, EndpointQuestion::Read] {
             self.ask(index, question, self.short_timeout());
         }
@@ -278,12 +278,12 @@ impl<'a> Survey<'a> {
     fn take(&mut self, response: Response) {
         let Response { endpoint, question, took_ms, reply } = response;
         self.outstanding.remove(&(endpoint, question));
-        let place = &mut self.answers.endpoints[endpoint];
+        let place = &mut self.responses.endpoints[endpoint];
         match question {
             EndpointQuestion::Status => {
                 let status = reply.and_then(|reply| match reply {
-                    Reply::Etcd(EtcdAnswer::Status(status)) => Ok((status, took_ms)),
-                    _ => Err(another_answer(&place.url)),
+                    Reply::Etcd(EtcdResponse::Status(status)) => Ok((status, took_ms)),
+                    _ => Err(unexpected_response(&place.url)),
                 });
                 // If a retry fails, keep the earlier response.
                 if status.is_ok() || place.status_ok().is_none() {
@@ -293,27 +293,27 @@ impl<'a> Survey<'a> {
             }
             EndpointQuestion::Members => {
                 let members = reply.and_then(|reply| match reply {
-                    Reply::Etcd(EtcdAnswer::Members { cluster_id, members }) => Ok((cluster_id, members)),
-                    _ => Err(another_answer(&place.url)),
+                    Reply::Etcd(EtcdResponse::Members { cluster_id, members }) => Ok((cluster_id, members)),
+                    _ => Err(unexpected_response(&place.url)),
                 });
                 place.members = Some(members);
                 self.after_members(endpoint);
             }
             EndpointQuestion::Read => {
                 let read = reply.and_then(|reply| match reply {
-                    Reply::Etcd(answer @ (EtcdAnswer::Read { .. } | EtcdAnswer::ReadDenied)) => Ok(answer),
-                    _ => Err(another_answer(&place.url)),
+                    Reply::Etcd(response @ (EtcdResponse::Read { .. } | EtcdResponse::ReadDenied)) => Ok(response),
+                    _ => Err(unexpected_response(&place.url)),
                 });
                 place.read = Some(read);
                 self.after_read(endpoint);
             }
             EndpointQuestion::Keys => {
-                if let Ok(Reply::Etcd(EtcdAnswer::Counted { keys, revision })) = reply {
+                if let Ok(Reply::Etcd(EtcdResponse::Counted { keys, revision })) = reply {
                     place.keys = Some(Counted { keys, revision });
                 }
             }
             EndpointQuestion::Leases => {
-                if let Ok(Reply::Etcd(EtcdAnswer::Leased(leased))) = reply {
+                if let Ok(Reply::Etcd(EtcdResponse::Leased(leased))) = reply {
                     place.leased = Some(leased);
                 }
             }
@@ -324,36 +324,36 @@ impl<'a> Survey<'a> {
     }
 
     fn take_http(&mut self, endpoint: usize, question: EndpointQuestion, reply: Result<Reply, CallError>) {
-        let place = &mut self.answers.endpoints[endpoint];
-        let answer = reply.and_then(|reply| match reply {
-            Reply::Http(answer) => Ok(answer),
-            _ => Err(another_answer(&place.url)),
+        let place = &mut self.responses.endpoints[endpoint];
+        let response = reply.and_then(|reply| match reply {
+            Reply::Http(response) => Ok(response),
+            _ => Err(unexpected_response(&place.url)),
         });
         match question {
-            EndpointQuestion::Version => place.version = Some(answer),
+            EndpointQuestion::Version => place.version = Some(response),
             EndpointQuestion::Live => {
-                if answer.is_ok_and(|answer| answer.status != 404) {
+                if response.is_ok_and(|response| response.status != 404) {
                     self.ask(endpoint, EndpointQuestion::Ready, self.timeout);
                 }
             }
-            EndpointQuestion::Ready => place.ready = Some(answer),
-            EndpointQuestion::PeerVersion => place.peer_version = Some(answer),
-            EndpointQuestion::Metrics => place.metrics = Some(answer),
+            EndpointQuestion::Ready => place.ready = Some(response),
+            EndpointQuestion::PeerVersion => place.peer_version = Some(response),
+            EndpointQuestion::Metrics => place.metrics = Some(response),
             EndpointQuestion::Quota => {
-                if let Ok(answer) = answer {
-                    place.quota = follow::quota(&answer.body);
-                    place.refused_writes = follow::refused_writes(&answer.body);
-                    place.started = follow::metric(&answer.body, "process_start_time_seconds");
-                    place.all_metrics = self.reads_metrics.then(|| Metrics::parse(&answer.body));
+                if let Ok(response) = response {
+                    place.quota = follow::quota(&response.body);
+                    place.refused_writes = follow::refused_writes(&response.body);
+                    place.started = follow::metric(&response.body, "process_start_time_seconds");
+                    place.all_metrics = self.reads_metrics.then(|| Metrics::parse(&response.body));
                 }
             }
             EndpointQuestion::PeerMembers => {
-                let members = answer.as_ref().ok().and_then(super::views::peer_members);
-                place.peer_members = Some(answer);
+                let members = response.as_ref().ok().and_then(super::views::peer_members);
+                place.peer_members = Some(response);
                 self.learn(members.unwrap_or_default());
             }
             _ => {
-                place.old_keys = Some(answer);
+                place.old_keys = Some(response);
                 self.after_old_keys(endpoint);
             }
         }
@@ -363,15 +363,15 @@ impl<'a> Survey<'a> {
         let Some(host) = self.host(endpoint).map(|host| host.name.clone()) else {
             return;
         };
-        self.answers.services.insert(host, answer_in(reply));
+        self.responses.services.insert(host, extract_response(reply));
         self.search_logs();
-        let error = self.answers.endpoints[endpoint].status_error();
+        let error = self.responses.endpoints[endpoint].status_error();
         if error.is_some_and(follow::is_timeout) {
             self.ask(endpoint, EndpointQuestion::Metrics, self.short_timeout());
         }
     }
 }
 
-fn another_answer(place: &str) -> CallError {
+fn unexpected_response(place: &str) -> CallError {
     CallError::new(Fault::Garbage, "query etcd", place, "unexpected response type")
 }

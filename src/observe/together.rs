@@ -34,11 +34,11 @@ fn distinct<T: Clone + PartialEq>(items: &[T]) -> (Vec<T>, Vec<usize>) {
 }
 
 /// Returns the response at each index. Responses can be large, so one is cloned only if it is needed again.
-fn spread<T: Clone>(answers: Vec<T>, places: &[usize]) -> Vec<T> {
-    let mut answers: Vec<Option<T>> = answers.into_iter().map(Some).collect();
+fn spread<T: Clone>(responses: Vec<T>, places: &[usize]) -> Vec<T> {
+    let mut responses: Vec<Option<T>> = responses.into_iter().map(Some).collect();
     let given = places.iter().enumerate().filter_map(|(at, place)| {
-        let answer = &mut answers[*place];
-        if places[at + 1..].contains(place) { answer.clone() } else { answer.take() }
+        let response = &mut responses[*place];
+        if places[at + 1..].contains(place) { response.clone() } else { response.take() }
     });
     given.collect()
 }

@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 
-use super::answers::EndpointAnswers;
+use super::responses::EndpointResponses;
 use crate::base::printable::one_line;
 use crate::cluster::member::{EtcdMember, Id, Member};
 use crate::cluster::observed::OwnList;
-use crate::op::HttpAnswer;
+use crate::op::HttpResponse;
 
 /// One version of the member list.
 pub(super) struct MemberListVersion {
@@ -19,13 +19,13 @@ pub(super) struct MemberListVersion {
 }
 
 /// All versions of the member list, the most credible first.
-pub(super) fn views(endpoints: &[EndpointAnswers]) -> Vec<MemberListVersion> {
+pub(super) fn views(endpoints: &[EndpointResponses]) -> Vec<MemberListVersion> {
     let mut views: Vec<MemberListVersion> = Vec::new();
     for (index, endpoint) in endpoints.iter().enumerate() {
         let status = endpoint.status_ok();
         let (cluster_id, members) = match (&endpoint.members, &endpoint.peer_members) {
             (Some(Ok((id, members))), _) => (Some(*id), Cow::from(&**members)),
-            (_, Some(Ok(answer))) => match peer_members(answer) {
+            (_, Some(Ok(response))) => match peer_members(response) {
                 Some(members) => (status.map(|status| Id(status.cluster_id)), Cow::from(members)),
                 None => continue,
             },
@@ -84,7 +84,7 @@ fn agree(one: &[Member], other: &[Member]) -> bool {
 }
 
 /// The list that most endpoints report. The leader's list breaks ties.
-pub(super) fn most_reported(endpoints: &[EndpointAnswers], cluster_id: Option<Id>) -> Option<&[Member]> {
+pub(super) fn most_reported(endpoints: &[EndpointResponses], cluster_id: Option<Id>) -> Option<&[Member]> {
     let mut lists: Vec<(&[Member], usize, bool)> = Vec::new();
     for endpoint in endpoints {
         let Some(Ok((id, members))) = &endpoint.members else {
@@ -142,8 +142,8 @@ fn by_id(members: Cow<'_, [Member]>) -> Vec<Member> {
 }
 
 /// The member list from a peer port.
-pub(super) fn peer_members(answer: &HttpAnswer) -> Option<Vec<Member>> {
-    let members: Vec<EtcdMember> = serde_json::from_str(&answer.body).ok()?;
+pub(super) fn peer_members(response: &HttpResponse) -> Option<Vec<Member>> {
+    let members: Vec<EtcdMember> = serde_json::from_str(&response.body).ok()?;
     let urls = |urls: &[String]| urls.iter().map(|url| one_line(url)).collect();
     let members = members.into_iter().map(Member::from).map(|member| Member {
         name: one_line(&member.name),

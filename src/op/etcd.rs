@@ -226,7 +226,7 @@ impl LeasedCount {
 
 /// The response to `Status`. Fields that the etcd version lacks are `None`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct StatusAnswer {
+pub struct EndpointStatus {
     pub cluster_id: u64,
     pub member_id: u64,
     pub version: Option<Version>,
@@ -258,8 +258,8 @@ pub struct StatusAnswer {
 pub type MemberList = Arc<[Member]>;
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum EtcdAnswer {
-    Status(StatusAnswer),
+pub enum EtcdResponse {
+    Status(EndpointStatus),
     Members {
         cluster_id: Id,
         members: MemberList,

@@ -85,8 +85,8 @@ use crate::cluster::host::Host;
 use crate::host::service::{Intent, ServiceState, manager};
 
 use self::script::{Script, Values};
-use super::Answer;
-pub use super::answer::HostAnswer;
+use super::Response;
+pub use super::response::HostResponse;
 pub use crate::cluster::runs::marker::{self, Marker, RunAttempt};
 pub use crate::host::service::LeftoversState;
 
@@ -146,10 +146,10 @@ pub trait Op: Sync {
 
 /// A read-only operation with a typed response.
 pub trait HostQuery: Op + Into<HostOp> {
-    type Answer: Answer + Clone + Into<HostAnswer>;
+    type Response: Response + Clone + Into<HostResponse>;
 
     /// Parses the script's output. For a multi-step query, the transport builds the response instead.
-    fn read(_records: &Frame) -> Result<Self::Answer, String> {
+    fn read(_records: &Frame) -> Result<Self::Response, String> {
         Err("this query needs several steps".to_owned())
     }
 }
@@ -226,10 +226,10 @@ macro_rules! operations {
             }
 
             /// Parses the output of the operation's script.
-            pub fn read(&self, records: &Frame) -> Result<HostAnswer, String> {
+            pub fn read(&self, records: &Frame) -> Result<HostResponse, String> {
                 match self {
                     $(Self::$query(_) => $query::read(records).map(Into::into),)*
-                    _ => Ok(HostAnswer::Done),
+                    _ => Ok(HostResponse::Done),
                 }
             }
         }

@@ -26,13 +26,13 @@ impl HttpRequest {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HttpAnswer {
+pub struct HttpResponse {
     pub status: u16,
     /// At most 64 KiB, or 4 MiB of metrics.
     pub body: String,
 }
 
-impl HttpAnswer {
+impl HttpResponse {
     /// For a response to `/v2/keys/`, whether it lists any key.
     pub fn has_v2_keys(&self) -> Option<bool> {
         if self.status != 200 {

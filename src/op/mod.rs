@@ -1,7 +1,6 @@
 //! Operations on hosts, etcd and the backup store, and their responses. This module does no I/O. `transport` executes
 //! each [`Call`].
 
-pub mod answer;
 pub mod backup_store;
 pub mod comparison;
 pub mod data_dir;
@@ -12,17 +11,18 @@ pub mod http;
 pub mod keys;
 mod observations;
 pub mod query;
+pub mod response;
 
-pub use answer::{Answer, answer_in};
 pub use backup_store::{BackupStoreOp, BackupStoreResponse};
 pub use data_dir::{DataDirState, MemberRole};
 pub use error::{ALLOW_FORWARDING, CallError, FIND_OUT, Fault, THIS_MACHINE};
-pub use etcd::{EtcdAnswer, EtcdOp};
+pub use etcd::{EtcdOp, EtcdResponse};
 pub use host::all::*;
-pub use host::{HostAnswer, HostOp, HostQuery, Op, Tag};
-pub use http::{HttpAnswer, HttpRequest};
-pub use observations::{Answered, Observations};
+pub use host::{HostOp, HostQuery, HostResponse, Op, Tag};
+pub use http::{HttpRequest, HttpResponse};
+pub use observations::{Observations, QueryResult};
 pub use query::{Observation, Query, StoreState, StoreStates};
+pub use response::{Response, extract_response};
 
 use crate::base::duration::Span;
 
@@ -63,9 +63,9 @@ impl To {
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
-    Host(HostAnswer),
-    Etcd(EtcdAnswer),
-    Http(HttpAnswer),
+    Host(HostResponse),
+    Etcd(EtcdResponse),
+    Http(HttpResponse),
     BackupStore(BackupStoreResponse),
     Ran(host::RunOutput),
 }

@@ -10,8 +10,8 @@ use std::sync::LazyLock;
 use super::backup_store::LocalTool;
 use super::host::{PathState, RunOutput};
 use super::{
-    Answer, BackupStoreOp, CallError, Fault, HostQuery, HttpAnswer, HttpRequest, InspectService, Observation, Query,
-    Stat, StoreStates, THIS_MACHINE,
+    BackupStoreOp, CallError, Fault, HostQuery, HttpRequest, HttpResponse, InspectService, Observation, Query,
+    Response, Stat, StoreStates, THIS_MACHINE,
 };
 use crate::cluster::observed::Observed;
 use crate::etcd_files::leased::Leased;
@@ -19,7 +19,7 @@ use crate::etcd_files::{BackupList, StoredBackup};
 use crate::host::service::ServiceState;
 
 /// A borrowed response or error.
-pub type Answered<'a, T> = Result<&'a T, &'a CallError>;
+pub type QueryResult<'a, T> = Result<&'a T, &'a CallError>;
 
 static NOT_QUERIED_YET: LazyLock<CallError> =
     LazyLock::new(|| CallError::new(Fault::Missing, "read the response", THIS_MACHINE, "not queried yet"));
@@ -36,11 +36,11 @@ pub struct Observations {
 /// Methods for reading results.
 impl Observations {
     /// Returns the result of a query. If it has not run yet, records it as missing and returns an error.
-    pub fn read<T: Answer>(&self, query: &Query) -> Answered<'_, T> {
+    pub fn read<T: Response>(&self, query: &Query) -> QueryResult<'_, T> {
         self.outcome(query).unwrap_or(Err(&NOT_QUERIED_YET))
     }
 
-    pub fn ask<Q: HostQuery>(&self, host: &str, query: Q) -> Answered<'_, Q::Answer> {
+    pub fn ask<Q: HostQuery>(&self, host: &str, query: Q) -> QueryResult<'_, Q::Response> {
         self.read(&Query::on_host(host, query))
     }
 
@@ -49,40 +49,40 @@ impl Observations {
         &self,
         hosts: impl IntoIterator<Item = &'h H>,
         query: &Q,
-    ) -> Vec<(&'h str, Answered<'_, Q::Answer>)> {
+    ) -> Vec<(&'h str, QueryResult<'_, Q::Response>)> {
         hosts.into_iter().map(AsRef::as_ref).map(|host| (host, self.ask(host, query.clone()))).collect()
     }
 
     /// Every member and endpoint.
-    pub fn cluster(&self) -> Answered<'_, Observed> {
+    pub fn cluster(&self) -> QueryResult<'_, Observed> {
         self.read(&Query::Cluster)
     }
 
     /// The unit and process of a host.
-    pub fn service(&self, host: &str) -> Answered<'_, ServiceState> {
+    pub fn service(&self, host: &str) -> QueryResult<'_, ServiceState> {
         self.ask(host, InspectService)
     }
 
-    pub fn stat(&self, host: &str, path: &str) -> Answered<'_, PathState> {
+    pub fn stat(&self, host: &str, path: &str) -> QueryResult<'_, PathState> {
         self.ask(host, Stat { path: path.to_owned() })
     }
 
     /// The summary of every member's store at one revision (0: the latest that one of them reports).
-    pub fn stores(&self, revision: u64) -> Answered<'_, StoreStates> {
+    pub fn stores(&self, revision: u64) -> QueryResult<'_, StoreStates> {
         self.read(&Query::Hashes { revision })
     }
 
-    pub fn http(&self, request: HttpRequest) -> Answered<'_, HttpAnswer> {
+    pub fn http(&self, request: HttpRequest) -> QueryResult<'_, HttpResponse> {
         self.read(&Query::Http(request))
     }
 
     /// The output of a read-only command on this machine. Set `long_running` if it reads large files.
-    pub fn bastion(&self, command: String, long_running: bool) -> Answered<'_, RunOutput> {
+    pub fn bastion(&self, command: String, long_running: bool) -> QueryResult<'_, RunOutput> {
         self.read(&Query::Bastion { command, long_running })
     }
 
     /// All backups in the store.
-    pub fn backup_list(&self) -> Answered<'_, BackupList> {
+    pub fn backup_list(&self) -> QueryResult<'_, BackupList> {
         self.read(&Query::BackupStore(BackupStoreOp::List))
     }
 
@@ -97,7 +97,7 @@ impl Observations {
     }
 
     /// The leased keys in the file of a backup.
-    pub fn leased_keys(&self, kept: &StoredBackup) -> Answered<'_, Leased> {
+    pub fn leased_keys(&self, kept: &StoredBackup) -> QueryResult<'_, Leased> {
         self.read(&Query::BackupStore(BackupStoreOp::LeasedKeys(Box::new(kept.clone()))))
     }
 
@@ -111,7 +111,7 @@ impl Observations {
     }
 
     /// Like [`Self::read`], but returns `None` if the query has not run yet.
-    pub fn outcome<T: Answer>(&self, query: &Query) -> Option<Answered<'_, T>> {
+    pub fn outcome<T: Response>(&self, query: &Query) -> Option<QueryResult<'_, T>> {
         let found = self.find(query);
         if found.is_none() {
             self.misses.set(self.misses.get() + 1);
@@ -124,7 +124,7 @@ impl Observations {
     }
 
     /// Returns a cached response, without recording the query as missing.
-    pub fn peek<T: Answer>(&self, query: &Query) -> Option<&T> {
+    pub fn peek<T: Response>(&self, query: &Query) -> Option<&T> {
         T::of(self.find(query)?)
     }
 
@@ -185,14 +185,14 @@ impl FromIterator<(Query, Observation)> for Observations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::op::HostAnswer;
+    use crate::op::HostResponse;
 
     fn file(size: u64) -> Observation {
-        Observation::Host(HostAnswer::Stat(PathState { size, ..PathState::default() }))
+        Observation::Host(HostResponse::Stat(PathState { size, ..PathState::default() }))
     }
 
     #[test]
-    fn each_question_gets_its_own_answer_in_any_order() {
+    fn results_are_matched_by_query() {
         let silent = CallError::new(Fault::Timeout, "look at the service", "a", "no answer in time");
         let observations: Observations = [
             (Query::service("a"), Observation::Failed(silent.clone())),

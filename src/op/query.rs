@@ -4,9 +4,9 @@ use super::HostQuery;
 use super::backup_store::{BackupStoreOp, BackupStoreResponse};
 use super::comparison::Comparison;
 use super::error::CallError;
-use super::etcd::EtcdAnswer;
-use super::host::{HostAnswer, HostOp, RunOutput};
-use super::http::{HttpAnswer, HttpRequest};
+use super::etcd::EtcdResponse;
+use super::host::{HostOp, HostResponse, RunOutput};
+use super::http::{HttpRequest, HttpResponse};
 use crate::base::duration::Span;
 use crate::cluster::observed::Observed;
 use crate::findings::Report;
@@ -49,9 +49,9 @@ pub enum Query {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Observation {
     Cluster(Box<Observed>),
-    Etcd(Box<EtcdAnswer>),
-    Host(HostAnswer),
-    Http(HttpAnswer),
+    Etcd(Box<EtcdResponse>),
+    Host(HostResponse),
+    Http(HttpResponse),
     /// Each member's store state or error, by host or endpoint.
     Hashes(StoreStates),
     Comparison(Comparison),

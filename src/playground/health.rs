@@ -16,7 +16,7 @@ const TIMEOUT: Span = Span::seconds(2);
 
 /// The response of one host's member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MemberAnswer {
+pub enum MemberResponse {
     Healthy {
         role: Role,
         version: String,
@@ -41,17 +41,17 @@ pub async fn query_members(root: &Path, state: &PlaygroundState, transport: &dyn
 }
 
 /// The responses of all hosts' members.
-pub fn answers(root: &Path, state: &PlaygroundState, observed: &Observed) -> Vec<(String, MemberAnswer)> {
-    let answer = |host: &PlayHost| {
+pub fn member_responses(root: &Path, state: &PlaygroundState, observed: &Observed) -> Vec<(String, MemberResponse)> {
+    let response = |host: &PlayHost| {
         let runs = read_pid_file(&host_dir(root, &host.name)).is_some_and(RecordedProcess::alive);
         match observed.on_host(&host.name) {
-            _ if !has_member(root, host, observed, runs) => MemberAnswer::NoMember,
-            _ if !runs => MemberAnswer::NoProcess,
-            None => MemberAnswer::Ill("it is unknown".to_owned()),
+            _ if !has_member(root, host, observed, runs) => MemberResponse::NoMember,
+            _ if !runs => MemberResponse::NoProcess,
+            None => MemberResponse::Ill("it is unknown".to_owned()),
             Some(state) => judge(state),
         }
     };
-    state.hosts.iter().map(|host| (host.name.clone(), answer(host))).collect()
+    state.hosts.iter().map(|host| (host.name.clone(), response(host))).collect()
 }
 
 /// Whether the cluster has a member on this host. The host's directory decides if there is no member list, or if another process responds at the
@@ -68,13 +68,13 @@ fn had_member(root: &Path, host: &PlayHost) -> bool {
     !host.spare || host_dir(root, &host.name).join("data/member").exists()
 }
 
-fn judge(state: &MemberState) -> MemberAnswer {
+fn judge(state: &MemberState) -> MemberResponse {
     match (state.standing, state.role) {
-        (Standing::Healthy, Some(role)) => MemberAnswer::Healthy {
+        (Standing::Healthy, Some(role)) => MemberResponse::Healthy {
             role,
             version: state.version.map_or_else(|| "?".to_owned(), |version| version.to_string()),
         },
-        _ => MemberAnswer::Ill(match (&state.cause, &state.alarms) {
+        _ => MemberResponse::Ill(match (&state.cause, &state.alarms) {
             (Some(cause), _) => cause.message.clone(),
             (None, Some(alarms)) if !alarms.is_empty() => format!("alarm {}", alarms.join(", ")),
             _ if state.leader.is_none() => "it knows no leader".to_owned(),
@@ -104,15 +104,15 @@ mod tests {
                 learner: false,
             }),
             cluster_id: Some(Id(2)),
-            ..MemberState::without_answer("http://127.0.0.1:1")
+            ..MemberState::unreachable("http://127.0.0.1:1")
         };
         let observed = Observed {
             member_list_known: true,
             members: vec![stranger("etcd-1"), stranger("etcd-2")],
             ..Observed::default()
         };
-        let reported: Vec<MemberAnswer> =
-            answers(root.path(), &state, &observed).into_iter().map(|(_, answer)| answer).collect();
-        assert_eq!(reported, [MemberAnswer::NoProcess, MemberAnswer::NoMember]);
+        let reported: Vec<MemberResponse> =
+            member_responses(root.path(), &state, &observed).into_iter().map(|(_, response)| response).collect();
+        assert_eq!(reported, [MemberResponse::NoProcess, MemberResponse::NoMember]);
     }
 }

@@ -21,7 +21,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use down::{Down, cut_power, down};
-pub use health::{MemberAnswer, answers, connect, query_members};
+pub use health::{MemberResponse, connect, member_responses, query_members};
 pub use status::{HostStatus, ProcessStatus, Status, status};
 pub use up::{Options, Up, UpKind, up};
 

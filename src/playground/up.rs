@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::down::refuse_foreign_files;
-use super::health::{MemberAnswer, answers, connect, has_member, query_members};
+use super::health::{MemberResponse, connect, has_member, member_responses, query_members};
 use super::layout::{host_dir, log_path, write_host, write_inventory};
 use super::lock::make_and_lock;
 use super::process::{RecordedProcess, holders, read_pid_file};
@@ -184,14 +184,14 @@ async fn wait_until_healthy(
     loop {
         let observed = query_members(root, state, transport).await;
         let mut ill = Vec::new();
-        for (host, answer) in answers(root, state, &observed) {
-            match answer {
-                MemberAnswer::Healthy { .. } | MemberAnswer::NoMember => {}
-                MemberAnswer::NoProcess => {
+        for (host, response) in member_responses(root, state, &observed) {
+            match response {
+                MemberResponse::Healthy { .. } | MemberResponse::NoMember => {}
+                MemberResponse::NoProcess => {
                     let log = log::last_lines(&log_path(root, &host), 5);
                     return Err(PlaygroundError::Died { host, log });
                 }
-                MemberAnswer::Ill(why) => ill.push(format!("{host}: {why}")),
+                MemberResponse::Ill(why) => ill.push(format!("{host}: {why}")),
             }
         }
         if ill.is_empty() {

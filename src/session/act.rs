@@ -110,8 +110,8 @@ pub(crate) async fn run_plan(
         marked_runs::check_lock(context, plan, true, transport).await?;
         Box::pin(find_takeover(context, options, plan, transport).await?.complete(context, plan, transport)).await?;
     }
-    let answer = if is_confirmed && !options.yes { Answer::Earlier } else { Answer::of(options.yes) };
-    let ended = carry_out(context, answer, plan, transport, begin, Inventory { settings, update }).await;
+    let mode = if is_confirmed && !options.yes { ConfirmMode::Earlier } else { ConfirmMode::of(options.yes) };
+    let ended = carry_out(context, mode, plan, transport, begin, Inventory { settings, update }).await;
     run_retention::prune(context, settings);
     ended
 }
@@ -127,12 +127,12 @@ async fn find_takeover(
 
 /// Asks for confirmation of a plan without running it.
 pub(crate) async fn confirm(context: &Context, yes: bool, plan: &Plan) -> Result<(), Failure> {
-    obtain_consent(context, Answer::of(yes), plan, &State::default()).await.map(drop)
+    obtain_consent(context, ConfirmMode::of(yes), plan, &State::default()).await.map(drop)
 }
 
 /// How a plan is confirmed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum ConfirmMode {
     Prompt,
     /// `--yes`.
     Flag,
@@ -140,7 +140,7 @@ pub(crate) enum Answer {
     Earlier,
 }
 
-impl Answer {
+impl ConfirmMode {
     pub(crate) fn of(yes: bool) -> Self {
         if yes { Self::Flag } else { Self::Prompt }
     }
@@ -344,7 +344,7 @@ type Begin = for<'a> fn(&'a Consent<'a>, RunContext<'a>) -> LocalBoxFuture<'a, E
 
 pub(crate) async fn carry_out(
     context: &Context,
-    answer: Answer,
+    mode: ConfirmMode,
     plan: &Plan,
     transport: &dyn Transport,
     begin: Begin,
@@ -352,7 +352,7 @@ pub(crate) async fn carry_out(
 ) -> Result<(), Failure> {
     check_store(plan)?;
     secrets::load_for_plan(context, plan, false).await?;
-    let consent = obtain_consent(context, answer, plan, &State::default()).await?;
+    let consent = obtain_consent(context, mode, plan, &State::default()).await?;
     let store = context.runs();
     // A saved plan that was refused can be retried with a fresh journal.
     let refused = store.load(&plan.run).ok().filter(|earlier| earlier.state.ended == Some(RunOutcome::Refused));
@@ -388,12 +388,12 @@ pub(crate) fn renderer(context: &Context, earlier: &[Event], run: &RunId) -> Box
 /// Asks the operator to confirm the remaining steps.
 pub(crate) async fn obtain_consent<'p>(
     context: &Context,
-    answer: Answer,
+    mode: ConfirmMode,
     plan: &'p Plan,
     state: &State,
 ) -> Result<Consent<'p>, Failure> {
     let mut asking = Prompt::new(&context.ui);
-    if answer == Answer::Prompt {
+    if mode == ConfirmMode::Prompt {
         let steps = plan.steps.iter().map(|step| &step.path);
         let done: Vec<String> = steps.filter(|path| state.is_done(path)).cloned().collect();
         // JSON output has no plan before the run, but the question refers to it.
@@ -402,13 +402,16 @@ pub(crate) async fn obtain_consent<'p>(
         }
         asking = asking.with_plan(full_plan(context, plan, &done));
     }
-    let asking: &dyn Ask = if answer == Answer::Earlier { &Agreed } else { &asking };
-    let consent = consent::obtain(plan, state, asking, answer == Answer::Flag).await.map_err(|error| match error {
-        NoConsent::Declined(_) => Failure::new(Exit::Declined, "declined; nothing was changed"),
-        NoConsent::Unanswered(_) => Failure::new(Exit::Declined, "no answer within ten minutes; nothing was changed"),
-        NoConsent::NoTerminal => no_terminal("nothing was changed"),
-    })?;
-    if answer == Answer::Prompt && !consent::questions(plan, state).is_empty() {
+    let asking: &dyn Ask = if mode == ConfirmMode::Earlier { &Agreed } else { &asking };
+    let consent =
+        consent::obtain(plan, state, asking, mode == ConfirmMode::Flag).await.map_err(|error| match error {
+            NoConsent::Declined(_) => Failure::new(Exit::Declined, "declined; nothing was changed"),
+            NoConsent::Unanswered(_) => {
+                Failure::new(Exit::Declined, "no answer within ten minutes; nothing was changed")
+            }
+            NoConsent::NoTerminal => no_terminal("nothing was changed"),
+        })?;
+    if mode == ConfirmMode::Prompt && !consent::questions(plan, state).is_empty() {
         context.ui.talk("");
     }
     Ok(consent)

@@ -198,8 +198,8 @@ pub(super) async fn read_host_journals(
     let hosts = cluster.hosts.iter().filter(|host| Some(host.name.as_str()) != but);
     let asked =
         hosts.map(|host| async move { (host.name.clone(), read_host_journal(&host.name, run, transport).await) });
-    let answers = futures_util::future::join_all(asked).await;
-    let found = answers.into_iter().filter_map(|(host, copy)| Some((host, copy.ok()??)));
+    let responses = futures_util::future::join_all(asked).await;
+    let found = responses.into_iter().filter_map(|(host, copy)| Some((host, copy.ok()??)));
     found.collect()
 }
 

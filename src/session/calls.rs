@@ -34,7 +34,7 @@ pub(crate) async fn call_backup_store_with_progress(
 ) -> Result<BackupStoreResponse, CallError> {
     let call = Call { to: To::BackupStore(op), timeout };
     match transport.perform(&call, watch).await? {
-        Reply::BackupStore(answer) => Ok(answer),
+        Reply::BackupStore(response) => Ok(response),
         _ => Ok(BackupStoreResponse::Done),
     }
 }

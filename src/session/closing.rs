@@ -216,7 +216,7 @@ mod tests {
             member: Some(sample::member(id)),
             standing: if *up { Standing::Healthy } else { Standing::Unreachable },
             role: Some(Role::Follower),
-            ..MemberState::without_answer("")
+            ..MemberState::unreachable("")
         });
         Observed { members: members.collect(), member_list_known: true, ..Observed::default() }
     }

@@ -110,7 +110,7 @@ pub(crate) async fn after(
     };
     let after = observed.model();
     let written = edit::read_cluster(&text, &cluster.name).unwrap_or_default();
-    let runs = shared_runs::OwnRuns::read(context).of(cluster).with_answers(cluster, &observed, &left);
+    let runs = shared_runs::OwnRuns::read(context).of(cluster).with_leftovers(cluster, &observed, &left);
     let mut unfenced: Vec<String> = unfenced::recorded(&runs).iter().map(|open| open.entry.host.clone()).collect();
     unfenced.retain(|host| after.on_host(host).is_none());
     let change = InventoryChange {

@@ -76,8 +76,9 @@ pub(crate) async fn find(
             OtherRun::summarized(&run.summary, run.from.clone())
         } else {
             // An earlier version writes no summary, and a resumed run sets its marker first.
-            let answers = left.iter().filter(|(_, left)| left.is_ok()).map(|(host, _)| host.as_str());
-            let asked: Vec<&str> = hosts.iter().copied().chain(answers.filter(|host| !hosts.contains(host))).collect();
+            let responses = left.iter().filter(|(_, left)| left.is_ok()).map(|(host, _)| host.as_str());
+            let asked: Vec<&str> =
+                hosts.iter().copied().chain(responses.filter(|host| !hosts.contains(host))).collect();
             OtherRun::find(marker, context.runs().load(&marker.run).ok(), &asked, transport).await
         };
         let needed_hosts = known.map(|run| run.summary.needed_hosts.clone()).unwrap_or_default();
@@ -103,7 +104,7 @@ pub(super) async fn check_lock(
     if leftovers::markers(&left).is_empty() {
         return Ok(());
     }
-    let runs = OwnRuns::read(context).of(&plan.cluster).with_answers(&plan.cluster, &Observed::default(), &left);
+    let runs = OwnRuns::read(context).of(&plan.cluster).with_leftovers(&plan.cluster, &Observed::default(), &left);
     refuse_if_unfinished(&find(context, &left, &runs, transport).await, takes_over)
 }
 

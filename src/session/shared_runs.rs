@@ -60,26 +60,26 @@ pub(crate) async fn ask(cluster: &ClusterConfig, dead: &[String], transport: &dy
     let query = op::Leftovers { any_freeze: false };
     let asked =
         hosts.map(async |host| (host.name.clone(), ask_host(&host.name, query.clone(), transport, LIMIT).await));
-    let (mut pending, mut answers): (FuturesUnordered<_>, Vec<LeftOnHost>) = (asked.collect(), Vec::new());
+    let (mut pending, mut responses): (FuturesUnordered<_>, Vec<LeftOnHost>) = (asked.collect(), Vec::new());
     let began = transport.now();
-    while answers.iter().all(|(_, left)| left.is_err()) {
-        let Some(answer) = pending.next().await else { return answers };
-        answers.push(answer);
+    while responses.iter().all(|(_, left)| left.is_err()) {
+        let Some(response) = pending.next().await else { return responses };
+        responses.push(response);
     }
     let late = transport.pause(AFTER_FIRST.max(transport.now().duration_since(began).unsigned_abs()));
     let mut late = std::pin::pin!(late);
     loop {
         tokio::select! {
             biased;
-            answer = pending.next() => match answer {
-                Some(answer) => answers.push(answer),
+            response = pending.next() => match response {
+                Some(response) => responses.push(response),
                 None => break,
             },
             () = &mut late => break,
         }
     }
-    answers.sort_by(|one, other| one.0.cmp(&other.0));
-    answers
+    responses.sort_by(|one, other| one.0.cmp(&other.0));
+    responses
 }
 
 /// The runs of a cluster, from this account and from the hosts.
@@ -89,8 +89,8 @@ pub(crate) async fn known(
     dead: &[String],
     transport: &dyn Transport,
 ) -> KnownRuns {
-    let answers = ask(cluster, dead, transport).await;
-    OwnRuns::read(context).of(cluster).with_answers(cluster, observed, &answers)
+    let responses = ask(cluster, dead, transport).await;
+    OwnRuns::read(context).of(cluster).with_leftovers(cluster, observed, &responses)
 }
 
 /// The runs of the selected cluster, for a command that has no connection. Empty without an inventory.
@@ -98,11 +98,11 @@ pub(crate) async fn of_selected(context: &Context) -> KnownRuns {
     let Ok(settings) = context.settings().await else { return KnownRuns::default() };
     let Some(transport) = connect(context, &settings) else { return KnownRuns::default() };
     let cluster = &settings.cluster;
-    let answers = ask(cluster, &[], &transport).await;
-    if !answers.is_empty() && answers.iter().all(|(_, left)| left.is_err()) {
+    let responses = ask(cluster, &[], &transport).await;
+    if !responses.is_empty() && responses.iter().all(|(_, left)| left.is_err()) {
         context.ui.warn(&format!("no host of {} responds, so runs of other accounts are not known", cluster.name));
     }
-    OwnRuns::read(context).of(cluster).with_answers(cluster, &Observed::default(), &answers)
+    OwnRuns::read(context).of(cluster).with_leftovers(cluster, &Observed::default(), &responses)
 }
 
 /// Never asks for a password.

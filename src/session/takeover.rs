@@ -76,7 +76,7 @@ pub(super) struct Takeover(Vec<AdoptedRun>);
 impl Takeover {
     pub(super) async fn find(context: &Context, plan: &Plan, transport: &dyn Transport) -> Result<Self, Failure> {
         let left = shared_runs::ask(&plan.cluster, &plan.dead, transport).await;
-        let runs = OwnRuns::read(context).of(&plan.cluster).with_answers(&plan.cluster, &Observed::default(), &left);
+        let runs = OwnRuns::read(context).of(&plan.cluster).with_leftovers(&plan.cluster, &Observed::default(), &left);
         let marked = leftovers::markers(&left).into_iter().filter_map(|(marker, _)| runs.find(&marker.run));
         let all = marked.filter(|run| is_possible(run)).chain(list_unfinished(&runs));
         let mut found = Vec::new();

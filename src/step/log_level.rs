@@ -6,7 +6,7 @@ use crate::host::service::ServiceState;
 use crate::host::service::log_level::to_set;
 use crate::op;
 use crate::op::host::LogState;
-use crate::op::{Answered, Observations};
+use crate::op::{Observations, QueryResult};
 
 /// The log line of etcd 2.3 to 3.4 after the level is set.
 const PROOF: &str = "globalLogLevel set to";
@@ -20,7 +20,7 @@ const START_TOLERANCE: i64 = 1;
 const FIRST_LINES_WITHIN: i64 = 10;
 
 /// The newest log lines about a change of the level.
-pub(crate) fn log<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Answered<'s, LogState> {
+pub(crate) fn log<'s>(context: &StepContext<'_>, observations: &'s Observations) -> QueryResult<'s, LogState> {
     observations.ask(context.host_name(), query())
 }
 

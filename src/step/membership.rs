@@ -208,26 +208,26 @@ pub(crate) mod tests {
     }
 
     /// Pairs each query with the response at the same index.
-    pub(crate) fn answering(queries: Vec<Query>, answers: &[Observation]) -> Observations {
-        queries.into_iter().zip(answers.iter().cloned()).collect()
+    pub(crate) fn answering(queries: Vec<Query>, responses: &[Observation]) -> Observations {
+        queries.into_iter().zip(responses.iter().cloned()).collect()
     }
 
     /// Runs an action against canned responses, given in the order of its probe's queries.
-    pub(crate) trait WithAnswers: Action {
+    pub(crate) trait ActionTestExt: Action {
         fn asks(&self, context: &StepContext<'_>) -> Vec<Query> {
             Observations::wanted(|observations| self.probe(context, None, observations))
         }
 
-        fn probed(&self, context: &StepContext<'_>, before: Option<&Value>, answers: &[Observation]) -> Probe {
-            self.probe(context, before, &answering(self.asks(context), answers))
+        fn probed(&self, context: &StepContext<'_>, before: Option<&Value>, responses: &[Observation]) -> Probe {
+            self.probe(context, before, &answering(self.asks(context), responses))
         }
 
-        fn called(&self, context: &StepContext<'_>, answers: &[Observation]) -> Option<Call> {
-            self.call(context, &answering(self.asks(context), answers))
+        fn called(&self, context: &StepContext<'_>, responses: &[Observation]) -> Option<Call> {
+            self.call(context, &answering(self.asks(context), responses))
         }
     }
 
-    impl<A: Action> WithAnswers for A {}
+    impl<A: Action> ActionTestExt for A {}
 
     pub(crate) fn with_host_context(host: &str, test: impl FnOnce(&StepContext<'_>)) {
         let host = Host::named(host);
@@ -259,7 +259,7 @@ pub(crate) mod tests {
             leader: Some(Id(1)),
             raft_term: started.then_some(2),
             own_list: if started { OwnList::Same } else { OwnList::Unknown },
-            ..MemberState::without_answer(&format!("http://etcd-{number}:2379"))
+            ..MemberState::unreachable(&format!("http://etcd-{number}:2379"))
         }
     }
 

@@ -6,7 +6,7 @@ use crate::cluster::member_lookup::{self, Ambiguous};
 use crate::cluster::observed::{MemberState, Observed};
 use crate::host::service::ServiceState;
 use crate::op::host::{DetachedState, HostOp};
-use crate::op::{self, Answered, Call, Observations, Tag, To};
+use crate::op::{self, Call, Observations, QueryResult, Tag, To};
 
 use super::{StepContext, Undone};
 
@@ -22,7 +22,10 @@ pub fn members(observed: &Observed) -> impl Iterator<Item = &Member> {
 }
 
 /// The state of the last call on the step's host. `None`: no call was started.
-pub fn last_call<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Option<Answered<'s, DetachedState>> {
+pub fn last_call<'s>(
+    context: &StepContext<'_>,
+    observations: &'s Observations,
+) -> Option<QueryResult<'s, DetachedState>> {
     let host = context.host.filter(|_| context.attempts > 0)?;
     let tag = Tag::of(context.run, context.step, Some(&host.name), context.last_attempt);
     Some(observations.ask(&host.name, op::Detached { tag }))

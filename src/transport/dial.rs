@@ -160,7 +160,7 @@ impl Dialer {
         let ended = attempt.unwrap_or_else(|_| Err(timeout_error(notes, timeout)));
         match &ended {
             Err(error) if error.symptom != Some(Symptom::ConnectionRefused) => self.silent.attempt_failed(&authority),
-            _ => self.silent.answered(&authority),
+            _ => self.silent.record_response(&authority),
         }
         let socket = ended?;
         // Small requests are sent at once; a failure of this setting does no harm.

@@ -21,7 +21,7 @@ use super::dial::{Dialer, timeout_error, with_notes};
 use super::lock;
 pub use crate::cluster::host::Credentials;
 use crate::cluster::url_policy::Guarded;
-use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
+use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, Watch};
 
 type Links = Mutex<HashMap<String, Arc<Link>>>;
 
@@ -47,7 +47,7 @@ impl Etcd {
         op: &EtcdOp,
         timeout: Duration,
         watch: &dyn Watch,
-    ) -> Result<EtcdAnswer, CallError> {
+    ) -> Result<EtcdResponse, CallError> {
         let what = op.what();
         let link = self.link(endpoint).await.map_err(|error| error.in_call(what, endpoint))?;
         let mut unanswered = Unanswered { links: &self.links, endpoint, armed: self.credentials.is_some() };
@@ -94,7 +94,7 @@ impl Etcd {
         credentials: &Guarded<Credentials>,
         op: &EtcdOp,
         watch: &dyn Watch,
-    ) -> Result<EtcdAnswer, CallError> {
+    ) -> Result<EtcdResponse, CallError> {
         if credentials.for_url(&link.endpoint).is_none() {
             return carry_out(link, op, watch).await.map_err(errors::not_logged_in);
         }

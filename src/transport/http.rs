@@ -15,7 +15,7 @@ use super::dial::{Dialer, SharedNotes, timeout_error, with_notes};
 use super::target::{DialError, target_of};
 use super::tls::Protocol;
 use crate::cluster::inventory::address::Address;
-use crate::op::{CallError, Fault, HttpAnswer, HttpRequest};
+use crate::op::{CallError, Fault, HttpRequest, HttpResponse};
 
 /// Longer responses are cut off, in bytes.
 const LONGEST_BODY: usize = 64 * 1024;
@@ -46,7 +46,7 @@ impl Http {
     }
 
     /// Sends the request. A response with any status is a success.
-    pub async fn perform(&self, request: &HttpRequest, timeout: Duration) -> Result<HttpAnswer, CallError> {
+    pub async fn perform(&self, request: &HttpRequest, timeout: Duration) -> Result<HttpResponse, CallError> {
         let what = format!("{} request", request.method);
         let error = |found: DialError| found.in_call(&what, &request.url);
         let sent = SentRequest {
@@ -56,7 +56,7 @@ impl Http {
             notes: SharedNotes::default(),
         };
         let ended = tokio::select! {
-            ended = sent.answer() => ended,
+            ended = sent.fetch_response() => ended,
             late = sent.too_late(timeout) => Err(late),
         };
         ended.map_err(error)
@@ -64,7 +64,7 @@ impl Http {
 }
 
 impl SentRequest<'_> {
-    async fn answer(&self) -> Result<HttpAnswer, DialError> {
+    async fn fetch_response(&self) -> Result<HttpResponse, DialError> {
         if !self.dialer.silent_for(&self.request.url).is_zero() {
             // The port did not respond before. The dialer knows how long to wait for such a port.
             self.dialer.dial(&self.target, Protocol::Http1, &self.notes).await?;
@@ -73,19 +73,19 @@ impl SentRequest<'_> {
             && let Ok(direct) = self.dialer.client(&self.target, true, &self.notes).await
         {
             match self.exchange(&direct).await {
-                Ok(answer) => return Ok(answer),
+                Ok(response) => return Ok(response),
                 Err(error) if error.is_connect() => {}
                 Err(error) => return Err(self.cause(&error).await),
             }
         }
         let client = self.dialer.client(&self.target, false, &self.notes).await?;
         match self.exchange(&client).await {
-            Ok(answer) => Ok(answer),
+            Ok(response) => Ok(response),
             Err(error) => Err(self.cause(&error).await),
         }
     }
 
-    async fn exchange(&self, client: &reqwest::Client) -> reqwest::Result<HttpAnswer> {
+    async fn exchange(&self, client: &reqwest::Client) -> reqwest::Result<HttpResponse> {
         // The type of the request allows only letters here.
         let method = Method::from_bytes(self.request.method.as_bytes()).unwrap_or_default();
         let mut message = client.request(method, &self.request.url);
@@ -101,7 +101,7 @@ impl SentRequest<'_> {
             body.extend_from_slice(&more);
         }
         body.truncate(longest);
-        Ok(HttpAnswer { status: response.status().as_u16(), body: String::from_utf8_lossy(&body).into_owned() })
+        Ok(HttpResponse { status: response.status().as_u16(), body: String::from_utf8_lossy(&body).into_owned() })
     }
 
     /// Why there is no response. The dialer finds the cause with a connection of its own, and has a description for each.
@@ -161,7 +161,7 @@ mod tests {
     use crate::transport::tls::Tls;
 
     /// The result of a request to a port that sends this text and closes; `None`: it sends nothing.
-    async fn asked(message: Option<&'static str>, scheme: &str) -> Result<HttpAnswer, CallError> {
+    async fn asked(message: Option<&'static str>, scheme: &str) -> Result<HttpResponse, CallError> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("{scheme}://localhost:{}/a?b", listener.local_addr().unwrap().port());
         let server = tokio::spawn(async move {
@@ -193,10 +193,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn any_status_is_an_answer_and_redirects_are_not_followed() {
+    async fn any_status_is_returned_without_following_redirects() {
         let moved = "HTTP/1.1 302 Found\r\nlocation: http://localhost:1/\r\n\r\nECHO";
-        let answer = asked(Some(moved), "http").await.unwrap();
-        assert_eq!((answer.status, answer.body.as_str()), (302, "PUT /a?b HTTP/1.1"));
+        let response = asked(Some(moved), "http").await.unwrap();
+        assert_eq!((response.status, response.body.as_str()), (302, "PUT /a?b HTTP/1.1"));
     }
 
     #[tokio::test]

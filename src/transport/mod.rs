@@ -21,7 +21,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::base::duration::Span;
-use crate::op::{Call, CallError, HostQuery, Reply, To, Unwatched, Watch, answer_in};
+use crate::op::{Call, CallError, HostQuery, Reply, To, Unwatched, Watch, extract_response};
 
 /// A boxed future, so that `Transport` can be used as a trait object.
 pub type FutureReply<'a> = Pin<Box<dyn Future<Output = Result<Reply, CallError>> + Send + 'a>>;
@@ -84,7 +84,7 @@ pub async fn ask_host<Q: HostQuery>(
     query: Q,
     transport: &dyn Transport,
     timeout: Span,
-) -> Result<Q::Answer, CallError> {
+) -> Result<Q::Response, CallError> {
     let to = To::Host { host: host.to_owned(), op: query.into(), tag: None };
-    answer_in(transport.perform(&Call { to, timeout }, &Unwatched).await)
+    extract_response(transport.perform(&Call { to, timeout }, &Unwatched).await)
 }

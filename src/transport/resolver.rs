@@ -7,7 +7,7 @@ use tokio::net::{TcpStream, UnixStream};
 
 use super::host_access::HostAccess;
 use super::stream::Socket;
-use crate::cluster::discover::wire::{answered, question};
+use crate::cluster::discover::wire::{parse_response, question};
 use crate::op::{CallError, Fault};
 
 const SETTINGS: &str = "/etc/resolv.conf";
@@ -43,7 +43,7 @@ impl HostAccess<'_> {
             Ok(packet)
         };
         let packet = talk.await.map_err(|error: std::io::Error| error.to_string())?;
-        answered(&packet)
+        parse_response(&packet)
     }
 
     async fn socket_to(&self, server: &str) -> Result<Box<dyn Socket>, String> {

@@ -1,26 +1,28 @@
 //! Removes secrets from the responses of hosts, etcd and commands, before anything is shown, recorded or copied. No other module does.
 
 use crate::base::secret::hide;
-use crate::op::host::{DetachedState, HostAnswer};
+use crate::op::host::{DetachedState, HostResponse};
 use crate::op::{CallError, Reply, Watch};
 
 /// Only messages are changed; files, settings and data are passed on as they are.
-pub(crate) fn answer(answer: &mut Result<Reply, CallError>) {
-    match answer {
+pub(crate) fn redact_response(response: &mut Result<Reply, CallError>) {
+    match response {
         Err(error) => {
             hide(&mut error.what);
             hide(&mut error.message);
         }
-        Ok(Reply::Ran(ran) | Reply::Host(HostAnswer::Ran(ran) | HostAnswer::Detached(DetachedState::Ended(ran)))) => {
+        Ok(
+            Reply::Ran(ran) | Reply::Host(HostResponse::Ran(ran) | HostResponse::Detached(DetachedState::Ended(ran))),
+        ) => {
             hide(&mut ran.stdout);
             hide(&mut ran.stderr);
         }
-        Ok(Reply::Host(HostAnswer::Log(log))) => log.lines.iter_mut().for_each(hide),
-        Ok(Reply::Host(HostAnswer::Service(service))) => {
+        Ok(Reply::Host(HostResponse::Log(log))) => log.lines.iter_mut().for_each(hide),
+        Ok(Reply::Host(HostResponse::Service(service))) => {
             service.last_log.iter_mut().chain(&mut service.previous_log).for_each(hide);
         }
-        Ok(Reply::Host(HostAnswer::RecentLog(log))) => log.lines.iter_mut().for_each(|line| hide(&mut line.text)),
-        Ok(Reply::Http(answer)) => hide(&mut answer.body),
+        Ok(Reply::Host(HostResponse::RecentLog(log))) => log.lines.iter_mut().for_each(|line| hide(&mut line.text)),
+        Ok(Reply::Http(response)) => hide(&mut response.body),
         Ok(Reply::Host(_) | Reply::Etcd(_) | Reply::BackupStore(_)) => {}
     }
 }
@@ -48,7 +50,7 @@ mod tests {
     use crate::base::secret::{Secret, keep};
     use crate::op::Fault;
     use crate::op::host::{LogState, RunOutput};
-    use crate::op::http::HttpAnswer;
+    use crate::op::http::HttpResponse;
 
     #[derive(Default)]
     struct Lines(Mutex<Vec<String>>);
@@ -62,21 +64,21 @@ mod tests {
     }
 
     #[test]
-    fn no_answer_holds_a_secret() {
+    fn responses_contain_no_secrets() {
         keep(None, &Secret::new("hunter\"2".to_owned()));
         let said = || "as root: hunter\"2, \"hunter\\\"2\"".to_owned();
         let ran = || RunOutput { code: 0, stdout: said(), stderr: said() };
         let ended = DetachedState::Ended(ran());
-        let answers = [
+        let responses = [
             Ok(Reply::Ran(ran())),
-            Ok(Reply::Host(HostAnswer::Ran(ran()))),
-            Ok(Reply::Host(HostAnswer::Detached(ended))),
-            Ok(Reply::Host(HostAnswer::Log(LogState { lines: vec![said()], ..LogState::default() }))),
-            Ok(Reply::Http(HttpAnswer { status: 200, body: said() })),
+            Ok(Reply::Host(HostResponse::Ran(ran()))),
+            Ok(Reply::Host(HostResponse::Detached(ended))),
+            Ok(Reply::Host(HostResponse::Log(LogState { lines: vec![said()], ..LogState::default() }))),
+            Ok(Reply::Http(HttpResponse { status: 200, body: said() })),
             Err(CallError::new(Fault::Refused, said(), "h", said())),
         ];
-        for mut message in answers {
-            answer(&mut message);
+        for mut message in responses {
+            redact_response(&mut message);
             let shown = format!("{message:?}");
             assert!(!shown.contains("hunter") && shown.contains("as root: ****"), "{shown}");
         }

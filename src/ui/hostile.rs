@@ -90,7 +90,7 @@ fn observed() -> Observed {
         host: Some(NAME.to_owned()),
         alarms: Some(vec![NAME.to_owned()]),
         cause: Some(Cause::new(CauseKind::Etcd, NAME)),
-        ..MemberState::without_answer(&format!("https://{NAME}:2379"))
+        ..MemberState::unreachable(&format!("https://{NAME}:2379"))
     };
     Observed { leader: Some(Id(1)), members: vec![seen(1), seen(2)], ..Observed::default() }
 }

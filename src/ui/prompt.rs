@@ -127,7 +127,7 @@ impl Prompt {
         let Some(chosen) = self.closed(chosen.await).answer().flatten() else {
             return Ok(None);
         };
-        self.ui.talk(&menu::answered(question, &options[chosen].0, columns));
+        self.ui.talk(&menu::render_answer(question, &options[chosen].0, columns));
         Ok(Some(chosen))
     }
 

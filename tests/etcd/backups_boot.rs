@@ -53,9 +53,9 @@ pub fn put_v2(etcds: &Etcds) {
     let mut stream = TcpStream::connect(("127.0.0.1", etcds.nodes[0].client.number)).unwrap();
     let request = "PUT /v2/keys/kept?value=1 HTTP/1.0\r\nHost: etcd\r\n\r\n";
     stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.0 201"), "{answer}");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.0 201"), "{response}");
 }
 
 /// Nothing here is the backup's fault: its manifest stays as it is, byte for byte, and it stays the newest verified one.

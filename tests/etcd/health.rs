@@ -26,7 +26,7 @@ use etcdops::cluster::host::{ClusterConfig, TlsFiles};
 use etcdops::cluster::observed::{CauseKind, MemberState, Observed, Role, Standing};
 use etcdops::connect::RealTransport;
 use etcdops::observe::{Depth, Evidence, observe_with_evidence};
-use etcdops::op::{Call, EtcdAnswer, EtcdOp, Reply, To, Unwatched};
+use etcdops::op::{Call, EtcdOp, EtcdResponse, Reply, To, Unwatched};
 use etcdops::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use etcdops::transport::Transport;
 use etcdops::transport::etcd::Credentials;
@@ -139,9 +139,9 @@ fn etcds_put_old(etcds: &Etcds) {
         b"PUT /v2/keys/old HTTP/1.1\r\nhost: e\r\ncontent-type: application/x-www-form-urlencoded\r\ncontent-length: 7\r\nconnection: close\r\n\r\nvalue=1",
     )
     .unwrap();
-    let mut answer = String::new();
-    std::io::Read::read_to_string(&mut stream, &mut answer).unwrap();
-    assert!(answer.contains("201"), "{answer}");
+    let mut response = String::new();
+    std::io::Read::read_to_string(&mut stream, &mut response).unwrap();
+    assert!(response.contains("201"), "{response}");
 }
 
 #[tokio::test]
@@ -211,7 +211,7 @@ async fn a_snapshot_is_whole_private_and_checked() {
         timeout: Span::seconds(20),
     };
     let reply = transport(&cluster, None).perform(&call, &Unwatched).await.unwrap();
-    let Reply::Etcd(EtcdAnswer::Snapshot { bytes, sha256, blake3: known, revision }) = reply else {
+    let Reply::Etcd(EtcdResponse::Snapshot { bytes, sha256, blake3: known, revision }) = reply else {
         panic!("{reply:?}")
     };
     let content = std::fs::read(&path).unwrap();

@@ -77,9 +77,9 @@ async fn write_history(client: &mut Client, random: &mut Random, requests: u64) 
 /// The result of `etcdctl get --rev`. Revision 0 is the current one.
 pub fn state_at(version: &str, endpoint: &str, revision: u64) -> State {
     let words = ["get", "--prefix", "", &format!("--rev={revision}"), "--write-out=json"];
-    let answer: Value = serde_json::from_str(&etcdctl(&programs(version), endpoint, &words)).unwrap();
+    let response: Value = serde_json::from_str(&etcdctl(&programs(version), endpoint, &words)).unwrap();
     let text = |value: &Value| String::from_utf8(STANDARD.decode(value.as_str().unwrap_or_default()).unwrap()).unwrap();
-    answer["kvs"].as_array().into_iter().flatten().map(|found| (text(&found["key"]), text(&found["value"]))).collect()
+    response["kvs"].as_array().into_iter().flatten().map(|found| (text(&found["key"]), text(&found["value"]))).collect()
 }
 
 pub fn json(cli: &Cli, words: &[&str]) -> Value {
@@ -95,11 +95,11 @@ pub fn undo(change: &Value) -> Vec<&str> {
 async fn compare_every_revision(client: &mut Client, file: &Path, available: RangeInclusive<u64>) {
     for revision in available {
         let options = GetOptions::new().with_all_keys().with_revision(revision.cast_signed());
-        let answer = client.get("", Some(options)).await.unwrap();
+        let response = client.get("", Some(options)).await.unwrap();
         let source = DatabasePart::open(file).unwrap().as_of(Some(revision)).unwrap();
         let (mut keys, values) =
             (Keys::read(&source, &Selection::default()).unwrap(), KeyValues::open(&source).unwrap());
-        for expected in answer.kvs() {
+        for expected in response.kvs() {
             let (key, mark) = keys.next_present().unwrap().unwrap_or_else(|| panic!("no {expected:?} at {revision}"));
             assert_eq!(
                 (key.as_slice(), mark.revision.main.cast_signed(), mark.leased),

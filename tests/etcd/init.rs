@@ -40,7 +40,7 @@ fn init_asks_for_everything_that_is_missing() {
     Authority::new(&cli.work(), "another CA");
     let address = etcds.url(0).replace("https://", "");
     let mut init = terminal(&cli, "init");
-    for (explanation, question, answer) in [
+    for (explanation, question, response) in [
         ("", "any member: ", address.as_str()),
         ("The port requires TLS", "CA certificate file: ", "missing.pem"),
         ("cannot read the CA bundle", "CA certificate file: ", "ca.pem"),
@@ -58,7 +58,7 @@ fn init_asks_for_everything_that_is_missing() {
     ] {
         let shown = init.sees(question);
         assert!(shown.contains(explanation), "no `{explanation}` before `{question}`: {shown}");
-        init.types(&keys(answer));
+        init.types(&keys(response));
         // The answered question is drawn once more.
         init.sees("\n");
     }

@@ -39,7 +39,7 @@ impl World {
     }
 
     /// Confirms a command on a terminal, and answers the offer to update the inventory. Returns the output after that answer.
-    fn answering(&self, words: &str, answer: &str) -> String {
+    fn answering(&self, words: &str, response: &str) -> String {
         #[expect(clippy::disallowed_methods, reason = "tests start the program themselves")]
         let mut command = std::process::Command::new("bash");
         let line = format!("{} {words}; echo \"code=$?.\"", crate::support::cli::program_path().display());
@@ -49,7 +49,7 @@ impl World {
         terminal.types("y\r");
         let result = terminal.sees("to match? [Y/n] ");
         assert!(result.contains("playground is healthy") && !result.contains("Next steps"), "{result}");
-        terminal.types(&format!("{answer}\r"));
+        terminal.types(&format!("{response}\r"));
         terminal.ends(0)
     }
 

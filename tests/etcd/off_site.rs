@@ -233,17 +233,17 @@ fn metadata() -> String {
             while socket.read_line(&mut header).is_ok_and(|length| length > 2) {
                 header.clear();
             }
-            let answer = match request.split(' ').nth(1).unwrap_or_default() {
+            let response = match request.split(' ').nth(1).unwrap_or_default() {
                 "/latest/api/token" => "token".to_owned(),
                 path if path.ends_with("/security-credentials/") => "bastion".to_owned(),
                 _ => format!(
                     "{{\"AccessKeyId\":\"{KEY}\",\"SecretAccessKey\":\"{SECRET}\",\"Token\":\"\",\"Expiration\":\"2099-01-01T00:00:00Z\"}}"
                 ),
             };
-            let length = answer.len();
+            let length = response.len();
             let _ = write!(
                 socket.get_mut(),
-                "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{answer}"
+                "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{response}"
             );
         }
     });

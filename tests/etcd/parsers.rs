@@ -44,7 +44,7 @@ impl Dice {
 }
 
 /// A host's answer about a service: keys and values between zero bytes.
-const ANSWER: &str = "show\0FragmentPath=/lib/systemd/system/etcd.service\nDropInPaths=/etc/x.conf\nUser=etcd\nActiveState=active\nMainPID=7\n\0\
+const RESPONSE: &str = "show\0FragmentPath=/lib/systemd/system/etcd.service\nDropInPaths=/etc/x.conf\nUser=etcd\nActiveState=active\nMainPID=7\n\0\
     source\0unit\nyes\n/lib/systemd/system/etcd.service\n\n[Service]\nEnvironmentFile=-/etc/default/etcd\nExecStart=/usr/bin/etcd --name $N\n\0\
     source\0env-file\nyes\n/etc/default/etcd\n\nN='a b'\nETCD_DATA_DIR=/var/lib/etcd\n\0\
     versions\0/usr/bin/etcd etcd Version: 3.5.16\n\0disk\0/dev/vda 100 50 50 50% /\n\0\
@@ -85,7 +85,7 @@ fn changed_files_are_refused_without_a_panic() {
         ("inventory", read("tests/released/etcdops.yaml")),
         ("runbook", read("runbooks/restart.yaml")),
         ("journal", read("tests/released/journal.jsonl")),
-        ("answer", ANSWER.into()),
+        ("answer", RESPONSE.into()),
         ("kubernetes", CONFIG_MAP.into()),
     ];
     let mut dice = Dice(7);

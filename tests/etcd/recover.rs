@@ -103,7 +103,7 @@ impl Play {
 
     /// Types the answers on a terminal; what was shown until the command ended with this code.
     #[track_caller]
-    fn answering(&self, words: &str, answers: &[(&str, &str)], code: u8) -> String {
+    fn answering(&self, words: &str, responses: &[(&str, &str)], code: u8) -> String {
         #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
         let mut command = std::process::Command::new("bash");
         let line = format!("{} {words}; echo \"code=$?.\"", program_path().display());
@@ -113,13 +113,13 @@ impl Play {
         session.get_process_mut().set_window_size(100, 40).unwrap();
         let mut shown = String::new();
         let end = format!("code={code}.");
-        for (question, answer) in answers.iter().copied().chain([(end.as_str(), "")]) {
+        for (question, response) in responses.iter().copied().chain([(end.as_str(), "")]) {
             match session.expect(question) {
                 Ok(found) => shown.push_str(&String::from_utf8_lossy(found.before())),
                 Err(error) => panic!("{words}: `{question}` never came: {error}\n{shown}"),
             }
             if question != end {
-                session.send(keys(answer)).unwrap();
+                session.send(keys(response)).unwrap();
             }
         }
         shown.split_whitespace().collect::<Vec<_>>().join(" ")

@@ -136,13 +136,13 @@ fn its_cluster_answers_only_with_its_own_certificate() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let made = runtime.block_on(playground::up(&root, &options, &|_: &str| ())).unwrap();
     let url = made.state.hosts[0].client_url();
-    let answers = |url: &str, with: &[&str]| ask(url, &root.join("pki"), with);
+    let responses = |url: &str, with: &[&str]| ask(url, &root.join("pki"), with);
     let own = ["--cert", "own.crt", "--key", "own.key"];
-    assert!(answers(&url, &own));
-    assert!(!answers(&url, &[]), "it answers without a certificate");
-    assert!(!answers(&url.replace("https", "http"), &[]), "it answers without TLS");
+    assert!(responses(&url, &own));
+    assert!(!responses(&url, &[]), "it answers without a certificate");
+    assert!(!responses(&url.replace("https", "http"), &[]), "it answers without TLS");
     runtime.block_on(playground::drill::end(&root)).unwrap();
-    assert!(!answers(&url, &own));
+    assert!(!responses(&url, &own));
 }
 
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]

@@ -25,9 +25,9 @@ async fn write_many(etcds: &Etcds) {
 
 /// The number of keys below `/many/`, and the revision of the cluster.
 fn count_and_revision(etcds: &Etcds) -> (u64, u64) {
-    let answer = etcds.control(0, &["get", "--prefix", "/many/", "--limit=1", "--write-out=json"]);
-    let answer: Value = serde_json::from_str(&answer).unwrap();
-    (answer["count"].as_u64().unwrap_or_default(), answer["header"]["revision"].as_u64().unwrap())
+    let response = etcds.control(0, &["get", "--prefix", "/many/", "--limit=1", "--write-out=json"]);
+    let response: Value = serde_json::from_str(&response).unwrap();
+    (response["count"].as_u64().unwrap_or_default(), response["header"]["revision"].as_u64().unwrap())
 }
 
 /// Restores `/many/` from this source, and kills the run when it reaches key 1,000. Its first transactions are recorded by then.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use etcdops::cluster::host::{Become, ClusterConfig, Host, Service, ServiceKind, Shell};
 use etcdops::cluster::member::Id;
 use etcdops::op::data_dir::{DataDirState, MemberRole};
-use etcdops::op::host::HostAnswer;
+use etcdops::op::host::HostResponse;
 use etcdops::op::{self, Unwatched};
 use etcdops::transport::host::Hosts;
 
@@ -45,7 +45,7 @@ fn hosts_of(cluster: &Etcds) -> Hosts {
 async fn read(hosts: &Hosts, name: &str) -> DataDirState {
     let timeout = Duration::from_secs(60);
     match hosts.perform(name, &op::ReadDataDir.into(), None, timeout, &Unwatched).await.unwrap() {
-        HostAnswer::DataDir(data_dir) => *data_dir,
+        HostResponse::DataDir(data_dir) => *data_dir,
         other => panic!("{other:?}"),
     }
 }

@@ -136,14 +136,14 @@ fn the_guided_recovery_asks_for_a_host_and_updates_the_inventory() {
     let inventory = lab.dir().join("etcdops.yaml");
     let text = std::fs::read_to_string(&inventory).unwrap();
     std::fs::write(&inventory, text.split("    hosts:").next().unwrap()).unwrap();
-    let answers = [
+    let responses = [
         (MENU, ""),
         ("Name of a new host", "etcd-3"),
         ("with peer URL http://etcd-3:2380?", ""),
         (TYPE_NAME, "lab"),
         ("to match? [Y/n]", ""),
     ];
-    answering(lab.bastion(), "recover", &answers, 0);
+    answering(lab.bastion(), "recover", &responses, 0);
     assert_eq!(lab.keys_of_voters(&["etcd-1", "etcd-3"]), written);
     let mut problems = lab.problem_codes();
     problems.retain(|code| code != "even-voter-count");

@@ -104,8 +104,8 @@ fn access_is_regained_without_losing_an_acknowledged_write() {
     let before = acknowledged(&lab).len();
     wait_until("the client still writes", || acknowledged(&lab).len() > before + 2);
 
-    let answers = [(TYPE_NAME, "lab")];
-    answering(lab.bastion(), "recover --from-copy --disable-auth --password-file /nonexistent", &answers, 0);
+    let responses = [(TYPE_NAME, "lab")];
+    answering(lab.bastion(), "recover --from-copy --disable-auth --password-file /nonexistent", &responses, 0);
 
     let is_reported = || lab.problem_codes().iter().any(|code| code == "authentication-disabled");
     assert!(is_reported());

@@ -24,15 +24,15 @@ impl Newcomer<'_> {
 
     /// Types a command, and answers its questions; gives what was shown.
     #[track_caller]
-    fn types(&mut self, line: &str, answers: &[(&str, &str)], code: u8) -> String {
+    fn types(&mut self, line: &str, responses: &[(&str, &str)], code: u8) -> String {
         let mut terminal = Terminal::with_columns(self.command(line), 100);
         let mut shown = String::new();
-        for (question, answer) in answers {
+        for (question, response) in responses {
             shown.push_str(&terminal.sees(question));
-            terminal.types(&keys(answer));
+            terminal.types(&keys(response));
         }
         shown.push_str(&terminal.ends(code));
-        self.questions += answers.len();
+        self.questions += responses.len();
         // Progress lines are redrawn, and count once.
         self.lines += screen(&shown, 100).len();
         shown
@@ -77,8 +77,8 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
     lab.kill("etcd-3");
     serves(&lab);
     newcomer.types("health", &[], 10);
-    let answers = [(MENU, "3"), (MENU, "4"), ("p: full plan] ", "y")];
-    let shown = newcomer.types("replace-member --write-inventory", &answers, 0);
+    let responses = [(MENU, "3"), (MENU, "4"), ("p: full plan] ", "y")];
+    let shown = newcomer.types("replace-member --write-inventory", &responses, 0);
     assert!(shown.contains("etcd-4"), "{shown}");
     assert_eq!(names(&lab), ["etcd-1", "etcd-2", "etcd-4"]);
     let text = std::fs::read_to_string(&file).unwrap();
@@ -104,8 +104,8 @@ fn a_host_is_enough_to_begin_with_as_kubeadm_sets_it_up() {
     let other = format!("mkdir -p {0}/etcd-1 && echo other >{0}/etcd-1/ca.crt", pki.display());
     assert!(lab.bastion().command("sh", &["-c", &other]).status().unwrap().success());
     let way = format!("init etcd-1 --ssh-config {}/ssh/config", lab.dir().display());
-    let answers = [("[y/N] ", "y"), ("Cluster name [main]: ", ""), ("Enter: none): ", ""), ("[y/N] ", "y")];
-    let shown = newcomer.types(&way, &answers, 0);
+    let responses = [("[y/N] ", "y"), ("Cluster name [main]: ", ""), ("Enter: none): ", ""), ("[y/N] ", "y")];
+    let shown = newcomer.types(&way, &responses, 0);
     assert!(shown.contains("etcd-1:/etc/etcd/pki/healthcheck-client.key"), "{shown}");
     assert!(shown.contains("1 of 1 member up"), "{shown}");
     newcomer.runs("health", 0);

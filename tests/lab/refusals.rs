@@ -55,8 +55,8 @@ fn doors_are_their_runbooks(lab: &Lab) {
 /// Each script is answered to its end, which is a "no": declined, and everything is as it was.
 fn declined(lab: &Lab, scripts: &[(&str, &[(&str, &str)])]) {
     let before = standing(lab);
-    for (arguments, answers) in scripts {
-        answering(lab.bastion(), arguments, answers, 4);
+    for (arguments, responses) in scripts {
+        answering(lab.bastion(), arguments, responses, 4);
     }
     assert_eq!(standing(lab), before);
 }
@@ -104,8 +104,8 @@ fn agreed_to_while_one_is_dead(lab: &Lab) {
         line.unwrap().split(',').next().unwrap().to_owned()
     };
     let before = id();
-    let answers = [(MENU, ""), (PROCEED, "y")];
-    answering(lab.bastion(), "replace-member", &answers, 0);
+    let responses = [(MENU, ""), (PROCEED, "y")];
+    answering(lab.bastion(), "replace-member", &responses, 0);
     healthy_with(lab, &["etcd-1", "etcd-2", "etcd-3"]);
     assert_ne!(id(), before, "the dead one was replaced");
     let list = lab.etcdops(&["backups", "list", "-o", "json"]).good();

@@ -53,12 +53,12 @@ pub fn holds(path: &Path, mut ask: impl FnMut(&Asked<'_>) -> Finished) {
     let text = std::fs::read_to_string(path).unwrap();
     let (mut wrong, mut anew) = (String::new(), Vec::new());
     for asked in read(&text) {
-        let answer = ask(&asked);
-        let mut found = vec![format!("exit {}", answer.code.unwrap_or(-1))];
-        found.extend(values(&answer.stdout, asked.exact));
+        let response = ask(&asked);
+        let mut found = vec![format!("exit {}", response.code.unwrap_or(-1))];
+        found.extend(values(&response.stdout, asked.exact));
         let missing: Vec<&&str> = asked.expected.iter().filter(|line| !has(&found, line)).collect();
         if !missing.is_empty() {
-            wrong.push_str(&format!("\n{}\n  missing: {missing:#?}\n{}", asked.line, answer.stderr));
+            wrong.push_str(&format!("\n{}\n  missing: {missing:#?}\n{}", asked.line, response.stderr));
         }
         anew.push(format!("{}\n{}\n", asked.line, found.join("\n")));
     }

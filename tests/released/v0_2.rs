@@ -31,7 +31,7 @@ fn backups(cli: &Cli) -> Vec<String> {
 fn the_inventory_and_the_runbook_are_read_as_before() {
     let cli = Cli::new();
     unpack(&RELEASE.file("copies.tar.gz"), &cli.work());
-    RELEASE.assert_answers_without_a_cluster(&cli);
+    RELEASE.assert_works_without_a_cluster(&cli);
 }
 
 #[test]

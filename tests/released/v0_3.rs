@@ -26,7 +26,7 @@ fn bastion() -> (Cli, String) {
 
 #[test]
 fn the_inventory_and_the_runbook_are_read_as_before() {
-    RELEASE.assert_answers_without_a_cluster(&Cli::new());
+    RELEASE.assert_works_without_a_cluster(&Cli::new());
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn on_hosts_key_lists_undo_records_and_remembered_services_are_used() {
     let state = lab.bastion().home().join(".local/state/etcdops");
     unpack(&RELEASE.file("state.tar.gz"), &state);
     let services = fs::read(state.join("clusters/lab.services")).unwrap();
-    RELEASE.restore_keys_and_compare_answers(&lab);
+    RELEASE.restore_keys_and_compare_responses(&lab);
 
     // With all members stopped, only the record shows that the inventory names the wrong unit.
     for host in HOSTS {

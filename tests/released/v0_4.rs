@@ -15,7 +15,7 @@ const STATE: &str = ".local/state/etcdops";
 
 #[test]
 fn the_inventory_and_the_runbook_are_read_as_before() {
-    RELEASE.assert_answers_without_a_cluster(&Cli::new());
+    RELEASE.assert_works_without_a_cluster(&Cli::new());
 }
 
 /// The hash of a plan is that of its serialized form, and a journal's confirmation is valid only for that hash.
@@ -47,7 +47,7 @@ fn lab_with_state() -> Lab {
 fn on_hosts_backups_key_lists_and_undo_records_are_used() {
     let lab = lab_with_state();
     lab.etcdops(&["backups", "verify", "--all"]).good();
-    RELEASE.restore_keys_and_compare_answers(&lab);
+    RELEASE.restore_keys_and_compare_responses(&lab);
 }
 
 /// The command replaces the cluster with a new one that has the data of the backup.

@@ -100,11 +100,11 @@ fn before_the_run(plan: &Plan) -> String {
     }
     let mut screen = short::render(plan, &View::new(COLUMNS, Paint::PLAIN), true).trim_end().to_owned();
     for question in consent::questions(plan, &State::default()) {
-        let answer = match &question.kind {
+        let response = match &question.kind {
             QuestionKind::YesNo | QuestionKind::Plan => "y",
             QuestionKind::Typed(name) | QuestionKind::TypedPlan(name) => name,
         };
-        screen.push_str(&format!("\n\n{}{answer}", prompt_line(&question)));
+        screen.push_str(&format!("\n\n{}{response}", prompt_line(&question)));
     }
     screen + "\n\n"
 }

@@ -10,10 +10,10 @@ use crate::world::{Mishap, When, World};
 use etcdops::base::duration::Span;
 use etcdops::cluster::version::Version;
 use etcdops::host::service::ServiceState;
-use etcdops::op::etcd::StatusAnswer;
+use etcdops::op::etcd::EndpointStatus;
 use etcdops::op::host::FileState;
 use etcdops::op::{
-    self, Call, CallError, EtcdAnswer, EtcdOp, Fault, HostAnswer, HostOp, HttpRequest, Reply, To, Unwatched,
+    self, Call, CallError, EtcdOp, EtcdResponse, Fault, HostOp, HostResponse, HttpRequest, Reply, To, Unwatched,
 };
 use etcdops::transport::Transport;
 
@@ -30,10 +30,10 @@ fn perform(world: &World, to: To) -> Result<Reply, CallError> {
     world.drive(world.perform(&call, &Unwatched)).expect("nobody kills this test")
 }
 
-fn rpc(world: &World, host: &str, op: EtcdOp) -> Result<EtcdAnswer, CallError> {
+fn rpc(world: &World, host: &str, op: EtcdOp) -> Result<EtcdResponse, CallError> {
     let endpoint = format!("http://{host}:2379");
     match perform(world, To::Etcd { endpoint, op })? {
-        Reply::Etcd(answer) => Ok(answer),
+        Reply::Etcd(response) => Ok(response),
         other => panic!("{other:?}"),
     }
 }
@@ -43,24 +43,24 @@ fn start(enable: bool) -> HostOp {
     op::Start { enable, unfence: false }.into()
 }
 
-fn on(world: &World, host: &str, op: HostOp) -> Result<HostAnswer, CallError> {
+fn on(world: &World, host: &str, op: HostOp) -> Result<HostResponse, CallError> {
     let to = To::Host { host: host.to_owned(), op, tag: None };
     match perform(world, to)? {
-        Reply::Host(answer) => Ok(answer),
+        Reply::Host(response) => Ok(response),
         other => panic!("{other:?}"),
     }
 }
 
-fn status(world: &World, host: &str) -> StatusAnswer {
+fn status(world: &World, host: &str) -> EndpointStatus {
     match rpc(world, host, EtcdOp::Status).unwrap() {
-        EtcdAnswer::Status(status) => status,
+        EtcdResponse::Status(status) => status,
         other => panic!("{other:?}"),
     }
 }
 
 fn service(world: &World, host: &str) -> ServiceState {
     match on(world, host, op::InspectService.into()).unwrap() {
-        HostAnswer::Service(service) => *service,
+        HostResponse::Service(service) => *service,
         other => panic!("{other:?}"),
     }
 }
@@ -85,21 +85,21 @@ fn a_fresh_cluster_serves_and_agrees_on_its_leader() {
 }
 
 /// The refusal's words.
-fn refusal(answer: Result<EtcdAnswer, CallError>) -> String {
-    answer.expect_err("a refusal").message
+fn refusal(response: Result<EtcdResponse, CallError>) -> String {
+    response.expect_err("a refusal").message
 }
 
-fn add(world: &World, through: &str, host: &str, learner: bool) -> Result<EtcdAnswer, CallError> {
+fn add(world: &World, through: &str, host: &str, learner: bool) -> Result<EtcdResponse, CallError> {
     let op = EtcdOp::MemberAdd { peer_urls: vec![format!("http://{host}:2380")], learner };
     rpc(world, through, op)
 }
 
-fn remove(world: &World, through: &str, host: &str) -> Result<EtcdAnswer, CallError> {
+fn remove(world: &World, through: &str, host: &str) -> Result<EtcdResponse, CallError> {
     let url = format!("http://{host}:2380");
     let found = world.members().into_iter().find(|member| member.peer_urls.contains(&url));
     rpc(world, through, EtcdOp::MemberRemove { id: found.unwrap().id })
 }
 
-fn read(world: &World, host: &str) -> Result<EtcdAnswer, CallError> {
+fn read(world: &World, host: &str) -> Result<EtcdResponse, CallError> {
     rpc(world, host, EtcdOp::LinearizableRead)
 }

@@ -15,13 +15,13 @@ pub async fn serve(records: Records) -> SocketAddr {
     tokio::spawn(async move {
         let mut packet = [0; 1500];
         while let Ok((length, from)) = socket.recv_from(&mut packet).await {
-            let _ = socket.send_to(&answer(&packet[..length], &records), from).await;
+            let _ = socket.send_to(&build_response(&packet[..length], &records), from).await;
         }
     });
     address
 }
 
-fn answer(query: &[u8], records: &Records) -> Vec<u8> {
+fn build_response(query: &[u8], records: &Records) -> Vec<u8> {
     let (mut end, mut labels) = (12, Vec::new());
     while query[end] != 0 {
         let next = end + 1 + usize::from(query[end]);

@@ -40,11 +40,11 @@ const LIMIT: Duration = Duration::from_mins(5);
 
 /// Polls until the condition holds, and panics on timeout. Slow checks are polled less often, to leave CPU time for
 /// other tests.
-pub fn wait_until(what: &str, mut answer: impl FnMut() -> bool) {
+pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let begun = Instant::now();
     loop {
         let asked = Instant::now();
-        if answer() {
+        if condition() {
             return;
         }
         assert!(begun.elapsed() < LIMIT, "{what}: not within {} s", LIMIT.as_secs());

@@ -50,7 +50,7 @@ impl Proxy {
         let task = tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
                 let behind = Arc::clone(&own);
-                let service = service_fn(move |request| Arc::clone(&behind).answer(request));
+                let service = service_fn(move |request| Arc::clone(&behind).respond(request));
                 let server = http2::Builder::new(TokioExecutor::new());
                 tokio::spawn(server.serve_connection(TokioIo::new(socket), service));
             }
@@ -78,7 +78,7 @@ impl Proxy {
 }
 
 impl Behind {
-    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Error> {
+    async fn respond(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Error> {
         let snapshot = request.uri().path() == SNAPSHOT;
         self.snapshots.fetch_add(usize::from(snapshot), Ordering::Relaxed);
         let member = self.member.lock().unwrap().clone().expect("whom it stands before was said");

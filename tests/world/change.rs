@@ -5,14 +5,14 @@ use std::sync::Arc;
 use super::hostops::no_freeze;
 use super::state::{FileEntry, Later, State};
 use etcdops::host::service::override_conflict;
-use etcdops::op::host::{HostAnswer, HostOp, Marker};
+use etcdops::op::host::{HostOp, HostResponse, Marker};
 use etcdops::op::{self, Fault};
 
 /// The time in which a host reboots.
 const BOOT: u64 = 40_000;
 
 impl State {
-    pub(super) fn change(&mut self, host: usize, op: &HostOp) -> Result<HostAnswer, (Fault, String)> {
+    pub(super) fn change(&mut self, host: usize, op: &HostOp) -> Result<HostResponse, (Fault, String)> {
         match op {
             HostOp::Start(_) | HostOp::Stop(_) | HostOp::ArchiveDataDir(_) | HostOp::Restart(_) | HostOp::Fence(_) => {
                 self.change_unit(host, op)?;
@@ -59,7 +59,7 @@ impl State {
             }
             HostOp::Run(op::Run { command, .. }) => {
                 self.watch_copy(host, command);
-                return Ok(HostAnswer::Ran(self.run_command(host, command)));
+                return Ok(HostResponse::Ran(self.run_command(host, command)));
             }
             HostOp::WriteMarker(op::WriteMarker { marker, adopt }) => self.write_marker(host, marker, *adopt)?,
             HostOp::ClearMarker(op::ClearMarker { run, attempt }) => {
@@ -75,7 +75,7 @@ impl State {
             HostOp::DeleteData(_) => self.delete_data(host, op)?,
             files => self.change_files(host, files)?,
         }
-        Ok(HostAnswer::Done)
+        Ok(HostResponse::Done)
     }
 
     fn append_journal(&mut self, host: usize, op: &HostOp) -> Result<(), (Fault, String)> {

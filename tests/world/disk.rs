@@ -5,7 +5,7 @@ use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
 use etcdops::host::service::DiskState;
 use etcdops::op::Fault;
-use etcdops::op::host::{BOOT_ID, FileState, HostAnswer, PathState, Restore};
+use etcdops::op::host::{BOOT_ID, FileState, HostResponse, PathState, Restore};
 
 /// Bytes that a data directory weighs.
 const DATA_BYTES: u64 = 20 << 20;
@@ -82,8 +82,8 @@ impl SimHost {
     }
 
     /// A directory with a disk of its own, or the one that everything else shares.
-    pub(super) fn space(&self, path: &str) -> HostAnswer {
-        HostAnswer::Disk(self.disk(path))
+    pub(super) fn space(&self, path: &str) -> HostResponse {
+        HostResponse::Disk(self.disk(path))
     }
 
     pub(super) fn disk(&self, path: &str) -> DiskState {

@@ -9,8 +9,8 @@ use super::state::State;
 use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
-use etcdops::op::etcd::{COMPACTED, StatusAnswer, TEST_WRITE_BYTES};
-use etcdops::op::{CallError, EtcdAnswer, EtcdOp, Fault};
+use etcdops::op::etcd::{COMPACTED, EndpointStatus, TEST_WRITE_BYTES};
+use etcdops::op::{CallError, EtcdOp, EtcdResponse, Fault};
 
 /// Bytes of a small database.
 pub(super) const DB_SIZE: u64 = 20_480;
@@ -33,7 +33,7 @@ fn waits_for_a_leader(op: &EtcdOp) -> bool {
 }
 
 impl State {
-    pub(super) fn rpc(&mut self, endpoint: &str, op: &EtcdOp) -> Result<EtcdAnswer, CallError> {
+    pub(super) fn rpc(&mut self, endpoint: &str, op: &EtcdOp) -> Result<EtcdResponse, CallError> {
         let what = op.what();
         let host = self.serving_host(endpoint, what)?;
         let fail = |message: &str| Err(refused(Fault::Refused, what, endpoint, message));
@@ -49,11 +49,11 @@ impl State {
             let text = "context deadline exceeded";
             return Err(CallError::new(Fault::Timeout, what, endpoint, text));
         }
-        let answer = match op {
-            EtcdOp::Status => return Ok(EtcdAnswer::Status(self.status(host))),
+        let response = match op {
+            EtcdOp::Status => return Ok(EtcdResponse::Status(self.status(host))),
             EtcdOp::MemberList => {
                 let applied = &self.data_dirs[process.data].applied;
-                return Ok(EtcdAnswer::Members {
+                return Ok(EtcdResponse::Members {
                     cluster_id: Id(process.cluster),
                     members: match &self.hosts[host].old_list {
                         Some((until, members)) if self.now < *until => members.as_slice().into(),
@@ -67,26 +67,26 @@ impl State {
             EtcdOp::TestWrite if self.latent.drops_large_packets.contains(&host) => {
                 Err("etcdserver: request timed out".to_owned())
             }
-            EtcdOp::TestWrite => return Ok(EtcdAnswer::Done),
+            EtcdOp::TestWrite => return Ok(EtcdResponse::Done),
             EtcdOp::HashKv { .. } if self.latent.denies_hashes => return fail("etcdserver: permission denied"),
             EtcdOp::HashKv { revision } if self.hides_hash(*revision, process.version) => {
                 return fail(&format!("etcdserver: mvcc: {COMPACTED}"));
             }
             EtcdOp::HashKv { revision } => return Ok(self.hash_kv(host, *revision)),
             EtcdOp::CountKeys { revision } => return Ok(self.count_keys(host, *revision)),
-            EtcdOp::CountLeasedKeys => Ok(EtcdAnswer::Leased(etcdops::op::etcd::LeasedCount::default())),
+            EtcdOp::CountLeasedKeys => Ok(EtcdResponse::Leased(etcdops::op::etcd::LeasedCount::default())),
             EtcdOp::Prove => {
                 if process.leader.is_none() {
                     Err("etcdserver: request timed out".to_owned())
                 } else if self.alarms.iter().any(|(_, alarm)| alarm == "NOSPACE") {
                     Err("etcdserver: mvcc: database space exceeded".to_owned())
                 } else {
-                    Ok(EtcdAnswer::Done)
+                    Ok(EtcdResponse::Done)
                 }
             }
             EtcdOp::Snapshot { .. } => return Ok(self.snapshot(host)),
             EtcdOp::LinearizableRead if process.leader.is_some() => {
-                return Ok(EtcdAnswer::Read {
+                return Ok(EtcdResponse::Read {
                     auth_disabled: self.latent.auth_disabled,
                     cluster_id: Id(process.cluster),
                     revision: self.data_dirs[process.data].applied.revision(),
@@ -96,8 +96,8 @@ impl State {
             _ => self.ask_to_change(host, op),
         };
         self.settle();
-        match answer {
-            Ok(answer) => Ok(answer),
+        match response {
+            Ok(response) => Ok(response),
             Err(message) if message.contains("timed out") => {
                 Err(CallError::new(Fault::Timeout, what, endpoint, message))
             }
@@ -113,7 +113,7 @@ impl State {
         limit.and_then(|limit| limit.parse::<usize>().ok()).is_none_or(|limit| bytes <= limit)
     }
 
-    fn ask_to_change(&mut self, host: usize, op: &EtcdOp) -> Result<EtcdAnswer, String> {
+    fn ask_to_change(&mut self, host: usize, op: &EtcdOp) -> Result<EtcdResponse, String> {
         match op {
             EtcdOp::MemberAdd { peer_urls, learner } => self.member_add(host, peer_urls, *learner),
             EtcdOp::MemberRemove { id } => self.member_remove(host, id.0),
@@ -121,35 +121,35 @@ impl State {
             EtcdOp::MemberPromote { id } => self.member_promote(host, id.0),
             EtcdOp::MoveLeader { to } => self.move_leader(host, to.0),
             EtcdOp::AlarmList => {
-                Ok(EtcdAnswer::Alarms(self.alarms.iter().map(|(id, kind)| (Id(*id), kind.clone())).collect()))
+                Ok(EtcdResponse::Alarms(self.alarms.iter().map(|(id, kind)| (Id(*id), kind.clone())).collect()))
             }
             EtcdOp::AlarmDisarm { member, alarm } => {
                 self.alarms.retain(|(id, raised)| raised != alarm || member.is_some_and(|member| member.0 != *id));
-                Ok(EtcdAnswer::Done)
+                Ok(EtcdResponse::Done)
             }
             EtcdOp::Defragment => {
                 self.hosts[host].defragment(DB_SIZE + self.history)?;
                 let data = self.hosts[host].process.as_ref().map(|process| process.data);
                 let freed = data.and_then(|data| self.free_pages.remove(&data)).unwrap_or_default();
                 let after = DB_SIZE + self.history;
-                Ok(EtcdAnswer::Defragmented { before: after + freed, after })
+                Ok(EtcdResponse::Defragmented { before: after + freed, after })
             }
             EtcdOp::Compact { revision } => {
                 self.compact_to(*revision);
-                Ok(EtcdAnswer::Done)
+                Ok(EtcdResponse::Done)
             }
             EtcdOp::LogEntries { count } => {
                 let done = (0..*count).all(|_| self.propose(host, Change::Noop));
                 let late = || "etcdserver: request timed out".to_owned();
-                done.then_some(EtcdAnswer::Done).ok_or_else(late)
+                done.then_some(EtcdResponse::Done).ok_or_else(late)
             }
-            EtcdOp::Downgrade { to } => self.begin_downgrade(host, to).map(|()| EtcdAnswer::Done),
+            EtcdOp::Downgrade { to } => self.begin_downgrade(host, to).map(|()| EtcdResponse::Done),
             EtcdOp::CancelDowngrade => {
                 let begun = self.downgrade.take();
-                begun.map(|_| EtcdAnswer::Done).ok_or_else(|| "etcdserver: no inflight downgrade job".to_owned())
+                begun.map(|_| EtcdResponse::Done).ok_or_else(|| "etcdserver: no inflight downgrade job".to_owned())
             }
             // Queries were handled earlier.
-            _ => Ok(EtcdAnswer::Done),
+            _ => Ok(EtcdResponse::Done),
         }
     }
 
@@ -192,9 +192,9 @@ impl State {
         self.find(name)
     }
 
-    pub(super) fn status(&self, host: usize) -> StatusAnswer {
+    pub(super) fn status(&self, host: usize) -> EndpointStatus {
         let Some(process) = &self.hosts[host].process else {
-            return StatusAnswer::default();
+            return EndpointStatus::default();
         };
         let data = &self.data_dirs[process.data];
         let version = process.version;
@@ -213,7 +213,7 @@ impl State {
         if process.leader.is_none() {
             errors.push("etcdserver: no leader".to_owned());
         }
-        StatusAnswer {
+        EndpointStatus {
             cluster_id: process.cluster,
             member_id: process.member,
             version: Some(version),
@@ -266,26 +266,26 @@ impl State {
         (1..until).contains(&at)
     }
 
-    fn hash_kv(&self, host: usize, at: u64) -> EtcdAnswer {
+    fn hash_kv(&self, host: usize, at: u64) -> EtcdResponse {
         let (writes, revision) = self.writes_at(host, at);
         let mut hasher = DefaultHasher::new();
         writes.hash(&mut hasher);
         if let Some(damage) = self.damage(host).filter(|damage| *damage != 0) {
             damage.hash(&mut hasher);
         }
-        EtcdAnswer::Hash { hash: u32::try_from(hasher.finish() & 0xffff_ffff).unwrap_or(0), revision, compacted: 0 }
+        EtcdResponse::Hash { hash: u32::try_from(hasher.finish() & 0xffff_ffff).unwrap_or(0), revision, compacted: 0 }
     }
 
-    fn count_keys(&self, host: usize, at: u64) -> EtcdAnswer {
+    fn count_keys(&self, host: usize, at: u64) -> EtcdResponse {
         let (writes, now) = self.writes_at(host, at);
-        EtcdAnswer::Counted { keys: writes.len() as u64, revision: now }
+        EtcdResponse::Counted { keys: writes.len() as u64, revision: now }
     }
 
-    fn snapshot(&mut self, host: usize) -> EtcdAnswer {
+    fn snapshot(&mut self, host: usize) -> EtcdResponse {
         let Some(sha256) = self.freeze_content(host) else {
-            return EtcdAnswer::Done;
+            return EtcdResponse::Done;
         };
-        EtcdAnswer::Snapshot {
+        EtcdResponse::Snapshot {
             bytes: DB_SIZE + 32,
             revision: self.snapshots[&sha256].revision(),
             blake3: sha256.clone(),
@@ -308,7 +308,7 @@ impl State {
         Some(sha256)
     }
 
-    fn move_leader(&mut self, host: usize, to: u64) -> Result<EtcdAnswer, String> {
+    fn move_leader(&mut self, host: usize, to: u64) -> Result<EtcdResponse, String> {
         let Some(process) = &self.hosts[host].process else {
             return Err("no process".to_owned());
         };
@@ -316,7 +316,7 @@ impl State {
             return Err("etcdserver: not leader".to_owned());
         }
         if process.member == to {
-            return Ok(EtcdAnswer::Done);
+            return Ok(EtcdResponse::Done);
         }
         let (connected, _) = self.connected_voters(host);
         let heir = connected
@@ -325,7 +325,7 @@ impl State {
         match heir {
             Some(heir) => {
                 self.transfer(host, Some(heir));
-                Ok(EtcdAnswer::Done)
+                Ok(EtcdResponse::Done)
             }
             None if self.data_dirs[process.data].applied.members.get(&to).is_some_and(|member| !member.learner) => {
                 Err("etcdserver: request timed out, leader transfer took too long".to_owned())

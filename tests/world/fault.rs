@@ -8,7 +8,7 @@ use super::trace::{describe, place};
 use super::upgrade::programs;
 use super::{World, milliseconds};
 use etcdops::base::id::RunId;
-use etcdops::op::host::{DetachedState, HostAnswer, HostOp, Marker, RunOutput};
+use etcdops::op::host::{DetachedState, HostOp, HostResponse, Marker, RunOutput};
 use etcdops::op::{BackupStoreOp, Call, CallError, Fault, Reply, To};
 
 /// Before or after the change has had its effect.
@@ -99,7 +99,7 @@ pub(super) const CLIENTS_START: &str = "clients --start";
 pub(super) const CLIENTS_CHECK: &str = "clients --are-stopped";
 
 impl State {
-    pub(super) fn answer(&mut self, call: &Call) -> Result<Reply, CallError> {
+    pub(super) fn respond(&mut self, call: &Call) -> Result<Reply, CallError> {
         self.pass(1);
         let reply = self.perform(call);
         self.note_call(call, &reply);
@@ -342,7 +342,7 @@ impl World {
     /// A detached change that takes `length`: it continues if the caller is killed in the middle.
     pub(super) async fn perform_slowly(&self, call: &Call, length: Duration) -> Result<Reply, CallError> {
         let To::Host { host, op, tag: Some(tag) } = &call.to else {
-            return self.state().answer(call);
+            return self.state().respond(call);
         };
         {
             let mut state = self.state();
@@ -366,7 +366,7 @@ impl World {
         state.settle();
         drop(state);
         match ended {
-            Some(DetachedState::Ended(ran)) if ran.code == 0 => Ok(Reply::Host(HostAnswer::Done)),
+            Some(DetachedState::Ended(ran)) if ran.code == 0 => Ok(Reply::Host(HostResponse::Done)),
             Some(DetachedState::Ended(ran)) => Err(refused(Fault::Refused, &op.what(), host, &ran.stderr)),
             other => Err(CallError::new(Fault::Lost, op.what(), host.clone(), format!("{other:?}"))),
         }

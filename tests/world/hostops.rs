@@ -6,7 +6,7 @@ use super::state::{Job, Later, State};
 use etcdops::host::service::LinkFault;
 use etcdops::op::host::sample::HostSample;
 use etcdops::op::host::{
-    CertificatesState, ClockState, Command, DetachedState, FilePart, HostAnswer, HostOp, LeftoversState, PeerProof,
+    CertificatesState, ClockState, Command, DetachedState, FilePart, HostOp, HostResponse, LeftoversState, PeerProof,
     PeerState, RunOutput,
 };
 use etcdops::op::{self, CallError, Fault, Tag};
@@ -14,7 +14,7 @@ use etcdops::op::{self, CallError, Fault, Tag};
 impl State {
     /// Runs one query or change on a host. A tagged change records its result, and does not run again under the same
     /// tag.
-    pub(super) fn on_host(&mut self, name: &str, op: &HostOp, tag: Option<&Tag>) -> Result<HostAnswer, CallError> {
+    pub(super) fn on_host(&mut self, name: &str, op: &HostOp, tag: Option<&Tag>) -> Result<HostResponse, CallError> {
         let what = op.what();
         let Some(host) = self.find(name) else {
             let message = format!("ssh: Could not resolve hostname {name}: Name or service not known");
@@ -27,17 +27,17 @@ impl State {
         if let Some(ended) = tag.and_then(|tag| self.once(host, op, tag)) {
             return ended.map_err(|(fault, message)| refused(fault, &what, name, &message));
         }
-        let answer = self.carry_out(host, op);
+        let response = self.carry_out(host, op);
         if let Some(tag) = tag {
-            let state = match &answer {
-                Ok(HostAnswer::Ran(output)) => ended(output.code, &output.stdout, &output.stderr),
+            let state = match &response {
+                Ok(HostResponse::Ran(output)) => ended(output.code, &output.stdout, &output.stderr),
                 Ok(_) => ended(0, "", ""),
                 Err((_, message)) => ended(1, "", message),
             };
             let job = Job { state, began: self.now, op: None };
             self.hosts[host].jobs.insert(key(tag), job);
         }
-        answer.map_err(|(fault, message)| refused(fault, &what, name, &message))
+        response.map_err(|(fault, message)| refused(fault, &what, name, &message))
     }
 
     /// Starts a slow change; it continues if the caller stops waiting.
@@ -69,7 +69,7 @@ impl State {
         let carried_out = self.carry_out(host, &op);
         self.blame(could, || op.what());
         let state = match carried_out {
-            Ok(HostAnswer::Ran(output)) => ended(output.code, &output.stdout, &output.stderr),
+            Ok(HostResponse::Ran(output)) => ended(output.code, &output.stdout, &output.stderr),
             Ok(_) => ended(0, "", ""),
             Err((_, message)) => ended(1, "", &message),
         };
@@ -79,11 +79,11 @@ impl State {
     }
 
     /// The outcome of the change that this host once started under this name.
-    fn once(&self, host: usize, op: &HostOp, tag: &Tag) -> Option<Result<HostAnswer, (Fault, String)>> {
+    fn once(&self, host: usize, op: &HostOp, tag: &Tag) -> Option<Result<HostResponse, (Fault, String)>> {
         match self.detached(host, tag) {
             DetachedState::Absent => None,
-            DetachedState::Ended(ran) if matches!(op, HostOp::Run(_)) => Some(Ok(HostAnswer::Ran(ran))),
-            DetachedState::Ended(ran) if ran.code == 0 => Some(Ok(HostAnswer::Done)),
+            DetachedState::Ended(ran) if matches!(op, HostOp::Run(_)) => Some(Ok(HostResponse::Ran(ran))),
+            DetachedState::Ended(ran) if ran.code == 0 => Some(Ok(HostResponse::Done)),
             DetachedState::Ended(ran) => Some(Err((Fault::Refused, ran.stderr))),
             DetachedState::Running { .. } => Some(Err((Fault::Timeout, "it still runs on the host".to_owned()))),
             DetachedState::Vanished => Some(Err((Fault::Lost, "it was started and broke off".to_owned()))),
@@ -100,21 +100,21 @@ impl State {
         }
     }
 
-    fn carry_out(&mut self, host: usize, op: &HostOp) -> Result<HostAnswer, (Fault, String)> {
+    fn carry_out(&mut self, host: usize, op: &HostOp) -> Result<HostResponse, (Fault, String)> {
         if !op.is_change() {
             return self.query_host(host, op);
         }
         self.change_control_plane(host, op);
-        let answer = self.change(host, op);
+        let response = self.change(host, op);
         // Nothing of the cluster follows from our own bookkeeping, and that is most of what is done on hosts.
         let own = matches!(op, HostOp::WriteMarker(_) | HostOp::ClearMarker(_) | HostOp::AppendJournal(_));
         if !own {
             self.settle();
         }
-        answer
+        response
     }
 
-    fn query_host(&self, host: usize, op: &HostOp) -> Result<HostAnswer, (Fault, String)> {
+    fn query_host(&self, host: usize, op: &HostOp) -> Result<HostResponse, (Fault, String)> {
         let target = &self.hosts[host];
         Ok(match op {
             HostOp::InspectService(_) => {
@@ -125,57 +125,57 @@ impl State {
             HostOp::InspectControlPlane(op) => self.inspect_control_plane(host, op.readyz).into(),
             HostOp::InspectForUpgrade(_) => self.inspect(host).into(),
             HostOp::InspectWithLinks(op) => self.inspect_with_links(host, op).into(),
-            HostOp::CheckFlags(check) => HostAnswer::Ran(self.check_flags(host, check)),
-            HostOp::ReadConfig(_) => HostAnswer::Config(Box::new(self.read_config(host))),
-            HostOp::Stat(op::Stat { path }) => HostAnswer::Stat(target.stat(path)),
+            HostOp::CheckFlags(check) => HostResponse::Ran(self.check_flags(host, check)),
+            HostOp::ReadConfig(_) => HostResponse::Config(Box::new(self.read_config(host))),
+            HostOp::Stat(op::Stat { path }) => HostResponse::Stat(target.stat(path)),
             HostOp::Disk(op::Disk { path }) => target.space(path),
-            HostOp::Clock(_) => HostAnswer::Clock(ClockState {
+            HostOp::Clock(_) => HostResponse::Clock(ClockState {
                 round_trip_ms: 1.0,
                 #[expect(clippy::cast_precision_loss, reason = "a difference of clocks")]
                 offset_ms: target.skew as f64,
             }),
-            HostOp::Certificates(_) => HostAnswer::Certificates(CertificatesState {
+            HostOp::Certificates(_) => HostResponse::Certificates(CertificatesState {
                 now: self.host_time(host),
                 files: target.certificates.clone(),
                 ..CertificatesState::default()
             }),
-            HostOp::ShownCertificates(_) => HostAnswer::ShownCertificates(target.shown_certificates()),
-            HostOp::FindAuthority(op::FindAuthority(key)) => HostAnswer::Authority(find_authority(key)?),
+            HostOp::ShownCertificates(_) => HostResponse::ShownCertificates(target.shown_certificates()),
+            HostOp::FindAuthority(op::FindAuthority(key)) => HostResponse::Authority(find_authority(key)?),
             HostOp::ServiceRecords(_) => {
-                HostAnswer::ServiceRecords(self.hosts.iter().map(|host| format!("{}:2380", host.name)).collect())
+                HostResponse::ServiceRecords(self.hosts.iter().map(|host| format!("{}:2380", host.name)).collect())
             }
-            HostOp::ReadMarker(_) => HostAnswer::Marker(target.marker.clone()),
+            HostOp::ReadMarker(_) => HostResponse::Marker(target.marker.clone()),
             HostOp::Log(op::Log { since, lines, contains }) => {
                 let since = since.map(|span| super::milliseconds(span.0));
-                HostAnswer::Log(self.read_log(host, since, *lines, contains.as_deref()))
+                HostResponse::Log(self.read_log(host, since, *lines, contains.as_deref()))
             }
             HostOp::SearchLog(search) if search.streams => self.stream_log(host).into(),
             HostOp::SearchLog(search) => self.recent_log(host, search.within).into(),
             HostOp::SearchEvents(search) => self.recent_log(host, search.within).into(),
             HostOp::Sample(_) => HostSample { seconds: 1.0, lists_connections: true, ..HostSample::default() }.into(),
-            HostOp::Detached(op::Detached { tag }) => HostAnswer::Detached(self.detached(host, tag)),
-            HostOp::PeerListen(_) => HostAnswer::Peer(PeerState { proof: PeerProof::Tcp, ..PeerState::default() }),
+            HostOp::Detached(op::Detached { tag }) => HostResponse::Detached(self.detached(host, tag)),
+            HostOp::PeerListen(_) => HostResponse::Peer(PeerState { proof: PeerProof::Tcp, ..PeerState::default() }),
             HostOp::PeerReach(op::PeerReach { address, port, retry_refused, .. }) => {
-                HostAnswer::Peer(self.reach_peer(host, address, *port, *retry_refused))
+                HostResponse::Peer(self.reach_peer(host, address, *port, *retry_refused))
             }
             HostOp::FreezeCheck(_) if !target.agent => return Err(no_freeze()),
-            HostOp::FreezeCheck(_) => HostAnswer::Frozen(target.frozen),
-            HostOp::Leftovers(_) => HostAnswer::Leftovers(self.leftovers(host)),
-            HostOp::OldData(op::OldData { data_dir, .. }) => HostAnswer::OldData(self.old_data(host, data_dir)),
+            HostOp::FreezeCheck(_) => HostResponse::Frozen(target.frozen),
+            HostOp::Leftovers(_) => HostResponse::Leftovers(self.leftovers(host)),
+            HostOp::OldData(op::OldData { data_dir, .. }) => HostResponse::OldData(self.old_data(host, data_dir)),
             HostOp::ReadJournal(op::ReadJournal { run }) => {
                 let parts = target.journals.get(run.as_str());
-                HostAnswer::Journal(parts.map(|lines| lines.iter().flat_map(|line| [&**line, "\n"]).collect()))
+                HostResponse::Journal(parts.map(|lines| lines.iter().flat_map(|line| [&**line, "\n"]).collect()))
             }
             HostOp::ReadPart(op::ReadPart { path, .. }) => {
                 let size = target.files.get(path).map_or(0, |entry| entry.content.len());
-                HostAnswer::Part(FilePart { bytes: Vec::new(), size: size as u64 })
+                HostResponse::Part(FilePart { bytes: Vec::new(), size: size as u64 })
             }
             HostOp::ReadDataDir(_) | HostOp::VerifyDataDir(_) => match self.inspect(host).why_data_unknown() {
                 Some(hidden) => return Err(hidden),
-                None => HostAnswer::DataDir(Box::new(self.read_data_dir(host))),
+                None => HostResponse::DataDir(Box::new(self.read_data_dir(host))),
             },
-            HostOp::UpgradeBackups(_) => HostAnswer::UpgradeBackups(Vec::new()),
-            HostOp::RunQuery(op::RunQuery { command, .. }) => HostAnswer::Ran(self.run_command(host, command)),
+            HostOp::UpgradeBackups(_) => HostResponse::UpgradeBackups(Vec::new()),
+            HostOp::RunQuery(op::RunQuery { command, .. }) => HostResponse::Ran(self.run_command(host, command)),
             other => return Err((Fault::Unsupported, format!("{} is no look", other.what()))),
         })
     }

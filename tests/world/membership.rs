@@ -6,7 +6,7 @@ use super::state::{BEGIN, State};
 use etcdops::cluster::inventory::address::address;
 use etcdops::cluster::member::{Id, Member};
 use etcdops::cluster::model::needed;
-use etcdops::op::EtcdAnswer;
+use etcdops::op::EtcdResponse;
 
 /// The time that a peer must have been connected to count as healthy, in milliseconds (etcd's `HealthInterval`).
 const HEALTH_INTERVAL: u64 = 5_000;
@@ -34,7 +34,7 @@ impl State {
         host: usize,
         peer_urls: &[String],
         learner: bool,
-    ) -> Result<EtcdAnswer, String> {
+    ) -> Result<EtcdResponse, String> {
         // Of an addition etcd reads the URLs, of an update it does not.
         if peer_urls.iter().any(|url| address(url, false).is_err()) {
             return Err("etcdserver: given member URLs are invalid".to_owned());
@@ -81,10 +81,10 @@ impl State {
         if !self.propose(host, Change::Add(Box::new(member))) {
             return Err("etcdserver: request timed out".to_owned());
         }
-        Ok(EtcdAnswer::Added { id: Id(id) })
+        Ok(EtcdResponse::Added { id: Id(id) })
     }
 
-    pub(super) fn member_remove(&mut self, host: usize, id: u64) -> Result<EtcdAnswer, String> {
+    pub(super) fn member_remove(&mut self, host: usize, id: u64) -> Result<EtcdResponse, String> {
         let Some(process) = &self.hosts[host].process else {
             return Err(NOT_FOUND.to_owned());
         };
@@ -117,7 +117,7 @@ impl State {
         })
     }
 
-    pub(super) fn member_update(&mut self, host: usize, id: u64, peer_urls: &[String]) -> Result<EtcdAnswer, String> {
+    pub(super) fn member_update(&mut self, host: usize, id: u64, peer_urls: &[String]) -> Result<EtcdResponse, String> {
         let Some(process) = &self.hosts[host].process else {
             return Err(NOT_FOUND.to_owned());
         };
@@ -135,15 +135,15 @@ impl State {
                 (6, patch) => patch < 12,
                 (minor, _) => minor < 5,
             };
-        let answer = self.proposed(host, Change::Update(id, peer_urls.to_vec()))?;
+        let response = self.proposed(host, Change::Update(id, peer_urls.to_vec()))?;
         if promotes {
             // A bug of these versions: the update writes the member again, as a voter.
             self.proposed(host, Change::Promote(id))?;
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    pub(super) fn member_promote(&mut self, host: usize, id: u64) -> Result<EtcdAnswer, String> {
+    pub(super) fn member_promote(&mut self, host: usize, id: u64) -> Result<EtcdResponse, String> {
         let Some(leader) = self.leader_of(host) else {
             return Err("etcdserver: no leader".to_owned());
         };
@@ -171,8 +171,12 @@ impl State {
         self.proposed(host, Change::Promote(id))
     }
 
-    fn proposed(&mut self, host: usize, change: Change) -> Result<EtcdAnswer, String> {
-        if self.propose(host, change) { Ok(EtcdAnswer::Done) } else { Err("etcdserver: request timed out".to_owned()) }
+    fn proposed(&mut self, host: usize, change: Change) -> Result<EtcdResponse, String> {
+        if self.propose(host, change) {
+            Ok(EtcdResponse::Done)
+        } else {
+            Err("etcdserver: request timed out".to_owned())
+        }
     }
 }
 

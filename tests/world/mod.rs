@@ -142,7 +142,7 @@ impl Transport for World {
             }
             let (reply, killed) = {
                 let mut state = self.state();
-                (state.answer(call), state.killed)
+                (state.respond(call), state.killed)
             };
             if killed {
                 return std::future::pending().await;

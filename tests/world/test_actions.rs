@@ -25,9 +25,9 @@ impl World {
         let mut state = self.state();
         let place = state.find(host);
         let place = place.unwrap_or_else(|| panic!("there is no host {host} in this world"));
-        let answer = change(&mut state, place);
+        let response = change(&mut state, place);
         state.settle();
-        answer
+        response
     }
 
     /// The host loses power.

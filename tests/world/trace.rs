@@ -1,7 +1,7 @@
 //! Describes calls for errors, explanations and traces.
 
 use super::state::State;
-use etcdops::op::host::HostAnswer;
+use etcdops::op::host::HostResponse;
 use etcdops::op::{Call, CallError, EtcdOp, Reply, To};
 
 impl State {
@@ -11,7 +11,7 @@ impl State {
         }
         let count = if call.to.is_change() { format!("#{} ", self.changes) } else { String::new() };
         let end = match reply {
-            Ok(Reply::Host(HostAnswer::Service(service))) => format!("{} {:?}", service.active, service.main_pid),
+            Ok(Reply::Host(HostResponse::Service(service))) => format!("{} {:?}", service.active, service.main_pid),
             Ok(reply) => {
                 let text = format!("{reply:?}");
                 text.chars().take(160).collect()

@@ -5,13 +5,13 @@ use super::state::State;
 use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
 use etcdops::host::settings::quota;
-use etcdops::op::{CallError, Fault, HttpAnswer, HttpRequest};
+use etcdops::op::{CallError, Fault, HttpRequest, HttpResponse};
 
 /// The levels of capnslog.
 const LEVELS: [&str; 7] = ["CRITICAL", "ERROR", "WARNING", "NOTICE", "INFO", "DEBUG", "TRACE"];
 
 impl State {
-    pub(super) fn http(&mut self, request: &HttpRequest) -> Result<HttpAnswer, CallError> {
+    pub(super) fn http(&mut self, request: &HttpRequest) -> Result<HttpResponse, CallError> {
         let what = format!("{} {}", request.method, request.url);
         let (base, path) = split(&request.url);
         let Some(host) = self.host_of(&base) else {
@@ -30,12 +30,12 @@ impl State {
         Ok(self.client_port(host, request, &path))
     }
 
-    fn peer_port(&self, host: usize, path: &str) -> HttpAnswer {
+    fn peer_port(&self, host: usize, path: &str) -> HttpResponse {
         let Some(process) = &self.hosts[host].process else {
-            return answer(404, "404 page not found\n");
+            return http_response(404, "404 page not found\n");
         };
         match path {
-            "/version" => answer(200, &version_text(process.version, self.data_dirs[process.data].version)),
+            "/version" => http_response(200, &version_text(process.version, self.data_dirs[process.data].version)),
             "/members" => {
                 let members: Vec<serde_json::Value> = self.data_dirs[process.data]
                     .applied
@@ -53,58 +53,60 @@ impl State {
                         row
                     })
                     .collect();
-                answer(200, &serde_json::Value::from(members).to_string())
+                http_response(200, &serde_json::Value::from(members).to_string())
             }
-            _ => answer(404, "404 page not found\n"),
+            _ => http_response(404, "404 page not found\n"),
         }
     }
 
-    fn client_port(&mut self, host: usize, request: &HttpRequest, path: &str) -> HttpAnswer {
+    fn client_port(&mut self, host: usize, request: &HttpRequest, path: &str) -> HttpResponse {
         let Some(process) = &mut self.hosts[host].process else {
-            return answer(404, "404 page not found\n");
+            return http_response(404, "404 page not found\n");
         };
         let version = process.version;
         let since_35 = version >= Version::new(3, 5, 0);
         match (request.method.as_str(), path) {
-            ("PUT", "/config/local/log") if version.log_level_needs_restart() => answer(404, "404 page not found\n"),
+            ("PUT", "/config/local/log") if version.log_level_needs_restart() => {
+                http_response(404, "404 page not found\n")
+            }
             ("PUT", "/config/local/log") => {
                 let body: serde_json::Value =
                     request.body.as_deref().and_then(|body| serde_json::from_str(body).ok()).unwrap_or_default();
                 let Some(level) = body["Level"].as_str().map(str::to_ascii_uppercase) else {
-                    return answer(400, "{\"message\":\"Invalid json body\"}");
+                    return http_response(400, "{\"message\":\"Invalid json body\"}");
                 };
                 if !LEVELS.contains(&level.as_str()) {
-                    return answer(400, &format!("{{\"message\":\"Invalid log level {level}\"}}"));
+                    return http_response(400, &format!("{{\"message\":\"Invalid log level {level}\"}}"));
                 }
                 process.debug = ["DEBUG", "TRACE"].contains(&level.as_str());
                 self.say(host, format!("globalLogLevel set to \"{level}\""));
-                answer(204, "")
+                http_response(204, "")
             }
             ("GET", "/version") => {
                 let data = process.data;
-                answer(200, &version_text(version, self.data_dirs[data].version))
+                http_response(200, &version_text(version, self.data_dirs[data].version))
             }
             ("GET", "/health") => {
                 let good = process.leader.is_some() && self.alarms.is_empty();
                 match (good, since_35) {
-                    (true, true) => answer(200, "{\"health\":\"true\",\"reason\":\"\"}"),
-                    (true, false) => answer(200, "{\"health\":\"true\"}"),
-                    (false, true) => answer(503, "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n"),
-                    (false, false) => answer(503, "{\"health\":\"false\"}\n"),
+                    (true, true) => http_response(200, "{\"health\":\"true\",\"reason\":\"\"}"),
+                    (true, false) => http_response(200, "{\"health\":\"true\"}"),
+                    (false, true) => http_response(503, "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n"),
+                    (false, false) => http_response(503, "{\"health\":\"false\"}\n"),
                 }
             }
-            ("GET", "/livez") if version >= Version::new(3, 5, 11) => answer(200, "ok\n"),
+            ("GET", "/livez") if version >= Version::new(3, 5, 11) => http_response(200, "ok\n"),
             ("GET", "/v2/keys" | "/v2/keys/") if version < Version::new(3, 4, 0) => {
-                answer(200, "{\"action\":\"get\",\"node\":{\"dir\":true}}")
+                http_response(200, "{\"action\":\"get\",\"node\":{\"dir\":true}}")
             }
-            ("GET", "/debug/vars") => answer(200, "{\"cmdline\":[\"/usr/bin/etcd\"]}"),
+            ("GET", "/debug/vars") => http_response(200, "{\"cmdline\":[\"/usr/bin/etcd\"]}"),
             ("GET", "/metrics") => {
                 let quota = quota::in_force(process.setting(quota::SETTING));
                 let own = Id(process.member);
                 let peers = if version.has_learners() { self.active_peers_metric(host, own) } else { String::new() };
-                answer(200, &format!("etcd_server_quota_backend_bytes {quota}\n{peers}"))
+                http_response(200, &format!("etcd_server_quota_backend_bytes {quota}\n{peers}"))
             }
-            _ => answer(404, "404 page not found\n"),
+            _ => http_response(404, "404 page not found\n"),
         }
     }
 }
@@ -120,6 +122,6 @@ fn version_text(version: Version, cluster: Version) -> String {
     format!("{{\"etcdserver\":\"{version}\",\"etcdcluster\":\"{}.{}.0\"}}", cluster.major, cluster.minor)
 }
 
-fn answer(status: u16, body: &str) -> HttpAnswer {
-    HttpAnswer { status, body: body.to_owned() }
+fn http_response(status: u16, body: &str) -> HttpResponse {
+    HttpResponse { status, body: body.to_owned() }
 }

@@ -15,7 +15,7 @@ pub fn question(records: &str) -> Result<Vec<u8>, String> {
 }
 
 /// `host:port` of each record; none if there are no such records.
-pub fn answered(packet: &[u8]) -> Result<Vec<String>, String> {
+pub fn parse_response(packet: &[u8]) -> Result<Vec<String>, String> {
     let message = Message::from_vec(packet).map_err(|error| error.to_string())?;
     if !matches!(message.metadata.response_code, ResponseCode::NoError | ResponseCode::NXDomain) {
         return Err(message.metadata.response_code.to_string());
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_records_of_an_answer_are_read() {
+    fn response_records_are_parsed() {
         let sent = question("_etcd-server._tcp.example.org").unwrap();
         assert_eq!(usize::from(u16::from_be_bytes([sent[0], sent[1]])), sent.len() - 2);
         let mut message = Message::from_vec(&sent[2..]).unwrap();
@@ -44,9 +44,9 @@ mod tests {
         let target = Name::from_ascii("etcd-1.example.org.").unwrap();
         let record = Record::from_rdata(name, 60, RData::SRV(SRV::new(0, 0, 2380, target)));
         message.answers.push(record);
-        assert_eq!(answered(&message.to_vec().unwrap()), Ok(vec!["etcd-1.example.org:2380".to_owned()]));
+        assert_eq!(parse_response(&message.to_vec().unwrap()), Ok(vec!["etcd-1.example.org:2380".to_owned()]));
         message.metadata.response_code = ResponseCode::ServFail;
-        assert!(answered(&message.to_vec().unwrap()).is_err());
-        assert!(answered(&[1, 2, 3]).is_err());
+        assert!(parse_response(&message.to_vec().unwrap()).is_err());
+        assert!(parse_response(&[1, 2, 3]).is_err());
     }
 }

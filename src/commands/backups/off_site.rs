@@ -25,8 +25,8 @@ impl BackupCommands<'_> {
             return Ok(Vec::new());
         }
         self.context.ui.status(Some("Listing off-site copies"));
-        let answer = self.watched(BackupStoreOp::OffSiteCopies, self.settings.query_timeout()).await;
-        match answer.map_err(|error| Failure::of(Exit::Refused, &error))? {
+        let response = self.watched(BackupStoreOp::OffSiteCopies, self.settings.query_timeout()).await;
+        match response.map_err(|error| Failure::of(Exit::Refused, &error))? {
             BackupStoreResponse::OffSiteCopies(copies) => Ok(copies),
             _ => Ok(Vec::new()),
         }
@@ -133,10 +133,10 @@ impl BackupCommands<'_> {
             return Err(Failure::refused("no off-site copies found").hint("etcdops config check"));
         }
         let name = self.find(&all, name)?.manifest.name.clone();
-        let answer = self.watched(BackupStoreOp::Bring { name }, LONGEST).await;
-        let answer =
-            answer.map_err(|error| Failure::of(Exit::Refused, &error).cause("The local backup store is unchanged."))?;
-        if let BackupStoreResponse::Found(Some(kept)) = answer {
+        let response = self.watched(BackupStoreOp::Bring { name }, LONGEST).await;
+        let response = response
+            .map_err(|error| Failure::of(Exit::Refused, &error).cause("The local backup store is unchanged."))?;
+        if let BackupStoreResponse::Found(Some(kept)) = response {
             self.context.ui.info(&format!("Fetched {} to {} (SHA-256 verified).", kept.manifest.name, kept.path));
         }
         Ok(Exit::Done)
@@ -151,9 +151,9 @@ impl BackupCommands<'_> {
     /// An operation whose progress is shown.
     async fn watched(&self, op: BackupStoreOp, timeout: Span) -> Result<BackupStoreResponse, CallError> {
         let ui = &self.context.ui;
-        let answer = call_backup_store_with_progress(&self.transport, op, timeout, &TransferProgress::new(ui)).await;
+        let response = call_backup_store_with_progress(&self.transport, op, timeout, &TransferProgress::new(ui)).await;
         ui.status(None);
-        answer
+        response
     }
 }
 

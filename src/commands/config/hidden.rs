@@ -9,7 +9,7 @@ use crate::procedures::health::examine::Examined;
 pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
     let (evidence, report) = (&examined.evidence, &examined.health.report);
     // A host that does not respond has an error of its own.
-    let responded = |name: &&String| examined.hosts.iter().any(|(host, answer)| host == *name && answer.is_ok());
+    let responded = |name: &&String| examined.hosts.iter().any(|(host, response)| host == *name && response.is_ok());
     let mut found = Vec::new();
     let is_shown = |result: &&CheckResult| {
         let codes = [Code::ServiceNotEnabled, Code::CertificateChainInvalid];

@@ -97,7 +97,7 @@ mod tests {
         let state = MemberState {
             member: Some(member),
             host: on.map(str::to_owned),
-            ..MemberState::without_answer("https://e1:2379")
+            ..MemberState::unreachable("https://e1:2379")
         };
         let observed = Observed { members: vec![state], member_list_known: true, ..Observed::default() };
         let services: Vec<Option<Box<ServiceState>>> = cluster.hosts.iter().map(|_| None).collect();

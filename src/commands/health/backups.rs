@@ -54,10 +54,10 @@ impl BackupStoreReading {
             return Vec::new();
         };
         let timeout = if self.late { Duration::ZERO } else { remaining };
-        let answer = tokio::time::timeout(timeout, reading).await;
-        self.late = answer.is_err();
+        let response = tokio::time::timeout(timeout, reading).await;
+        self.late = response.is_err();
 
-        let Ok(answer) = answer else {
+        let Ok(response) = response else {
             return vec![warning(
                 Code::BackupStoreUnavailable,
                 format!("The backup store {} does not respond.", dir.display()),
@@ -67,7 +67,7 @@ impl BackupStoreReading {
         self.reading = None;
         let by_default = settings.origins.of("backups.store") == Origin::Default;
         self.found = None;
-        match answer {
+        match response {
             Ok(Ok((found, sent))) => {
                 let mut problems = Vec::new();
                 if !by_default || found.regular().next().is_some() {

@@ -14,7 +14,7 @@ use crate::observe::compare::Hashing;
 use crate::observe::known_runs::{KnownRuns, LeftOnHost};
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence};
-use crate::procedures::health::examine::{self, Examined, HostAnswer, Request, host_gap};
+use crate::procedures::health::examine::{self, Examined, HostResponse, Request, host_gap};
 use crate::procedures::health::notes::{self, Note};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::health::{leftovers, unfenced};
@@ -46,7 +46,7 @@ pub(super) struct Rounds {
     /// The last round had no earlier state to compare with.
     pub(super) is_first_check: bool,
     /// The last inspection, with the hosts that responded. It is kept only while the cluster is healthy.
-    inspected: Option<(Instant, Vec<HostAnswer>)>,
+    inspected: Option<(Instant, Vec<HostResponse>)>,
 }
 
 impl Rounds {
@@ -99,7 +99,7 @@ pub(super) async fn examine(
         leftovers::ask(&searched, transport, timeout),
         old_data_dirs::ask(&searched, transport, timeout, false)
     );
-    let left = if left.is_empty() { leftovers::of_answers(&hosts) } else { left };
+    let left = if left.is_empty() { leftovers::from_responses(&hosts) } else { left };
     if let Some(record) = &record
         && (mode == Mode::Accepting || !runs.placement().has_replaced(&evidence.observed))
     {
@@ -115,7 +115,7 @@ pub(super) async fn examine(
         super::trends::add(context, (&cluster.name, before.is_some()), (&hosts, &runs), &mut evidence, &mut health);
     let unread = unread_runs(&hosts, &left);
     if health.verdict == ClusterVerdict::Healthy && mode == Mode::Again {
-        hosts.retain(|(host, answer)| answer.is_ok() && !has_findings(&health, host) && is_idle(&left, host));
+        hosts.retain(|(host, response)| response.is_ok() && !has_findings(&health, host) && is_idle(&left, host));
         rounds.inspected = Some((recent.map_or(started, |(at, _)| at), hosts));
     }
     health.add(old_data_dirs::problems(&old_data_dirs));
@@ -154,8 +154,9 @@ fn is_idle(left: &[LeftOnHost], host: &str) -> bool {
 }
 
 /// The hosts that were inspected, but whose runs could not all be read.
-fn unread_runs(hosts: &[HostAnswer], left: &[LeftOnHost]) -> Vec<(String, Gap)> {
-    let inspected = left.iter().filter(|(host, _)| hosts.iter().any(|(name, answer)| name == host && answer.is_ok()));
+fn unread_runs(hosts: &[HostResponse], left: &[LeftOnHost]) -> Vec<(String, Gap)> {
+    let inspected =
+        left.iter().filter(|(host, _)| hosts.iter().any(|(name, response)| name == host && response.is_ok()));
     let gap = |(host, left): &LeftOnHost| match left {
         Ok(left) if left.unreadable_runs == 0 => None,
         Ok(_) => Some((host.clone(), Gap::Unavailable("a record is damaged, or is from a newer etcdops".to_owned()))),

@@ -3,7 +3,7 @@
 use crate::base::files::{create_private_dir, safe_name, write_cache};
 use crate::observe::Evidence;
 use crate::observe::known_runs::KnownRuns;
-use crate::procedures::health::examine::HostAnswer;
+use crate::procedures::health::examine::HostResponse;
 use crate::procedures::health::notes::Note;
 use crate::procedures::health::trends::{Checkpoint, Reading, compare};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
@@ -13,7 +13,7 @@ use crate::session::{Context, dirs};
 pub(super) fn add(
     context: &Context,
     (cluster, is_known): (&str, bool),
-    (hosts, runs): (&[HostAnswer], &KnownRuns),
+    (hosts, runs): (&[HostResponse], &KnownRuns),
     evidence: &mut Evidence,
     health: &mut Health,
 ) -> Vec<Note> {

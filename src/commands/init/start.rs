@@ -135,9 +135,9 @@ async fn service_of(
 ) -> Result<Box<ServiceState>, Failure> {
     context.ui.status(Some(&format!("Checking {host}")));
     let draft = ClusterDraft { name: "etcd".to_owned(), endpoints: vec![usual_url(host)], ..of_args(args) };
-    let answer = hosts::services(&draft, secrets, &[host.to_owned()]).await?.pop();
+    let response = hosts::services(&draft, secrets, &[host.to_owned()]).await?.pop();
     context.ui.status(None);
-    let service = answer.ok_or_else(|| Failure::bug("the host was not inspected"))?.map_err(Failure::from)?;
+    let service = response.ok_or_else(|| Failure::bug("the host was not inspected"))?.map_err(Failure::from)?;
     let missing = || {
         Failure::refused(format!("cannot find etcd on {host}: no systemd unit, container or static pod"))
             .hint("try another host, or a client URL: etcdops init https://HOST:2379")

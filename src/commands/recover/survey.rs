@@ -73,7 +73,7 @@ impl Survey {
             return Err(Failure::refused(format!("cannot recover {}: {proxy}", cluster.name)).hint(USE_MEMBERS));
         }
         found.ignore_empty_cluster(cluster, last_record(&cluster.name).as_ref());
-        let runs = OwnRuns::read(context).of(cluster).with_answers(cluster, &found.evidence.observed, &left);
+        let runs = OwnRuns::read(context).of(cluster).with_leftovers(cluster, &found.evidence.observed, &left);
         remembered::catch_up(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
         identify_hosts(restorer, &mut found, &runs)?;
         let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
@@ -135,7 +135,7 @@ pub(super) async fn read_data_dirs(restorer: &Restorer<'_>) -> Result<Findings, 
         shared_runs::ask(cluster, &options.dead, transport),
     )
     .await;
-    let runs = OwnRuns::read(context).of(cluster).with_answers(cluster, &found.evidence.observed, &left);
+    let runs = OwnRuns::read(context).of(cluster).with_leftovers(cluster, &found.evidence.observed, &left);
     identify_hosts(restorer, &mut found, &runs)?;
     refuse_wrong_services(restorer, &found).map(|()| found)
 }

@@ -44,7 +44,7 @@ use super::types::{CALL_TIMEOUT, Checked, Plan, PlannedStep, SCHEMA};
 use super::{drift, hosts, parameters};
 use crate::engine::runbook::scope::plain;
 use crate::host::service::ServiceState;
-use crate::op::{Answered, BackupStoreOp, Observations};
+use crate::op::{BackupStoreOp, Observations, QueryResult};
 
 #[derive(Debug)]
 pub enum Built {
@@ -160,7 +160,7 @@ struct Builder<'a> {
 
 impl<'a> Builder<'a> {
     /// The state of etcd's service on a host, or `None` if it has not been queried yet.
-    fn service(&self, host: &str) -> Option<Answered<'a, ServiceState>> {
+    fn service(&self, host: &str) -> Option<QueryResult<'a, ServiceState>> {
         self.known.outcome(&Query::service(host))
     }
 

@@ -183,7 +183,7 @@ mod tests {
                 raft_applied_index: Some(term * 100),
                 db_size: Some(size),
                 db_size_in_use: Some(size),
-                ..MemberState::without_answer("http://etcd-1:2379")
+                ..MemberState::unreachable("http://etcd-1:2379")
             };
             let observed = Observed { members: vec![found], member_list_known: true, ..Observed::default() };
             baseline(&observed, &Observations::default(), &[])

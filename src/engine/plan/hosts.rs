@@ -139,7 +139,7 @@ mod tests {
     use crate::engine::runbook::types::Runbook;
     use crate::host::service::ServiceState;
     use crate::host::settings::{Setting, SettingFrom};
-    use crate::op::host::HostAnswer;
+    use crate::op::host::HostResponse;
     use crate::op::{CallError, Fault, Observation, Observations, Query};
 
     fn member(number: u64, peer: &str) -> Member {
@@ -185,7 +185,7 @@ mod tests {
             settings: [("initial-advertise-peer-urls".to_owned(), setting)].into(),
             ..ServiceState::default()
         };
-        known.add(Query::service(host), Observation::Host(HostAnswer::Service(Box::new(service))));
+        known.add(Query::service(host), Observation::Host(HostResponse::Service(Box::new(service))));
     }
 
     #[test]
@@ -193,7 +193,7 @@ mod tests {
         let state = MemberState {
             member: Some(member(1, "http://10.0.0.1:2380")),
             host: Some("etcd-1".to_owned()),
-            ..MemberState::without_answer("http://etcd-1:2379")
+            ..MemberState::unreachable("http://etcd-1:2379")
         };
         let observed = Observed { members: vec![state], quorum_proved: true, ..Observed::default() };
         let mut known = Observations::default();
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_without_a_member_that_does_not_answer_is_left_out_unless_it_is_named() {
+    fn unreachable_spare_host_is_dropped_unless_named() {
         let members = || (1..=3).map(|number| member(number, &format!("http://etcd-{number}:2380"))).collect();
         let mut known = Observations::default();
         let gone =

@@ -120,7 +120,7 @@ mod tests {
             host: Some(format!("host-{place}")),
             standing: if *up { Standing::Healthy } else { Standing::Unreachable },
             role: Some(Role::Follower),
-            ..MemberState::without_answer("")
+            ..MemberState::unreachable("")
         });
         Observed { members: members.collect(), member_list_known: true, ..Observed::default() }
     }

@@ -25,7 +25,7 @@ use crate::transport::Transport;
 /// The maximum number of rounds: facts may depend on other facts, and each slow host may need a round of its own.
 const MOST_ROUNDS: usize = 200;
 /// How long a round waits for more responses after the first. This keeps slow hosts from delaying unrelated queries.
-const AFTER_FIRST_ANSWER: Duration = Duration::from_millis(250);
+const BATCH_WINDOW: Duration = Duration::from_millis(250);
 
 /// The timeout of the quick query that guesses which members are down.
 const GUESS: Span = Span(Duration::from_millis(300));
@@ -60,7 +60,7 @@ pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> Lo
             };
             gathering.ask(missing);
             gathering.ask_ahead(&known);
-            if !gathering.wait_for_answers(&mut known).await {
+            if !gathering.wait_for_responses(&mut known).await {
                 break;
             }
         }
@@ -186,12 +186,12 @@ impl<'a> Gathering<'a> {
     }
 
     /// Waits for one response, and for any others within `BATCH_WINDOW`. Returns false if no query is pending.
-    async fn wait_for_answers(&mut self, known: &mut Observations) -> bool {
+    async fn wait_for_responses(&mut self, known: &mut Observations) -> bool {
         let Some(first) = self.pending.next().await else {
             return false;
         };
         self.keep(first, known);
-        let mut late = self.transport.pause(AFTER_FIRST_ANSWER);
+        let mut late = self.transport.pause(BATCH_WINDOW);
         loop {
             match select(self.pending.next(), late).await {
                 Either::Left((Some(batch), pause)) => {
@@ -251,8 +251,8 @@ async fn see(query: &Query, cluster: &ClusterConfig, transport: &dyn Transport, 
 /// Whether a majority of voters responds, but a quorum read fails.
 fn is_electing(observed: &Observed) -> bool {
     let model = observed.model();
-    let answers = |id| observed.by_id(id).is_some_and(|state| state.raft_term.is_some());
-    let answering = model.voters().filter(|voter| voter.id.is_some_and(answers)).count();
+    let responds = |id| observed.by_id(id).is_some_and(|state| state.raft_term.is_some());
+    let answering = model.voters().filter(|voter| voter.id.is_some_and(responds)).count();
     !observed.quorum_proved && answering >= model.needed()
 }
 

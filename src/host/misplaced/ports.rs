@@ -50,13 +50,14 @@ impl Homes<'_> {
     /// member's process, and so cannot name the right unit.
     pub(super) fn in_another_unit(&self, host: &Host, service: &ServiceState) -> Option<Misplaced> {
         let ports = self.ports(host);
-        let answers = || self.observed.on_host(&host.name).is_some_and(|state| state.standing != Standing::Unreachable);
+        let responses =
+            || self.observed.on_host(&host.name).is_some_and(|state| state.standing != Standing::Unreachable);
         let is_stopped = service.main_pid.is_none() && matches!(service.active.as_str(), "inactive" | "failed");
         // A member that was stopped a moment ago may have responded before.
         let is_elsewhere = || !service.ports_open.is_empty() || has_other_ports(service, &ports);
         let does = if runs_another(service, &ports) {
             format!("has port {}", listed(&ports_of(service)))
-        } else if service.exists && is_stopped && answers() && is_elsewhere() && !service.has_foreign_listener() {
+        } else if service.exists && is_stopped && responses() && is_elsewhere() && !service.has_foreign_listener() {
             format!("is {}", service.active)
         } else {
             return None;
@@ -129,7 +130,7 @@ mod tests {
             member: Some(member(1, listed)),
             host: Some("etcd-1".to_owned()),
             standing,
-            ..MemberState::without_answer("")
+            ..MemberState::unreachable("")
         };
         let observed = Observed { members: vec![state], ..Observed::default() };
         let before = Remembered::default();

@@ -33,12 +33,12 @@ impl<'a> AdvertisedUrl<'a> {
         let (Some(listen), Some(called)) = (listen, parse_url(self.at)) else {
             return true;
         };
-        let answers = |listener: Address| {
+        let responses = |listener: Address| {
             let may_be_loopback = self.may_be_local && is_name(&called) && listener.is_loopback();
             let host = called.host.clone();
             hears(&listener, &called) || may_be_loopback && Address { host, ..listener } == called
         };
-        listen.split(',').filter_map(parse_url).any(answers)
+        listen.split(',').filter_map(parse_url).any(responses)
     }
 
     /// The reason why connections would fail, and the line that corrects it.

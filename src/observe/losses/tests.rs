@@ -15,7 +15,7 @@ fn observed(id: u64, members: &[u64], revision: u64) -> Observed {
         host: Some(format!("etcd-{number}")),
         standing: Standing::Healthy,
         revision: Some(revision),
-        ..MemberState::without_answer("")
+        ..MemberState::unreachable("")
     };
     Observed {
         cluster_id: Some(Id(id)),
@@ -112,7 +112,7 @@ fn fewer_members_are_missed_until_they_are_back_also_under_new_ids() {
 }
 
 #[test]
-fn another_cluster_is_one_loss_and_none_once_the_old_one_answers_again() {
+fn cluster_loss_clears_when_old_cluster_returns() {
     let whole = after(None, &observed(7, &[1, 2, 3], 101), 100, false);
     let other = after(Some(&whole), &observed(8, &[4], 2), 0, false);
     assert_eq!(lost(&other), [&Lost::Cluster { now: Id(8) }]);

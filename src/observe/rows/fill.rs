@@ -6,14 +6,14 @@ use crate::cluster::member::Id;
 use crate::cluster::observed::{Cause, CauseKind, MemberState, Standing, Symptom};
 use crate::cluster::version::Version;
 use crate::observe::alarms::Alarm;
-use crate::observe::answers::EndpointAnswers;
-use crate::op::etcd::StatusAnswer;
-use crate::op::{Fault, HttpAnswer};
+use crate::observe::responses::EndpointResponses;
+use crate::op::etcd::EndpointStatus;
+use crate::op::{Fault, HttpResponse};
 
 use super::{is_mute, is_not_ready, peer_port_responds};
 
-pub(super) fn fill(endpoint: &EndpointAnswers) -> MemberState {
-    let mut row = MemberState::without_answer(&endpoint.url);
+pub(super) fn fill(endpoint: &EndpointResponses) -> MemberState {
+    let mut row = MemberState::unreachable(&endpoint.url);
     match &endpoint.status {
         Some(Ok((status, took_ms))) => {
             fill_status(&mut row, status, *took_ms);
@@ -62,7 +62,7 @@ pub(super) fn fill(endpoint: &EndpointAnswers) -> MemberState {
     row
 }
 
-fn fill_status(row: &mut MemberState, status: &StatusAnswer, took_ms: f64) {
+fn fill_status(row: &mut MemberState, status: &EndpointStatus, took_ms: f64) {
     row.standing = Standing::Healthy;
     row.version = status.version;
     row.latency_ms = Some(took_ms);
@@ -83,7 +83,7 @@ fn fill_status(row: &mut MemberState, status: &StatusAnswer, took_ms: f64) {
 }
 
 /// Detects a member that is stalled because its peers reject its expired certificate.
-fn refused_by_others(endpoint: &EndpointAnswers) -> Option<Cause> {
+fn refused_by_others(endpoint: &EndpointResponses) -> Option<Cause> {
     let error = endpoint.peer_version.as_ref()?.as_ref().err()?;
     let expired = error.symptom == Some(Symptom::CertificateExpired);
     (expired && is_mute(endpoint)).then(|| Cause {
@@ -95,7 +95,7 @@ fn refused_by_others(endpoint: &EndpointAnswers) -> Option<Cause> {
 
 /// Marks the member as unhealthy if a linearizable read timed out. A status response alone proves little, because it
 /// comes from memory.
-fn check_read(row: &mut MemberState, endpoint: &EndpointAnswers) {
+fn check_read(row: &mut MemberState, endpoint: &EndpointResponses) {
     let Some(Err(error)) = &endpoint.read else { return };
     if row.standing == Standing::Healthy && matches!(error.fault, Fault::Timeout | Fault::Silent) {
         row.standing = Standing::Unhealthy;
@@ -105,7 +105,7 @@ fn check_read(row: &mut MemberState, endpoint: &EndpointAnswers) {
 }
 
 /// If etcd rejects the credentials, derives the member's health from unauthenticated requests.
-fn fill_without_login(row: &mut MemberState, endpoint: &EndpointAnswers) {
+fn fill_without_login(row: &mut MemberState, endpoint: &EndpointResponses) {
     row.cause = endpoint.status_error().map(crate::op::CallError::cause);
     row.version = version_over_http(endpoint);
     row.standing = if endpoint.proves_quorum() { Standing::Healthy } else { Standing::Unhealthy };
@@ -117,13 +117,13 @@ pub(super) fn kinds<'a>(alarms: impl Iterator<Item = &'a Alarm>) -> Vec<String> 
 }
 
 /// The version as the client port or the peer port reports it without credentials.
-fn version_over_http(endpoint: &EndpointAnswers) -> Option<Version> {
-    let answers = [&endpoint.version, &endpoint.peer_version];
-    answers.into_iter().find_map(|answer| http_version(answer.as_ref()?.as_ref().ok()?))
+fn version_over_http(endpoint: &EndpointResponses) -> Option<Version> {
+    let responses = [&endpoint.version, &endpoint.peer_version];
+    responses.into_iter().find_map(|response| http_version(response.as_ref()?.as_ref().ok()?))
 }
 
-fn http_version(answer: &HttpAnswer) -> Option<Version> {
-    let body: serde_json::Value = serde_json::from_str(&answer.body).ok()?;
+fn http_version(response: &HttpResponse) -> Option<Version> {
+    let body: serde_json::Value = serde_json::from_str(&response.body).ok()?;
     body.get("etcdserver")?.as_str()?.parse().ok()
 }
 

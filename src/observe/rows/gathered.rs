@@ -5,22 +5,22 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{Authentication, Observed, PermanentKeys, Symptom};
 use crate::cluster::proxy::Proxy;
-use crate::observe::answers::{Answers, EndpointAnswers};
+use crate::observe::responses::{EndpointResponses, Responses};
 use crate::observe::views::{MemberListVersion, label, views};
 use crate::observe::{Evidence, separate, sides};
-use crate::op::{EtcdAnswer, Fault, HttpAnswer};
+use crate::op::{EtcdResponse, Fault, HttpResponse};
 
-pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
-    let Answers { endpoints, services, logs } = answers;
+pub fn evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence {
+    let Responses { endpoints, services, logs } = responses;
     // Exclude proxies. A proxy reports the status of an arbitrary member, and may expose only one namespace.
-    let (proxies, endpoints): (Vec<_>, Vec<_>) = endpoints.into_iter().partition(EndpointAnswers::is_proxy);
+    let (proxies, endpoints): (Vec<_>, Vec<_>) = endpoints.into_iter().partition(EndpointResponses::is_proxy);
     let proxies = proxies.into_iter().map(|proxy| Proxy { serves: proxy.proves_quorum(), url: proxy.url });
     let mut views = views(&endpoints).into_iter();
     let chosen = views.next();
     let other_views = other_views(&endpoints, chosen.as_ref(), views);
     let member_list_known = chosen.is_some();
     let (cluster_id, mut members) = chosen.map_or((None, Vec::new()), |view| (view.cluster_id, view.members));
-    let answering = || endpoints.iter().filter_map(EndpointAnswers::status_ok);
+    let answering = || endpoints.iter().filter_map(EndpointResponses::status_ok);
     let cluster_id = cluster_id.or_else(|| answering().next().map(|status| Id(status.cluster_id)));
     // Sorted by name; members without one come last.
     members.sort_by(|left, right| {
@@ -36,11 +36,11 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
     }
     let reports = Reports { cluster, cluster_id, member_list_known, endpoints: &endpoints, separate: &separate };
     let rows = reports.rows(&members);
-    let urls = |is: fn(&EndpointAnswers) -> bool| {
+    let urls = |is: fn(&EndpointResponses) -> bool| {
         let those = endpoints.iter().filter(|endpoint| is(endpoint));
         those.map(|endpoint| endpoint.url.clone()).collect()
     };
-    let mut v2_answers = endpoints.iter().filter_map(|endpoint| endpoint.old_keys.as_ref()?.as_ref().ok());
+    let mut v2_responses = endpoints.iter().filter_map(|endpoint| endpoint.old_keys.as_ref()?.as_ref().ok());
     let counts = endpoints.iter().filter_map(|endpoint| Some((endpoint.url.clone(), endpoint.keys?)));
     Evidence {
         observed: Observed {
@@ -61,7 +61,9 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
         },
         login_failure: login_failure(&endpoints),
         auth_disabled: endpoints.iter().any(|endpoint| match endpoint.read {
-            Some(Ok(EtcdAnswer::Read { cluster_id: of, auth_disabled, .. })) => auth_disabled && cluster_id == Some(of),
+            Some(Ok(EtcdResponse::Read { cluster_id: of, auth_disabled, .. })) => {
+                auth_disabled && cluster_id == Some(of)
+            }
             _ => false,
         }),
         refused_writes: urls(|endpoint| endpoint.refused_writes),
@@ -71,7 +73,7 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
         read_denied: endpoints
             .iter()
             .any(|endpoint| matches!(&endpoint.read, Some(Err(error)) if error.fault == Fault::Auth)),
-        v2_data: v2_answers.find_map(HttpAnswer::has_v2_keys),
+        v2_data: v2_responses.find_map(HttpResponse::has_v2_keys),
         alarms: reports.alarms(),
         counts: counts.collect(),
         metrics: endpoints.iter().filter_map(|place| Some((place.url.clone(), place.all_metrics.clone()?))).collect(),
@@ -85,16 +87,16 @@ pub fn evidence(cluster: &ClusterConfig, answers: Answers) -> Evidence {
 
 fn detect_authentication(
     cluster: &ClusterConfig,
-    endpoints: &[EndpointAnswers],
+    endpoints: &[EndpointResponses],
     cluster_id: Option<Id>,
 ) -> Option<Authentication> {
     let has_certificate =
         cluster.tls.cert.is_some() || cluster.hosts.iter().any(|host| cluster.tls_for(host).cert.is_some());
     let own = endpoints.iter().filter(|endpoint| endpoint.status_ok().is_none_or(|status| belongs(status, cluster_id)));
     let states = own.filter_map(|endpoint| match endpoint.read.as_ref()?.as_ref().ok()? {
-        EtcdAnswer::ReadDenied => Some(Authentication::Enabled),
-        EtcdAnswer::Read { auth_disabled: false, .. } if cluster.auth.user.is_some() => Some(Authentication::Enabled),
-        EtcdAnswer::Read { auth_disabled: false, .. } if has_certificate => {
+        EtcdResponse::ReadDenied => Some(Authentication::Enabled),
+        EtcdResponse::Read { auth_disabled: false, .. } if cluster.auth.user.is_some() => Some(Authentication::Enabled),
+        EtcdResponse::Read { auth_disabled: false, .. } if has_certificate => {
             // The revision begins at 1, and rises with each change of a user or a role.
             let revision = endpoint.all_metrics.as_ref()?.value("etcd_debugging_auth_revision")?;
             Some(if revision > 1.0 { Authentication::Configured } else { Authentication::Disabled })
@@ -105,18 +107,18 @@ fn detect_authentication(
     states.min()
 }
 
-fn login_failure(endpoints: &[EndpointAnswers]) -> Option<String> {
+fn login_failure(endpoints: &[EndpointResponses]) -> Option<String> {
     if endpoints.iter().any(|endpoint| matches!(endpoint.read, Some(Ok(_)))) {
         return None;
     }
     let reads = endpoints.iter().filter_map(|endpoint| endpoint.read.as_ref()?.as_ref().err());
-    let mut errors = endpoints.iter().filter_map(EndpointAnswers::status_error).chain(reads);
+    let mut errors = endpoints.iter().filter_map(EndpointResponses::status_error).chain(reads);
     errors.find(|error| error.symptom == Some(Symptom::LoginRejected)).map(|error| error.message.clone())
 }
 
 /// The other member lists that members of our cluster report.
 fn other_views(
-    endpoints: &[EndpointAnswers],
+    endpoints: &[EndpointResponses],
     chosen: Option<&MemberListVersion>,
     others: impl Iterator<Item = MemberListVersion>,
 ) -> Vec<String> {
@@ -135,7 +137,7 @@ fn other_views(
 
 impl Reports<'_> {
     fn permanent_keys(&self) -> Option<PermanentKeys> {
-        let is_ours = |(place, endpoint): &(usize, &EndpointAnswers)| {
+        let is_ours = |(place, endpoint): &(usize, &EndpointResponses)| {
             !self.separate.contains_key(place)
                 && endpoint.status_ok().is_some_and(|status| belongs(status, self.cluster_id))
         };
@@ -147,7 +149,7 @@ impl Reports<'_> {
     fn read_revision(&self) -> Option<u64> {
         let of_ours = self.endpoints.iter().enumerate().filter(|(place, _)| !self.separate.contains_key(place));
         let read = of_ours.filter_map(|(_, endpoint)| match &endpoint.read {
-            Some(Ok(EtcdAnswer::Read { cluster_id: of, revision, .. }))
+            Some(Ok(EtcdResponse::Read { cluster_id: of, revision, .. }))
                 if self.cluster_id.is_none_or(|id| id == *of) =>
             {
                 Some(*revision)

@@ -1,23 +1,23 @@
 use super::*;
 use crate::cluster::observed::Symptom;
-use crate::observe::answers::Answers;
+use crate::observe::responses::Responses;
 use crate::observe::sample::assert_contains;
-use crate::op::{CallError, EtcdAnswer};
+use crate::op::{CallError, EtcdResponse};
 
 /// The health and cause of a member that has a leader and returns `read` for a linearizable read.
-fn standing(read: Option<Result<EtcdAnswer, CallError>>) -> (Standing, Option<String>) {
-    let status = StatusAnswer { leader: Some(Id(1)), ..StatusAnswer::default() };
-    let endpoint = EndpointAnswers {
+fn standing(read: Option<Result<EtcdResponse, CallError>>) -> (Standing, Option<String>) {
+    let status = EndpointStatus { leader: Some(Id(1)), ..EndpointStatus::default() };
+    let endpoint = EndpointResponses {
         status: Some(Ok((status, 1.0))),
         read,
-        ..EndpointAnswers::new("http://etcd-1:2379", true, None)
+        ..EndpointResponses::new("http://etcd-1:2379", true, None)
     };
     let row = fill(&endpoint);
     (row.standing, row.cause.map(|cause| cause.message))
 }
 
 #[test]
-fn a_member_that_answers_no_read_through_the_quorum_is_not_healthy() {
+fn member_is_unhealthy_if_reads_time_out() {
     let failed = |fault| Err(CallError::new(fault, "read", "http://etcd-1:2379", "no answer within 2 s"));
     for fault in [Fault::Silent, Fault::Timeout] {
         let (standing, cause) = standing(Some(failed(fault)));
@@ -28,7 +28,7 @@ fn a_member_that_answers_no_read_through_the_quorum_is_not_healthy() {
         );
     }
     // These are not faults. A learner refuses reads, and a user may lack read permission.
-    for read in [Some(failed(Fault::Refused)), Some(failed(Fault::Auth)), Some(Ok(EtcdAnswer::ReadDenied)), None] {
+    for read in [Some(failed(Fault::Refused)), Some(failed(Fault::Auth)), Some(Ok(EtcdResponse::ReadDenied)), None] {
         assert_eq!(standing(read), (Standing::Healthy, None));
     }
 }
@@ -36,10 +36,10 @@ fn a_member_that_answers_no_read_through_the_quorum_is_not_healthy() {
 #[test]
 fn stalled_member_reports_expired_certificate() {
     let failed = |fault, why| CallError::new(fault, "ask", "https://etcd-1", why);
-    let waiting = |peer| EndpointAnswers {
+    let waiting = |peer| EndpointResponses {
         status: Some(Err(failed(Fault::Silent, "no answer"))),
         peer_version: Some(Err(peer)),
-        ..EndpointAnswers::new("https://etcd-1:2379", true, None)
+        ..EndpointResponses::new("https://etcd-1:2379", true, None)
     };
     let cause = |peer| fill(&waiting(peer)).cause.unwrap().message;
     let expired = cause(
@@ -51,7 +51,7 @@ fn stalled_member_reports_expired_certificate() {
 }
 
 /// An endpoint that lists members 1 to 3 with URLs that match no inventory host.
-fn answering(url: &str, member_id: u64) -> EndpointAnswers {
+fn answering(url: &str, member_id: u64) -> EndpointResponses {
     let member = |number: u64| Member {
         id: Id(number),
         name: format!("etcd{number}"),
@@ -59,37 +59,37 @@ fn answering(url: &str, member_id: u64) -> EndpointAnswers {
         client_urls: vec![format!("http://etcd{number}.internal:2379")],
         learner: false,
     };
-    let status = StatusAnswer {
+    let status = EndpointStatus {
         member_id,
         cluster_id: 7,
         errors: Some(vec!["memberID:3 alarm:NOSPACE ".to_owned()]),
-        ..StatusAnswer::default()
+        ..EndpointStatus::default()
     };
-    EndpointAnswers {
+    EndpointResponses {
         status: Some(Ok((status, 1.0))),
         members: Some(Ok((Id(7), [1, 2, 3].map(member).into()))),
-        ..EndpointAnswers::new(url, true, None)
+        ..EndpointResponses::new(url, true, None)
     }
 }
 
 /// The rows of members 1 to 3 in an inventory with `hosts` hosts. `responses` pairs a host number with the member that
 /// responds there.
-fn rows(answers: &[(u64, u64)], hosts: u64) -> Vec<MemberState> {
+fn rows(responses: &[(u64, u64)], hosts: u64) -> Vec<MemberState> {
     let mut cluster = crate::cluster::inventory::ClusterEntry::empty("c").config;
     let url = |host: u64| format!("http://10.0.0.{host}:2379");
     cluster.hosts =
         (1..=hosts).map(|host| Host { client_url: Some(url(host)), ..Host::named(&format!("node-{host}")) }).collect();
-    let endpoints = answers.iter().map(|(host, member)| answering(&url(*host), *member));
-    let answers = Answers { endpoints: endpoints.collect(), ..Answers::default() };
-    let mut states = evidence(&cluster, answers).observed.members;
+    let endpoints = responses.iter().map(|(host, member)| answering(&url(*host), *member));
+    let responses = Responses { endpoints: endpoints.collect(), ..Responses::default() };
+    let mut states = evidence(&cluster, responses).observed.members;
     states.retain(|state| state.member.is_some());
     states
 }
 
 #[test]
-fn a_member_whose_urls_tell_no_host_is_on_the_one_at_whose_endpoint_it_answers() {
-    let hosts = |answers, hosts| -> Vec<Option<String>> {
-        let rows = rows(answers, hosts);
+fn host_is_inferred_from_the_responding_endpoint() {
+    let hosts = |responses, hosts| -> Vec<Option<String>> {
+        let rows = rows(responses, hosts);
         rows.into_iter().map(|state| state.host).collect()
     };
     let on = |host: u64| Some(format!("node-{host}"));

@@ -3,12 +3,12 @@
 use super::Survey;
 use crate::cluster::host::Host;
 use crate::cluster::member::Member;
-use crate::observe::answers::EndpointQuestion;
+use crate::observe::responses::EndpointQuestion;
 use crate::op::{self, EtcdOp, HttpRequest, To};
 
 impl<'a> Survey<'a> {
     pub(super) fn destination(&self, endpoint: usize, question: EndpointQuestion) -> Option<To> {
-        let url = &self.answers.endpoints[endpoint].url;
+        let url = &self.responses.endpoints[endpoint].url;
         let etcd = |op| Some(To::Etcd { endpoint: url.clone(), op });
         let client = |path: &str| Some(To::Http(HttpRequest::get(url, path)));
         let peer = |path: &str| Some(To::Http(HttpRequest::get(&self.peer_url(endpoint)?, path)));
@@ -40,7 +40,7 @@ impl<'a> Survey<'a> {
 
     /// The member at this endpoint, by ID or client URL.
     pub(super) fn member(&self, endpoint: usize) -> Option<&Member> {
-        let endpoint = &self.answers.endpoints[endpoint];
+        let endpoint = &self.responses.endpoints[endpoint];
         let id = endpoint.status_ok().map(|status| status.member_id);
         self.known.iter().find(|member| {
             Some(member.id.0) == id
@@ -50,7 +50,7 @@ impl<'a> Survey<'a> {
     }
 
     pub(super) fn host(&self, endpoint: usize) -> Option<&'a Host> {
-        let url = &self.answers.endpoints[endpoint].url;
+        let url = &self.responses.endpoints[endpoint].url;
         self.cluster.host_of_url(url).or_else(|| self.cluster.host_of_member(self.member(endpoint)?))
     }
 
@@ -60,16 +60,16 @@ impl<'a> Survey<'a> {
         let from_inventory = self.host(endpoint).and_then(|host| host.peer_url.as_ref());
         // The inventory comes first: the member list may still have a former address.
         from_inventory.or(from_list).cloned().or_else(|| {
-            let url = &self.answers.endpoints[endpoint].url;
+            let url = &self.responses.endpoints[endpoint].url;
             url.trim_end_matches('/').strip_suffix(":2379").map(|base| format!("{base}:2380"))
         })
     }
 
     /// The metrics URL in etcd's settings, if it can be reached from here.
     fn metrics_url(&self, endpoint: usize) -> Option<String> {
-        let service = self.answers.services.get(&self.host(endpoint)?.name)?.as_ref().ok()?;
+        let service = self.responses.services.get(&self.host(endpoint)?.name)?.as_ref().ok()?;
         let listed = service.setting("listen-metrics-urls")?;
-        let own = url::Url::parse(&self.answers.endpoints[endpoint].url).ok()?;
+        let own = url::Url::parse(&self.responses.endpoints[endpoint].url).ok()?;
         listed.split(',').find_map(|text| reachable(text.trim(), own.host_str()?))
     }
 }

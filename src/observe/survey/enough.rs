@@ -3,7 +3,7 @@
 use super::Survey;
 use crate::cluster::member::Id;
 use crate::cluster::version::Version;
-use crate::observe::answers::{EndpointAnswers, EndpointQuestion};
+use crate::observe::responses::{EndpointQuestion, EndpointResponses};
 use crate::observe::{Depth, rows};
 use crate::op::Fault;
 
@@ -11,13 +11,13 @@ impl Survey<'_> {
     /// Whether quorum is verified, and all pending queries are to endpoints that have not responded at all.
     pub(super) fn only_the_silent_remain(&self) -> bool {
         let is_silent =
-            |place: &EndpointAnswers| place.status.is_none() && place.members.is_none() && place.read.is_none();
+            |place: &EndpointResponses| place.status.is_none() && place.members.is_none() && place.read.is_none();
         let mut outstanding = self.outstanding.iter();
-        self.quorum_proved() && outstanding.all(|(endpoint, _)| is_silent(&self.answers.endpoints[*endpoint]))
+        self.quorum_proved() && outstanding.all(|(endpoint, _)| is_silent(&self.responses.endpoints[*endpoint]))
     }
 
     pub(super) fn quorum_proved(&self) -> bool {
-        self.answers.endpoints.iter().any(EndpointAnswers::proves_quorum)
+        self.responses.endpoints.iter().any(EndpointResponses::proves_quorum)
     }
 
     /// Whether all pending queries can be skipped.
@@ -30,9 +30,9 @@ impl Survey<'_> {
     /// Whether the known members outnumber the other hosts that may run etcd. Those hosts could form a separate
     /// cluster.
     fn outnumbers_others(&self) -> bool {
-        let places = (0..self.answers.endpoints.len()).filter(|place| self.member(*place).is_none());
+        let places = (0..self.responses.endpoints.len()).filter(|place| self.member(*place).is_none());
         let serving = places.filter(|place| {
-            let failed = self.answers.endpoints[*place].status_error();
+            let failed = self.responses.endpoints[*place].status_error();
             failed.is_none_or(|error| error.fault != Fault::Connect)
         });
         serving.count() < self.known.len()
@@ -45,9 +45,9 @@ impl Survey<'_> {
     }
 
     /// Whether the endpoint names a leader under which no read has succeeded yet. It may serve a second cluster.
-    fn names_unverified_leader(&self, place: &EndpointAnswers) -> bool {
-        let leader = |place: &EndpointAnswers| place.status_ok()?.leader;
-        let proved = self.answers.endpoints.iter().filter(|other| other.proves_quorum());
+    fn names_unverified_leader(&self, place: &EndpointResponses) -> bool {
+        let leader = |place: &EndpointResponses| place.status_ok()?.leader;
+        let proved = self.responses.endpoints.iter().filter(|other| other.proves_quorum());
         let leaders: Vec<Id> = proved.filter_map(leader).collect();
         leader(place).is_some_and(|own| !leaders.contains(&own))
     }
@@ -55,24 +55,24 @@ impl Survey<'_> {
     /// Whether a read is outstanding that may show a second cluster to be serving.
     pub(super) fn awaits_other_side(&self) -> bool {
         self.outstanding.iter().any(|(endpoint, question)| {
-            *question == EndpointQuestion::Read && self.names_unverified_leader(&self.answers.endpoints[*endpoint])
+            *question == EndpointQuestion::Read && self.names_unverified_leader(&self.responses.endpoints[*endpoint])
         })
     }
 
     /// Whether the survey can finish without the response to this query.
     fn is_needless(&self, endpoint: usize, question: EndpointQuestion, proved: bool) -> bool {
-        let place = &self.answers.endpoints[endpoint];
+        let place = &self.responses.endpoints[endpoint];
         // For a grpc-proxy, only the read matters.
         if place.is_proxy() {
             return question != EndpointQuestion::Read;
         }
         // The member has responded at another endpoint.
-        let elsewhere = |has_answer: fn(&EndpointAnswers) -> bool| {
+        let elsewhere = |has_response: fn(&EndpointResponses) -> bool| {
             let same =
-                |other: &EndpointAnswers, id: Id| other.status_ok().is_some_and(|status| status.member_id == id.0);
-            let mut others = self.answers.endpoints.iter();
+                |other: &EndpointResponses, id: Id| other.status_ok().is_some_and(|status| status.member_id == id.0);
+            let mut others = self.responses.endpoints.iter();
             !place.configured
-                && place.expected.is_some_and(|id| others.any(|other| same(other, id) && has_answer(other)))
+                && place.expected.is_some_and(|id| others.any(|other| same(other, id) && has_response(other)))
         };
         // A host of the inventory without a member is not waited for.
         let stranger =
@@ -90,9 +90,9 @@ impl Survey<'_> {
             }
             EndpointQuestion::Status => elsewhere(|_| true) || rows::is_mute(place) || rows::is_not_ready(place),
             EndpointQuestion::Members => {
-                let has_list = |other: &EndpointAnswers| other.member_list().is_some();
+                let has_list = |other: &EndpointResponses| other.member_list().is_some();
                 // Wait for the lists of healthy members. They arrive quickly, and all lists are compared.
-                elsewhere(has_list) || place.status_error().is_some() && self.answers.endpoints.iter().any(has_list)
+                elsewhere(has_list) || place.status_error().is_some() && self.responses.endpoints.iter().any(has_list)
             }
             EndpointQuestion::Live | EndpointQuestion::Ready => rows::is_mute(place),
             EndpointQuestion::Quota => place.status_ok().is_none(),

@@ -8,9 +8,9 @@ use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::host::settings::quota::DEFAULT;
 use crate::observe::Depth;
-use crate::observe::answers::{EndpointAnswers, EndpointQuestion};
+use crate::observe::responses::{EndpointQuestion, EndpointResponses};
 use crate::observe::separate::have_same_ids;
-use crate::op::etcd::StatusAnswer;
+use crate::op::etcd::EndpointStatus;
 use crate::op::{CallError, Fault};
 
 /// Above this size in bytes, one member is asked for the quota, if its status does not report it.
@@ -26,7 +26,7 @@ impl Survey<'_> {
             self.ask_decisive_quota(endpoint);
             return;
         }
-        let place = &self.answers.endpoints[endpoint];
+        let place = &self.responses.endpoints[endpoint];
         let Some(error) = place.status_error() else {
             self.after_good_status(endpoint);
             return;
@@ -55,23 +55,23 @@ impl Survey<'_> {
     /// A brief survey queries the quota only if a plan may depend on it, that is, if the database is full or may reach
     /// the default quota.
     fn ask_decisive_quota(&mut self, endpoint: usize) {
-        let decides = |status: &StatusAnswer| {
+        let decides = |status: &EndpointStatus| {
             let is_full = status.errors.iter().flatten().any(|error| error.contains("NOSPACE"));
             status.db_quota.is_none() && (is_full || status.db_size >= DEFAULT / 2)
         };
-        if self.answers.endpoints[endpoint].status_ok().is_some_and(decides) {
+        if self.responses.endpoints[endpoint].status_ok().is_some_and(decides) {
             self.ask(endpoint, EndpointQuestion::Quota, self.short_timeout());
         }
     }
 
     fn after_good_status(&mut self, endpoint: usize) {
-        let Some(status) = self.answers.endpoints[endpoint].status_ok() else {
+        let Some(status) = self.responses.endpoints[endpoint].status_ok() else {
             return;
         };
         let has_old_api = status.version.is_some_and(|version| version < Version::new(3, 6, 0));
         let has_leader = status.leader.is_some();
         let unhealthy = !has_leader || status.errors.as_ref().is_some_and(|errors| !errors.is_empty());
-        let places = &self.answers.endpoints;
+        let places = &self.responses.endpoints;
         let mut outstanding = self.outstanding.iter();
         let is_first = outstanding.all(|(_, question)| *question != EndpointQuestion::Quota)
             && places.iter().all(|place| place.quota.is_none());
@@ -110,13 +110,13 @@ impl Survey<'_> {
 
     /// Retries the status query if enough voters may be running to elect a leader. They may have just started.
     fn await_leader(&mut self, endpoint: usize) {
-        let dead = |place: &EndpointAnswers| {
+        let dead = |place: &EndpointResponses| {
             let failed = place.status_error().map(|error| error.fault);
             failed.is_some_and(|fault| !matches!(fault, Fault::Silent | Fault::Timeout | Fault::Auth))
         };
-        let configured = self.answers.endpoints.iter().filter(|place| place.configured).count();
+        let configured = self.responses.endpoints.iter().filter(|place| place.configured).count();
         let voters = self.known.iter().filter(|member| !member.learner).count().max(configured);
-        let places = self.answers.endpoints.iter();
+        let places = self.responses.endpoints.iter();
         let places = places.filter(|place| place.configured || place.expected.is_some());
         let may_vote = places.filter(|place| !dead(place)).count();
         if may_vote >= needed(voters.max(1)) {
@@ -126,14 +126,14 @@ impl Survey<'_> {
 
     /// Default installations all have the same IDs. The start times show whether two endpoints lead to the same process.
     fn tell_twins_apart(&mut self, endpoint: usize) {
-        let places = &self.answers.endpoints;
+        let places = &self.responses.endpoints;
         let same = |other: &usize| *other != endpoint && have_same_ids(&places[*other], &places[endpoint]);
         let twins: Vec<usize> = (0..places.len()).filter(same).collect();
         if twins.is_empty() {
             return;
         }
         for place in twins.into_iter().chain([endpoint]) {
-            if self.answers.endpoints[place].started.is_none()
+            if self.responses.endpoints[place].started.is_none()
                 && self.asked_twice.insert((place, EndpointQuestion::Quota))
             {
                 self.ask(place, EndpointQuestion::Quota, self.short_timeout());
@@ -143,7 +143,7 @@ impl Survey<'_> {
 
     /// After a successful status query, retries the other queries that timed out.
     fn repeat_late_questions(&mut self, endpoint: usize) {
-        let place = &self.answers.endpoints[endpoint];
+        let place = &self.responses.endpoints[endpoint];
         let read = place.read.as_ref().and_then(|read| read.as_ref().err());
         let members = place.members.as_ref().and_then(|members| members.as_ref().err());
         let late = [(EndpointQuestion::Read, read), (EndpointQuestion::Members, members)];
@@ -158,15 +158,15 @@ impl Survey<'_> {
     /// Retries a brief survey once if every endpoint timed out. This machine or its network may be slow, and the
     /// members would wrongly count as lost. Returns whether queries are pending.
     pub(super) fn repeat_if_all_are_silent(&mut self) -> bool {
-        let silent = |place: &EndpointAnswers| place.status_error().is_some_and(is_timeout);
-        if self.depth == Depth::Thorough || !self.answers.endpoints.iter().all(silent) {
+        let silent = |place: &EndpointResponses| place.status_error().is_some_and(is_timeout);
+        if self.depth == Depth::Thorough || !self.responses.endpoints.iter().all(silent) {
             return false;
         }
         if self.outstanding.is_empty() {
             self.asked = self.transport.now();
-            for endpoint in 0..self.answers.endpoints.len() {
+            for endpoint in 0..self.responses.endpoints.len() {
                 if self.asked_twice.insert((endpoint, EndpointQuestion::Status)) {
-                    let place = &mut self.answers.endpoints[endpoint];
+                    let place = &mut self.responses.endpoints[endpoint];
                     (place.status, place.members, place.read) = (None, None, None);
                     for question in [EndpointQuestion::Status, EndpointQuestion::Members, EndpointQuestion::Read] {
                         self.ask(endpoint, question, self.timeout);
@@ -185,12 +185,12 @@ impl Survey<'_> {
 
     /// Tries another endpoint if the query failed.
     pub(super) fn after_old_keys(&mut self, endpoint: usize) {
-        if !matches!(self.answers.endpoints[endpoint].old_keys, Some(Err(_))) {
+        if !matches!(self.responses.endpoints[endpoint].old_keys, Some(Err(_))) {
             return;
         }
         self.asks_old_keys = true;
-        let well = |place: &EndpointAnswers| place.status_ok().is_some() && place.old_keys.is_none();
-        if let Some(other) = self.answers.endpoints.iter().position(well) {
+        let well = |place: &EndpointResponses| place.status_ok().is_some() && place.old_keys.is_none();
+        if let Some(other) = self.responses.endpoints.iter().position(well) {
             self.after_good_status(other);
         }
     }
@@ -200,8 +200,8 @@ impl Survey<'_> {
     pub(super) fn explain_strays(&mut self) -> bool {
         let strays = std::mem::take(&mut self.strays);
         let well = |member: &Member| {
-            let mut answers = self.answers.endpoints.iter().filter_map(EndpointAnswers::status_ok);
-            answers.any(|status| status.member_id == member.id.0)
+            let mut responses = self.responses.endpoints.iter().filter_map(EndpointResponses::status_ok);
+            responses.any(|status| status.member_id == member.id.0)
         };
         if self.quorum_proved() && self.known.iter().all(well) {
             return false;
@@ -214,7 +214,7 @@ impl Survey<'_> {
 
     /// Inspects the service on the endpoint's host once. This is postponed for a possible spare.
     pub(super) fn ask_service(&mut self, endpoint: usize) {
-        let place = &self.answers.endpoints[endpoint];
+        let place = &self.responses.endpoints[endpoint];
         if !place.configured && place.expected.is_none() {
             self.strays.push(endpoint);
         } else {
@@ -230,7 +230,7 @@ impl Survey<'_> {
     }
 
     pub(super) fn after_members(&mut self, endpoint: usize) {
-        let place = &self.answers.endpoints[endpoint];
+        let place = &self.responses.endpoints[endpoint];
         if let Some(Ok((_, members))) = &place.members
             && !place.is_proxy()
         {
@@ -259,7 +259,7 @@ impl Survey<'_> {
 
     /// Repeats a read that timed out although a leader is known, up to the time limit, and asks for the leader again.
     pub(super) fn after_read(&mut self, endpoint: usize) {
-        let place = &self.answers.endpoints[endpoint];
+        let place = &self.responses.endpoints[endpoint];
         // The read had to wait for a leader, so by now the status names it.
         if matches!(place.read, Some(Ok(_))) && place.status_ok().is_some_and(|status| status.leader.is_none()) {
             self.ask(endpoint, EndpointQuestion::Status, self.short_timeout());

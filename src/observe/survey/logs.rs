@@ -2,8 +2,8 @@
 
 use super::Survey;
 use crate::host::service::ServiceState;
-use crate::observe::answers::EndpointQuestion;
-use crate::op::{CallError, Reply, SearchLog, answer_in};
+use crate::observe::responses::EndpointQuestion;
+use crate::op::{CallError, Reply, SearchLog, extract_response};
 
 impl Survey<'_> {
     /// Searches the log once on each host that runs etcd.
@@ -11,9 +11,9 @@ impl Survey<'_> {
         if self.log_search().is_none() {
             return;
         }
-        for endpoint in 0..self.answers.endpoints.len() {
+        for endpoint in 0..self.responses.endpoints.len() {
             let is_active = self.service(endpoint).is_some_and(ServiceState::is_active);
-            let runs = is_active || self.answers.endpoints[endpoint].status_ok().is_some();
+            let runs = is_active || self.responses.endpoints[endpoint].status_ok().is_some();
             if runs && self.host(endpoint).is_some_and(|host| self.logs_asked.insert(host.name.clone())) {
                 self.ask(endpoint, EndpointQuestion::Log, self.short_timeout());
             }
@@ -22,7 +22,7 @@ impl Survey<'_> {
 
     /// The longest search that a member without a leader needs.
     pub(super) fn log_search(&self) -> Option<SearchLog> {
-        let endpoints = self.answers.endpoints.iter().enumerate();
+        let endpoints = self.responses.endpoints.iter().enumerate();
         let leaderless = endpoints.filter(|(_, place)| place.status_ok().is_none_or(|status| status.leader.is_none()));
         let searches = leaderless.filter_map(|(endpoint, _)| SearchLog::about(self.service(endpoint)?));
         searches.max_by_key(|search| search.within)
@@ -30,12 +30,12 @@ impl Survey<'_> {
 
     /// A log that cannot be searched is left out. The diagnosis names those that were searched.
     pub(super) fn take_log(&mut self, endpoint: usize, reply: Result<Reply, CallError>) {
-        if let (Some(host), Ok(log)) = (self.host(endpoint), answer_in(reply)) {
-            self.answers.logs.insert(host.name.clone(), log);
+        if let (Some(host), Ok(log)) = (self.host(endpoint), extract_response(reply)) {
+            self.responses.logs.insert(host.name.clone(), log);
         }
     }
 
     fn service(&self, endpoint: usize) -> Option<&ServiceState> {
-        self.answers.services.get(&self.host(endpoint)?.name)?.as_ref().ok()
+        self.responses.services.get(&self.host(endpoint)?.name)?.as_ref().ok()
     }
 }

@@ -32,7 +32,7 @@ impl Op for Certificates {
 }
 
 impl HostQuery for Certificates {
-    type Answer = CertificatesState;
+    type Response = CertificatesState;
 }
 
 /// The certificates that etcd on a host is set to use.

@@ -77,7 +77,7 @@ impl Op for CheckFlags {
 }
 
 impl HostQuery for CheckFlags {
-    type Answer = RunOutput;
+    type Response = RunOutput;
 
     fn read(records: &Frame) -> Result<RunOutput, String> {
         let stdout = records.text("report").ok_or("the report is missing")?;

@@ -22,7 +22,7 @@ impl Op for Clock {
 }
 
 impl HostQuery for Clock {
-    type Answer = ClockState;
+    type Response = ClockState;
 }
 
 /// A host's clock.

@@ -28,7 +28,7 @@ impl Op for Detached {
 }
 
 impl HostQuery for Detached {
-    type Answer = DetachedState;
+    type Response = DetachedState;
 
     fn read(records: &Frame) -> Result<DetachedState, String> {
         match records.text("state").as_deref() {

@@ -27,7 +27,7 @@ impl Op for Disk {
 }
 
 impl HostQuery for Disk {
-    type Answer = DiskState;
+    type Response = DiskState;
 
     fn read(records: &Frame) -> Result<DiskState, String> {
         let text = records.text("disk").unwrap_or_default();

@@ -12,7 +12,7 @@ impl Op for FindAuthority {
 }
 
 impl HostQuery for FindAuthority {
-    type Answer = CaState;
+    type Response = CaState;
 }
 
 /// The location of a CA's private key.

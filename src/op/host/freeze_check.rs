@@ -24,7 +24,7 @@ impl Op for FreezeCheck {
 }
 
 impl HostQuery for FreezeCheck {
-    type Answer = bool;
+    type Response = bool;
 
     fn read(records: &Frame) -> Result<bool, String> {
         Ok(records.yes("frozen"))

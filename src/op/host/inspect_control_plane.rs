@@ -55,7 +55,7 @@ impl Op for InspectControlPlane {
 }
 
 impl HostQuery for InspectControlPlane {
-    type Answer = ControlPlaneState;
+    type Response = ControlPlaneState;
 
     fn read(records: &Frame) -> Result<ControlPlaneState, String> {
         Ok(ControlPlaneState {

@@ -20,5 +20,5 @@ impl Op for InspectForUpgrade {
 }
 
 impl HostQuery for InspectForUpgrade {
-    type Answer = ServiceState;
+    type Response = ServiceState;
 }

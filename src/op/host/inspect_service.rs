@@ -30,7 +30,7 @@ impl Op for InspectService {
 }
 
 impl HostQuery for InspectService {
-    type Answer = ServiceState;
+    type Response = ServiceState;
 }
 
 impl ServiceState {

@@ -34,7 +34,7 @@ impl Op for InspectWithLinks {
 }
 
 impl HostQuery for InspectWithLinks {
-    type Answer = ServiceState;
+    type Response = ServiceState;
 }
 
 impl InspectWithLinks {

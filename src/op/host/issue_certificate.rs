@@ -18,5 +18,5 @@ impl Op for IssueCertificate {
 }
 
 impl HostQuery for IssueCertificate {
-    type Answer = CaState;
+    type Response = CaState;
 }

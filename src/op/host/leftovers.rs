@@ -52,7 +52,7 @@ impl Op for Leftovers {
 }
 
 impl HostQuery for Leftovers {
-    type Answer = LeftoversState;
+    type Response = LeftoversState;
 
     fn read(records: &Frame) -> Result<LeftoversState, String> {
         let (timers, abandoned_timers) = parse_revert_timers(records);

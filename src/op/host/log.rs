@@ -36,7 +36,7 @@ impl Op for Log {
 }
 
 impl HostQuery for Log {
-    type Answer = LogState;
+    type Response = LogState;
 
     fn read(records: &Frame) -> Result<LogState, String> {
         Ok(parse_log(records))

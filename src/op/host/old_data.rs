@@ -30,7 +30,7 @@ impl Op for OldData {
 }
 
 impl HostQuery for OldData {
-    type Answer = OldDataState;
+    type Response = OldDataState;
 
     fn read(records: &Frame) -> Result<OldDataState, String> {
         Ok(OldDataState {

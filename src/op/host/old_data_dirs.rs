@@ -33,7 +33,7 @@ impl Op for ListOldDataDirs {
 }
 
 impl HostQuery for ListOldDataDirs {
-    type Answer = OldDataDirList;
+    type Response = OldDataDirList;
 
     fn read(records: &Frame) -> Result<OldDataDirList, String> {
         let data_dirs = records.all("copy").iter().map(|text| parse_entry(text)).collect::<Option<_>>();

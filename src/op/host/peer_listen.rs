@@ -41,7 +41,7 @@ impl Op for PeerListen {
 }
 
 impl HostQuery for PeerListen {
-    type Answer = PeerState;
+    type Response = PeerState;
 
     fn read(records: &Frame) -> Result<PeerState, String> {
         Ok(peer::read(records))

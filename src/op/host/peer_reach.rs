@@ -47,7 +47,7 @@ impl Op for PeerReach {
 }
 
 impl HostQuery for PeerReach {
-    type Answer = PeerState;
+    type Response = PeerState;
 
     fn read(records: &Frame) -> Result<PeerState, String> {
         Ok(peer::read(records))
@@ -77,7 +77,7 @@ mod tests {
     use crate::host::settings::{Setting, SettingFrom};
 
     #[test]
-    fn a_host_knows_where_its_own_etcd_answers() {
+    fn own_addresses_follow_the_listen_urls() {
         let own = |listens: &str, retry_refused: bool| {
             let setting = Setting { value: listens.to_owned(), from: SettingFrom::Flag };
             let mut service =

@@ -28,5 +28,5 @@ impl Op for ReadConfig {
 }
 
 impl HostQuery for ReadConfig {
-    type Answer = ConfigState;
+    type Response = ConfigState;
 }

@@ -15,7 +15,7 @@ impl Op for ReadDataDir {
 }
 
 impl HostQuery for ReadDataDir {
-    type Answer = DataDirState;
+    type Response = DataDirState;
 }
 
 /// Like [`ReadDataDir`], but verifies every page. If the reader cannot run on the host, the database is downloaded.
@@ -29,5 +29,5 @@ impl Op for VerifyDataDir {
 }
 
 impl HostQuery for VerifyDataDir {
-    type Answer = DataDirState;
+    type Response = DataDirState;
 }

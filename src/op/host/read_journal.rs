@@ -26,7 +26,7 @@ impl Op for ReadJournal {
 }
 
 impl HostQuery for ReadJournal {
-    type Answer = Option<String>;
+    type Response = Option<String>;
 
     fn read(records: &Frame) -> Result<Option<String>, String> {
         Ok(records.text("journal"))

@@ -21,7 +21,7 @@ impl Op for ReadMarker {
 }
 
 impl HostQuery for ReadMarker {
-    type Answer = Option<Marker>;
+    type Response = Option<Marker>;
 
     fn read(records: &Frame) -> Result<Option<Marker>, String> {
         records.filled("marker").map(|text| Marker::read(&text)).transpose()

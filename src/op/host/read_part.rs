@@ -17,7 +17,7 @@ impl Op for ReadPart {
 }
 
 impl HostQuery for ReadPart {
-    type Answer = FilePart;
+    type Response = FilePart;
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

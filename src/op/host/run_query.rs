@@ -28,7 +28,7 @@ impl Op for RunQuery {
 }
 
 impl HostQuery for RunQuery {
-    type Answer = RunOutput;
+    type Response = RunOutput;
 
     fn read(records: &Frame) -> Result<RunOutput, String> {
         Ok(RunOutput {

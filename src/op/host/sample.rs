@@ -83,7 +83,7 @@ impl Op for Sample {
 }
 
 impl HostQuery for Sample {
-    type Answer = HostSample;
+    type Response = HostSample;
 
     fn read(records: &Frame) -> Result<HostSample, String> {
         let growth = |key: &str| -> Vec<f64> {

@@ -29,7 +29,7 @@ impl Op for SearchEvents {
 }
 
 impl HostQuery for SearchEvents {
-    type Answer = RecentLog;
+    type Response = RecentLog;
 
     fn read(records: &Frame) -> Result<RecentLog, String> {
         SearchLog::read(records)

@@ -76,7 +76,7 @@ impl Op for SearchLog {
 }
 
 impl HostQuery for SearchLog {
-    type Answer = RecentLog;
+    type Response = RecentLog;
 
     fn read(records: &Frame) -> Result<RecentLog, String> {
         let now: i64 = records.number("now").ok_or("the host did not report its time")?;

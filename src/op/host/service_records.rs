@@ -14,5 +14,5 @@ impl Op for ServiceRecords {
 }
 
 impl HostQuery for ServiceRecords {
-    type Answer = Vec<String>;
+    type Response = Vec<String>;
 }

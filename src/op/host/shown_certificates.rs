@@ -13,7 +13,7 @@ impl Op for ShownCertificates {
 }
 
 impl HostQuery for ShownCertificates {
-    type Answer = Vec<ServedCertificate>;
+    type Response = Vec<ServedCertificate>;
 }
 
 /// The certificate that a port of etcd presents to a new connection.

@@ -26,7 +26,7 @@ impl Op for Stat {
 }
 
 impl HostQuery for Stat {
-    type Answer = PathState;
+    type Response = PathState;
 
     fn read(records: &Frame) -> Result<PathState, String> {
         let content = records.bytes("content").map(<[u8]>::to_vec);

@@ -31,7 +31,7 @@ impl Op for UpgradeBackups {
 
 /// Returns the backups newest first, up to the first one with an intact database.
 impl HostQuery for UpgradeBackups {
-    type Answer = Vec<UpgradeBackup>;
+    type Response = Vec<UpgradeBackup>;
 }
 
 /// One copy of the data directory.

@@ -14,7 +14,7 @@ use crate::op::host::{
     AuthorityKey, CaState, CertificatesState, Command, FileState, Issuer, PathState, Renewed, ServedCertificate,
     certificate_mismatch,
 };
-use crate::op::{self, CallError, Fault, HostAnswer, HostOp, HostQuery, THIS_MACHINE, Tag};
+use crate::op::{self, CallError, Fault, HostOp, HostQuery, HostResponse, THIS_MACHINE, Tag};
 use crate::transport::host_access::HostAccess;
 
 /// New connections must get the new certificates within this time.
@@ -25,28 +25,28 @@ const LONGEST_KEY: u64 = 65536;
 
 impl HostAccess<'_> {
     /// `None`: the operation has nothing to do with certificates or DNS.
-    pub(crate) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Option<Result<HostAnswer, CallError>> {
+    pub(crate) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Option<Result<HostResponse, CallError>> {
         Some(match op {
-            HostOp::ShownCertificates(_) => self.served_certificates().await.map(HostAnswer::ShownCertificates),
+            HostOp::ShownCertificates(_) => self.served_certificates().await.map(HostResponse::ShownCertificates),
             HostOp::FindAuthority(op::FindAuthority(key)) => self.signer(key, "").await.map(|signer| {
                 let pem = pem(&[signer.authority.certificate]);
-                HostAnswer::Authority(CaState { pem, key: signer.key_location })
+                HostResponse::Authority(CaState { pem, key: signer.key_location })
             }),
-            HostOp::IssueCertificate(issue) => self.issued(issue).await.map(HostAnswer::Authority),
-            HostOp::RenewCertificates(renewal) => Box::pin(self.renew(renewal, tag)).await.map(|()| HostAnswer::Done),
+            HostOp::IssueCertificate(issue) => self.issued(issue).await.map(HostResponse::Authority),
+            HostOp::RenewCertificates(renewal) => Box::pin(self.renew(renewal, tag)).await.map(|()| HostResponse::Done),
             HostOp::ServiceRecords(op::ServiceRecords { name }) => {
-                self.service_records(name).await.map(HostAnswer::ServiceRecords)
+                self.service_records(name).await.map(HostResponse::ServiceRecords)
             }
-            HostOp::MakeCertificates(making) => Box::pin(self.make(making, tag)).await.map(|()| HostAnswer::Done),
+            HostOp::MakeCertificates(making) => Box::pin(self.make(making, tag)).await.map(|()| HostResponse::Done),
             _ => return None,
         })
     }
 
-    async fn ask<Q: HostQuery>(&self, query: Q) -> Result<Q::Answer, CallError> {
+    async fn ask<Q: HostQuery>(&self, query: Q) -> Result<Q::Response, CallError> {
         self.hosts.ask(self.host, query, self.timeout, self.watch).await
     }
 
-    async fn change(&self, op: &HostOp, tag: Option<&Tag>) -> Result<HostAnswer, CallError> {
+    async fn change(&self, op: &HostOp, tag: Option<&Tag>) -> Result<HostResponse, CallError> {
         self.hosts.perform(self.host, op, tag, self.timeout, self.watch).await
     }
 
@@ -189,7 +189,7 @@ impl HostAccess<'_> {
         self.change(&keep.into(), sub_tag(tag, 0).as_ref()).await?;
         let run = op::Run { command: Command::Script(command.to_owned()), become_root: true };
         let why = match self.change(&run.into(), sub_tag(tag, 1).as_ref()).await? {
-            HostAnswer::Ran(ran) if ran.code == 0 => {
+            HostResponse::Ran(ran) if ran.code == 0 => {
                 let state = self.ask(op::Certificates).await?;
                 match renewal.files.iter().find(|file| is_old(file, &state)) {
                     None => return Ok(()),
@@ -198,7 +198,7 @@ impl HostAccess<'_> {
                     }
                 }
             }
-            HostAnswer::Ran(ran) => ran.failure(),
+            HostResponse::Ran(ran) => ran.failure(),
             _ => "unexpected reply from the host".to_owned(),
         };
         self.put_back(renewal, tag).await?;

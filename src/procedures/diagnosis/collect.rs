@@ -13,9 +13,9 @@ use crate::base::duration::Span;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::metrics::Metrics;
 use crate::cluster::observed::{MemberState, Observed, Role};
-use crate::op::etcd::StatusAnswer;
+use crate::op::etcd::EndpointStatus;
 use crate::op::host::sample::HostSample;
-use crate::op::{self, Call, CallError, EtcdAnswer, EtcdOp, Fault, HttpRequest, Reply, To, Unwatched};
+use crate::op::{self, Call, CallError, EtcdOp, EtcdResponse, Fault, HttpRequest, Reply, To, Unwatched};
 use crate::procedures::health::problems::name;
 use crate::transport::{Transport, ask_host};
 
@@ -72,7 +72,7 @@ pub async fn collect(transport: &dyn Transport, observed: &Observed, request: Re
     let before = join_all(first).await;
     let results =
         join_all(rows.iter().zip(before).map(|(state, before)| Box::pin(sampler.member(state, before)))).await;
-    let (members, statuses): (Vec<MemberSamples>, Vec<Option<StatusAnswer>>) = results.into_iter().unzip();
+    let (members, statuses): (Vec<MemberSamples>, Vec<Option<EndpointStatus>>) = results.into_iter().unzip();
     // A blocked member still reports the leader of an old term.
     let latest =
         statuses.iter().flatten().filter(|status| status.leader.is_some()).max_by_key(|status| status.raft_term);
@@ -115,7 +115,7 @@ impl Sampler<'_> {
     }
 
     /// The samples of one member, and its last status.
-    async fn member(&self, state: &MemberState, before: Option<Scrape>) -> (MemberSamples, Option<StatusAnswer>) {
+    async fn member(&self, state: &MemberState, before: Option<Scrape>) -> (MemberSamples, Option<EndpointStatus>) {
         let learner = state.role == Some(Role::Learner);
         let window = async {
             let (pings, statuses, reads) = tokio::join!(
@@ -143,7 +143,7 @@ impl Sampler<'_> {
             (Source::Log, events.as_ref().err().cloned()),
         ];
         let status = match statuses.reply {
-            Some(Reply::Etcd(EtcdAnswer::Status(status))) => Some(status),
+            Some(Reply::Etcd(EtcdResponse::Status(status))) => Some(status),
             _ => None,
         };
         let samples = MemberSamples {
@@ -168,8 +168,8 @@ impl Sampler<'_> {
 
     async fn scrape(&self, state: &MemberState) -> Result<Scrape, String> {
         match self.perform(To::Http(HttpRequest::get(&state.endpoint, "/metrics")), METRICS_TIMEOUT).await {
-            Ok(Reply::Http(answer)) if answer.status == 200 => {
-                Ok(Scrape { at: self.elapsed(self.began).as_secs_f64(), metrics: Metrics::parse(&answer.body) })
+            Ok(Reply::Http(response)) if response.status == 200 => {
+                Ok(Scrape { at: self.elapsed(self.began).as_secs_f64(), metrics: Metrics::parse(&response.body) })
             }
             Ok(_) => Err("the client port does not serve /metrics".to_owned()),
             Err(error) => Err(error.message),
@@ -246,7 +246,7 @@ impl Sampler<'_> {
 
     async fn written_prefix(&self, state: &MemberState) -> Option<String> {
         let reply = self.perform(etcd(state, EtcdOp::SampleWrites { length: WATCH }), Span(WATCH + TIMEOUT.0)).await;
-        let Ok(Reply::Etcd(EtcdAnswer::Writes(writes))) = reply else { return None };
+        let Ok(Reply::Etcd(EtcdResponse::Writes(writes))) = reply else { return None };
         let mut totals: BTreeMap<String, u64> = BTreeMap::new();
         for (key, bytes) in writes {
             *totals.entry(events::prefix(&key)).or_default() += bytes;

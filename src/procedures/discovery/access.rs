@@ -9,7 +9,7 @@ use crate::cluster::inventory::address::{Address, HOST_LOOPBACK, parse_url};
 use crate::cluster::member::Id;
 use crate::cluster::observed::Symptom;
 use crate::host::service::ServiceState;
-use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Reply, To, Unwatched};
+use crate::op::{Call, CallError, EtcdOp, EtcdResponse, Fault, Reply, To, Unwatched};
 
 const DIRECT_TIMEOUT: Span = Span::seconds(4);
 /// It includes the SSH login.
@@ -120,7 +120,7 @@ impl Prober<'_> {
         let call = Call { to: To::Etcd { endpoint: access.url.clone(), op: EtcdOp::Status }, timeout };
         let reply = transport.perform(&call, &Unwatched).await;
         Ok(match reply {
-            Ok(Reply::Etcd(EtcdAnswer::Status(status))) if self.member.is_none_or(|id| id.0 == status.member_id) => {
+            Ok(Reply::Etcd(EtcdResponse::Status(status))) if self.member.is_none_or(|id| id.0 == status.member_id) => {
                 Ok(())
             }
             Ok(_) => Err(CallError::new(Fault::Garbage, "check the member", &access.url, "another member responds")),

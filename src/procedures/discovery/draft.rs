@@ -280,7 +280,7 @@ mod tests {
             let seen = |urls: &&[&str]| {
                 let client_urls = urls.iter().map(ToString::to_string).collect();
                 let member = Member { id: Id(1), name: "m".to_owned(), peer_urls: vec![], client_urls, learner: false };
-                MemberState { member: Some(member), ..MemberState::without_answer("") }
+                MemberState { member: Some(member), ..MemberState::unreachable("") }
             };
             let observed = Observed { members: advertised.iter().map(seen).collect(), ..Observed::default() };
             let mut draft =

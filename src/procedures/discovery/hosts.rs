@@ -46,7 +46,7 @@ impl FoundHost {
 }
 
 /// What runs etcd on a host, or why that is not known.
-type ServiceAnswer = Result<Box<ServiceState>, CallError>;
+type ServiceResponse = Result<Box<ServiceState>, CallError>;
 
 /// Names under which ssh may know a member's host, the best first. `is_unique`: no other member has this name.
 fn names_of(member: &Member, is_unique: bool) -> Vec<String> {
@@ -137,9 +137,9 @@ pub(crate) async fn find(
     let mut service = names.iter().cloned().zip(states);
     let mut found: Vec<FoundHost> = Vec::new();
     for one in wanted {
-        let answers: Vec<_> = service.by_ref().take(one.names.len()).collect();
+        let responses: Vec<_> = service.by_ref().take(one.names.len()).collect();
         let is_free = |name: &str| found.iter().all(|other| other.name != name);
-        let next = from_answers(one, answers, &is_free);
+        let next = from_responses(one, responses, &is_free);
         found.push(next);
     }
     if let Some(host) = names.first().and_then(|name| cluster.host(name)) {
@@ -178,16 +178,16 @@ async fn choose_services(
     let changed: Vec<&mut FoundHost> = found.iter_mut().filter(is_changed).collect();
     let names: Vec<String> = changed.iter().map(|one| one.name.clone()).collect();
     let cluster = ClusterDraft { hosts: others, ..draft.clone() }.cluster().map_err(DiscoveryError::Draft)?;
-    for (one, answer) in changed.into_iter().zip(inspect(&cluster, connector, &names).await?) {
-        one.service = answer.ok();
+    for (one, response) in changed.into_iter().zip(inspect(&cluster, connector, &names).await?) {
+        one.service = response.ok();
     }
     Ok(())
 }
 
 /// `is_free`: no other host of the inventory has this name.
-fn from_answers(
+fn from_responses(
     wanted: WantedHost,
-    answers: Vec<(String, ServiceAnswer)>,
+    responses: Vec<(String, ServiceResponse)>,
     is_free: &dyn Fn(&str) -> bool,
 ) -> FoundHost {
     let WantedHost { member, names, certificate } = wanted;
@@ -204,8 +204,8 @@ fn from_answers(
         certificate,
         is_unmanaged: false,
     };
-    for (place, (ssh, answer)) in answers.into_iter().enumerate() {
-        match answer {
+    for (place, (ssh, response)) in responses.into_iter().enumerate() {
+        match response {
             Ok(service) => {
                 (found.ssh, found.service, found.no_sudo) = (Ok(ssh), Some(service), None);
                 break;
@@ -245,18 +245,18 @@ pub(crate) async fn services(
     draft: &ClusterDraft,
     connector: &dyn Connect,
     names: &[String],
-) -> Result<Vec<ServiceAnswer>, DiscoveryError> {
+) -> Result<Vec<ServiceResponse>, DiscoveryError> {
     let cluster = with_hosts(draft, names)?;
-    let answers = inspect(&cluster, connector, names).await?;
-    let others = names.iter().zip(&answers).filter_map(|(name, answer)| {
-        match service::of_first(&cluster.host(name)?.service, answer.as_ref().ok()?, &draft.endpoints) {
+    let responses = inspect(&cluster, connector, names).await?;
+    let others = names.iter().zip(&responses).filter_map(|(name, response)| {
+        match service::of_first(&cluster.host(name)?.service, response.as_ref().ok()?, &draft.endpoints) {
             Choice::Use(service) => Some((name.clone(), service)),
             Choice::Keep | Choice::Unmanaged => None,
         }
     });
     let units: BTreeMap<String, ServiceName> = others.collect();
     if units.is_empty() {
-        return Ok(answers);
+        return Ok(responses);
     }
     inspect(&with_hosts(&ClusterDraft { units, ..draft.clone() }, names)?, connector, names).await
 }
@@ -265,7 +265,7 @@ async fn inspect(
     cluster: &ClusterConfig,
     connector: &dyn Connect,
     names: &[String],
-) -> Result<Vec<ServiceAnswer>, DiscoveryError> {
+) -> Result<Vec<ServiceResponse>, DiscoveryError> {
     let transport = connector.connect(cluster)?;
     let asked = names.iter().map(async |name| {
         let observation = see(&Query::service(name), cluster, &*transport, HOST_QUERY_TIMEOUT).await;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 
 use self::hosts::Inspection;
-pub use self::hosts::{HostAnswer, host_gap};
+pub use self::hosts::{HostResponse, host_gap};
 use self::member_list::MemberListTap;
 use super::problems::lost_host::spares;
 use super::risk;
@@ -57,7 +57,7 @@ pub struct Request<'a> {
     /// Hosts that are declared dead. They are not inspected.
     pub dead: &'a [String],
     /// Recent responses of hosts, which are used instead of a new inspection.
-    pub inspected: &'a [HostAnswer],
+    pub inspected: &'a [HostResponse],
     pub hashing: Hashing,
     /// The operator accepts the current state as correct.
     pub accept: bool,
@@ -104,7 +104,7 @@ pub struct Examined {
     /// Its report has at least one result for every check.
     pub health: Health,
     /// One response for each host of the cluster.
-    pub hosts: Vec<HostAnswer>,
+    pub hosts: Vec<HostResponse>,
     /// The new last known state, which the caller may save. `None`: no member reported the member list.
     pub record: Option<LastKnown>,
     /// The runs of the request, and those that the hosts have.
@@ -120,10 +120,10 @@ struct EtcdState {
 
 impl EtcdState {
     /// Compares the cluster with its last known state again, with the runs that the hosts have reported.
-    fn explain(&mut self, cluster: &ClusterConfig, request: Request<'_>, answers: &[HostAnswer]) -> KnownRuns {
+    fn explain(&mut self, cluster: &ClusterConfig, request: Request<'_>, responses: &[HostResponse]) -> KnownRuns {
         let Some(own) = request.runs else { return KnownRuns::default() };
         let (evidence, now) = (&mut self.evidence, self.around.now);
-        let runs = own.with_answers(cluster, &evidence.observed, &leftovers::of_answers(answers));
+        let runs = own.with_leftovers(cluster, &evidence.observed, &leftovers::from_responses(responses));
         let Some(first) = self.record.as_mut().filter(|record| !record.findings.is_empty()) else { return runs };
         let again = runs.record_after(request.before, &evidence.current_state(cluster, now), request.is_explained);
         if let Some(mut record) = again.filter(|record| record.findings.len() < first.findings.len()) {
@@ -174,18 +174,19 @@ pub fn examine<'a>(
         inspection.start(if listed.is_empty() { &members } else { &listed });
         loop {
             if let Some(progress) = request.progress {
-                let answers = inspection.answers();
-                state.explain(cluster, request, &answers);
-                let (evidence, health) = judge(cluster, &state, &answers, &[]);
+                let responses = inspection.responses();
+                state.explain(cluster, request, &responses);
+                let (evidence, health) = judge(cluster, &state, &responses, &[]);
                 progress(&evidence, &health, &inspection.awaited());
             }
             if !inspection.advance(&state.evidence).await {
                 break;
             }
         }
-        let hosts = inspection.answers();
+        let hosts = inspection.responses();
         let left = request.limit.0.saturating_sub(transport.now().duration_since(began).unsigned_abs());
-        let has_links = |answer: &&HostAnswer| answer.1.as_ref().is_ok_and(|service| !service.peer_links.is_empty());
+        let has_links =
+            |response: &&HostResponse| response.1.as_ref().is_ok_and(|service| !service.peer_links.is_empty());
         let readable: Vec<String> = hosts.iter().filter(has_links).map(|(host, _)| host.clone()).collect();
         let streams = if request.metrics && !left.is_zero() {
             streams::all(&state.evidence, Logs { hosts: &readable, always: false }, transport, Span(left)).await
@@ -220,11 +221,17 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
 }
 
 /// Runs every check. Pure.
-fn judge(cluster: &ClusterConfig, state: &EtcdState, answers: &[HostAnswer], streams: &[Stream]) -> (Evidence, Health) {
-    let answered = answers.iter().filter_map(|(host, answer)| Some((host.clone(), answer.as_ref().ok()?.clone())));
-    let mut hosts: Vec<(String, ServiceState)> = answered.collect();
+fn judge(
+    cluster: &ClusterConfig,
+    state: &EtcdState,
+    responses: &[HostResponse],
+    streams: &[Stream],
+) -> (Evidence, Health) {
+    let inspected_services =
+        responses.iter().filter_map(|(host, response)| Some((host.clone(), response.as_ref().ok()?.clone())));
+    let mut hosts: Vec<(String, ServiceState)> = inspected_services.collect();
     peer_links::overrule_probes(&state.evidence.observed, &mut hosts, streams);
-    let gaps = answers.iter().filter_map(|(host, answer)| Some((host.as_str(), answer.as_ref().err()?)));
+    let gaps = responses.iter().filter_map(|(host, response)| Some((host.as_str(), response.as_ref().err()?)));
     let gaps: Vec<(&str, &Gap)> = gaps.collect();
     let (links, results) = peer_links::check(cluster, &state.evidence.observed, &hosts);
     let spares = spares(cluster, &state.evidence.observed, &hosts);

@@ -1,6 +1,6 @@
 //! Leftovers of runs on hosts: fences, freezes, overrides, markers. Each with the command that removes it.
 
-use super::examine::HostAnswer;
+use super::examine::HostResponse;
 use super::problems::and_list;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
@@ -24,17 +24,17 @@ pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Span) -> V
 }
 
 /// The leftovers that an examination has read. A host that was not asked is left out.
-pub fn of_answers(answers: &[HostAnswer]) -> Vec<LeftOnHost> {
-    let left = |(host, answer): &HostAnswer| {
+pub fn from_responses(responses: &[HostResponse]) -> Vec<LeftOnHost> {
+    let left = |(host, response): &HostResponse| {
         let failed = |why: &String| CallError::new(Fault::Refused, "look for what was left behind", host, why.clone());
-        let left = match answer {
+        let left = match response {
             Ok(service) => service.leftovers.as_ref()?.as_deref().cloned().map_err(failed),
             Err(Gap::Failed(why)) => Err(failed(why)),
             Err(Gap::NotRequested(_) | Gap::Unavailable(_)) => return None,
         };
         Some((host.clone(), left))
     };
-    answers.iter().filter_map(left).collect()
+    responses.iter().filter_map(left).collect()
 }
 
 /// The markers of runs, each with the hosts that have it.
@@ -181,7 +181,7 @@ mod tests {
         let found = [asked, ("etcd-2".to_owned(), Err(error))];
         assert_contains(&unanswered_host(&found, &Observed::default())[0].text, "on etcd-2 (no answer in time)");
         let down =
-            MemberState { host: Some("etcd-2".to_owned()), member: Some(member(2)), ..MemberState::without_answer("") };
+            MemberState { host: Some("etcd-2".to_owned()), member: Some(member(2)), ..MemberState::unreachable("") };
         let observed = Observed { members: vec![down], ..Observed::default() };
         assert_eq!(unanswered_host(&found, &observed), [], "it is reported as down");
     }

@@ -26,11 +26,11 @@ pub type UnitOnHost = (String, ServiceState);
 
 /// Inspects the etcd units on these hosts, skipping hosts that fail or time out.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Duration) -> Vec<UnitOnHost> {
-    answered(ask_hosts(hosts, op::InspectService, transport, Span(timeout)).await)
+    collect_units(ask_hosts(hosts, op::InspectService, transport, Span(timeout)).await)
 }
 
-fn answered(answers: Vec<(String, Result<ServiceState, CallError>)>) -> Vec<UnitOnHost> {
-    answers.into_iter().filter_map(|(host, service)| Some((host, service.ok()?))).collect()
+fn collect_units(responses: Vec<(String, Result<ServiceState, CallError>)>) -> Vec<UnitOnHost> {
+    responses.into_iter().filter_map(|(host, service)| Some((host, service.ok()?))).collect()
 }
 
 /// Checks the configuration on each host.
@@ -221,7 +221,7 @@ mod tests {
         let member = |number: u64| MemberState {
             member: Some(sample::member(number)),
             host: Some(format!("etcd-{number}")),
-            ..MemberState::without_answer("")
+            ..MemberState::unreachable("")
         };
         let observed =
             Observed { member_list_known: true, members: (1..=3).map(member).collect(), ..Observed::default() };
@@ -285,7 +285,7 @@ mod tests {
             ..sample::member(1)
         };
         let state =
-            MemberState { member: Some(member), host: Some("etcd-1".to_owned()), ..MemberState::without_answer("") };
+            MemberState { member: Some(member), host: Some("etcd-1".to_owned()), ..MemberState::unreachable("") };
         let observed = Observed { members: vec![state], ..Observed::default() };
         let set = |key: &str, value: &str| {
             let (value, from) = (value.to_owned(), SettingFrom::Flag);

@@ -100,7 +100,7 @@ mod tests {
                 host: Some(host.clone()),
                 version: Some(Version::new(3, 6, 5)),
                 db_size: Some(3 << 20),
-                ..MemberState::without_answer("")
+                ..MemberState::unreachable("")
             });
             let pairs = flags.split(' ').filter_map(|flag| flag.split_once('='));
             let settings = pairs

@@ -136,7 +136,7 @@ mod tests {
             member: Some(sample::member(id)),
             standing: *standing,
             role: Some(Role::Follower),
-            ..MemberState::without_answer("")
+            ..MemberState::unreachable("")
         });
         Observed { members: members.collect(), member_list_known: true, ..Observed::default() }
     }

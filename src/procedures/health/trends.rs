@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::examine::HostAnswer;
+use super::examine::HostResponse;
 use super::notes::Note;
 use super::problems::name;
 use crate::base::counted::{and_list, counted, grouped, length};
@@ -65,7 +65,7 @@ pub struct Disk {
 #[derive(Clone, Copy)]
 pub struct Reading<'a> {
     pub evidence: &'a Evidence,
-    pub hosts: &'a [HostAnswer],
+    pub hosts: &'a [HostResponse],
     pub now: Timestamp,
     pub is_healthy: bool,
     /// Whether a run since this time may have restarted members or moved leadership.

@@ -57,9 +57,9 @@ impl Action for FileDiscard {
 mod tests {
     use super::*;
     use crate::op::Observation;
-    use crate::op::host::{HostAnswer, PathState};
+    use crate::op::host::{HostResponse, PathState};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, with_host_context};
+    use crate::step::membership::tests::{ActionTestExt, with_host_context};
 
     #[test]
     fn nothing_but_files_of_the_run_is_removed() {
@@ -67,7 +67,7 @@ mod tests {
             let probe = |path: &str, kind: Option<&str>| {
                 let action = FileDiscard { path: Deferred::Known(path.to_owned()) };
                 let stat = PathState { kind: kind.map(str::to_owned), ..PathState::default() };
-                action.probed(context, None, &[Observation::Host(HostAnswer::Stat(stat))])
+                action.probed(context, None, &[Observation::Host(HostResponse::Stat(stat))])
             };
             let own = context.own_file("x.tar").unwrap();
             assert!(matches!(probe(&own, Some("file")), Err(Undone::NotYet(_))));

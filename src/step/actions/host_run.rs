@@ -168,9 +168,9 @@ impl HostRun {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::op::{HostAnswer, Observation};
+    use crate::op::{HostResponse, Observation};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, with_context};
+    use crate::step::membership::tests::{ActionTestExt, with_context};
 
     fn parsed(with: Value) -> HostRun {
         serde_json::from_value(with).unwrap()
@@ -190,7 +190,7 @@ mod tests {
             "tar: /backups/a.tar: Cannot open: No such file or directory\ntar: Error is not recoverable: exiting now\n";
         let ran = RunOutput { code: 2, stdout: "begins\n".to_owned(), stderr: stderr.to_owned() };
         crate::step::membership::tests::with_context(|context| {
-            let observations = [Observation::Host(HostAnswer::Ran(ran.clone()))];
+            let observations = [Observation::Host(HostResponse::Ran(ran.clone()))];
             let Err(Undone::Conflict(why)) =
                 parsed(json!({ "argv": ["x"], "risk": "look" })).probed(context, None, &observations)
             else {

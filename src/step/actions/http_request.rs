@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::op::http::HttpRequest;
-use crate::op::{Call, HttpAnswer, Observations, Reply, To};
+use crate::op::{Call, HttpResponse, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Risk, StepContext, not_yet};
 
 /// Sends an HTTP request from this machine. The request may be retried, so it must be idempotent.
@@ -54,11 +54,11 @@ impl HttpRequestAction {
 }
 
 /// Whether the status is one of the expected ones, or any 2xx if there are none.
-pub fn good(answer: &HttpAnswer, wanted: &[u16]) -> bool {
+pub fn good(response: &HttpResponse, wanted: &[u16]) -> bool {
     if wanted.is_empty() {
-        return (200..300).contains(&answer.status);
+        return (200..300).contains(&response.status);
     }
-    wanted.contains(&answer.status)
+    wanted.contains(&response.status)
 }
 
 impl Action for HttpRequestAction {
@@ -74,11 +74,11 @@ impl Action for HttpRequestAction {
         let Some(request) = self.request().filter(|request| !request.change) else {
             return not_yet("no successful response yet");
         };
-        let answer = observations.http(request)?;
-        if good(answer, &self.status) {
-            return Ok(json!({ "status": answer.status, "body": answer.body }));
+        let response = observations.http(request)?;
+        if good(response, &self.status) {
+            return Ok(json!({ "status": response.status, "body": response.body }));
         }
-        not_yet(format!("the response has status {}", answer.status))
+        not_yet(format!("the response has status {}", response.status))
     }
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
@@ -88,8 +88,8 @@ impl Action for HttpRequestAction {
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
         match reply {
-            Reply::Http(answer) if good(answer, &self.status) => {
-                Some(json!({ "status": answer.status, "body": answer.body }))
+            Reply::Http(response) if good(response, &self.status) => {
+                Some(json!({ "status": response.status, "body": response.body }))
             }
             _ => None,
         }

@@ -12,7 +12,7 @@ use crate::host::service::identity::ServiceName;
 use crate::host::service::{ServiceState, cold_copy, log_level};
 use crate::host::settings::manifest;
 use crate::op::host::LogState;
-use crate::op::{Answered, Observations};
+use crate::op::{Observations, QueryResult};
 use crate::step::restoring::tool;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, unknown};
 
@@ -193,7 +193,7 @@ fn outside_the_unit(service: &ServiceState, context: &StepContext<'_>) -> String
 }
 
 /// The current log level. `log` holds the log lines about level changes, if they were queried.
-pub(crate) fn level(service: &ServiceState, log: Option<Answered<'_, LogState>>) -> String {
+pub(crate) fn level(service: &ServiceState, log: Option<QueryResult<'_, LogState>>) -> String {
     let configured = match service.process_unread {
         Some(_) => "not known (what etcd was started with cannot be read there)".to_owned(),
         None => log_level::configured(service).to_lowercase(),

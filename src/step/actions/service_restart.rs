@@ -86,12 +86,12 @@ impl Action for ServiceRestart {
 mod tests {
     use super::*;
     use crate::op::Observation;
-    use crate::op::host::HostAnswer;
+    use crate::op::host::HostResponse;
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, with_context};
+    use crate::step::membership::tests::{ActionTestExt, with_context};
 
     fn unit(active: &str, sub: &str, invocation: &str) -> [Observation; 1] {
-        [Observation::Host(HostAnswer::Service(Box::new(ServiceState {
+        [Observation::Host(HostResponse::Service(Box::new(ServiceState {
             exists: true,
             active: active.to_owned(),
             sub: sub.to_owned(),

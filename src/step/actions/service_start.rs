@@ -156,11 +156,11 @@ mod tests {
     use super::*;
     use crate::host::service::{Directories, NewDirectory};
     use crate::op::Observation;
-    use crate::op::host::HostAnswer;
-    use crate::step::membership::tests::{WithAnswers, with_host_context};
+    use crate::op::host::HostResponse;
+    use crate::step::membership::tests::{ActionTestExt, with_host_context};
 
     fn probed(service: &ServiceState, before: &Value, attempts: u32) -> Probe {
-        let observations = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
+        let observations = [Observation::Host(HostResponse::Service(Box::new(service.clone())))];
         let mut probe = None;
         with_host_context("etcd-1", |context| {
             probe = Some(ServiceStart::default().probed(

@@ -183,17 +183,17 @@ mod tests {
     use super::ServiceStop;
     use crate::base::duration::Span;
     use crate::host::service::ServiceState;
-    use crate::op::host::{HostAnswer, HostOp};
+    use crate::op::host::{HostOp, HostResponse};
 
     use crate::op::{self, Observation, To};
-    use crate::step::membership::tests::{WithAnswers, with_context};
+    use crate::step::membership::tests::{ActionTestExt, with_context};
     use crate::step::{StepContext, Undone};
 
     #[test]
     fn what_stopped_by_itself_is_disabled_all_the_same() {
         let stop = ServiceStop { fence: true, disable: true, ..ServiceStop::default() };
         let seen = |enabled| {
-            [Observation::Host(HostAnswer::Service(Box::new(ServiceState {
+            [Observation::Host(HostResponse::Service(Box::new(ServiceState {
                 exists: true,
                 active: "inactive".to_owned(),
                 fenced: true,
@@ -216,7 +216,7 @@ mod tests {
 
     #[test]
     fn what_the_host_is_about_to_start_again_is_not_stopped_for_good() {
-        let observations = [Observation::Host(HostAnswer::Service(Box::new(ServiceState {
+        let observations = [Observation::Host(HostResponse::Service(Box::new(ServiceState {
             exists: true,
             active: "inactive".to_owned(),
             starts_again: true,
@@ -233,7 +233,7 @@ mod tests {
     fn a_temporary_stop_always_arms_its_own_timer() {
         let stop = ServiceStop { start_again_after: Some(Span::seconds(60)), ..ServiceStop::default() };
         for starts_again in [true, false] {
-            let observations = [Observation::Host(HostAnswer::Service(Box::new(ServiceState {
+            let observations = [Observation::Host(HostResponse::Service(Box::new(ServiceState {
                 exists: true,
                 active: "inactive".to_owned(),
                 starts_again,

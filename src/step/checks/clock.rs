@@ -68,9 +68,9 @@ impl Condition for ClocksAgree {
 mod tests {
     use super::*;
     use crate::op::Observation;
-    use crate::op::host::{ClockState, HostAnswer};
+    use crate::op::host::{ClockState, HostResponse};
     use crate::step::condition::Unmet;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
     #[test]
@@ -78,7 +78,7 @@ mod tests {
         with_context(|context| {
             let clock = ClocksAgree { of: vec!["etcd-1".to_owned()], within: minute() };
             let judge = |offset_ms, round_trip_ms| {
-                let observation = Observation::Host(HostAnswer::Clock(ClockState { round_trip_ms, offset_ms }));
+                let observation = Observation::Host(HostResponse::Clock(ClockState { round_trip_ms, offset_ms }));
                 clock.judged(context, &[observation])
             };
             assert!(judge(-5.0, 10.0).is_ok());

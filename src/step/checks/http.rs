@@ -11,7 +11,7 @@ use crate::step::condition::{Condition, ConditionKind, Verdict, refuse_without_h
 /// A URL returns the expected response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct HttpAnswers {
+pub struct HttpResponds {
     /// The URL, requested with GET.
     pub url: String,
     /// The accepted status codes. Default: 200 to 299.
@@ -25,9 +25,9 @@ pub struct HttpAnswers {
     pub cluster_tls: bool,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<HttpAnswers>("http");
+pub const KIND: ConditionKind = ConditionKind::of::<HttpResponds>("http");
 
-impl Condition for HttpAnswers {
+impl Condition for HttpResponds {
     fn text(&self, _context: &StepContext<'_>) -> String {
         let with = self.contains.as_ref().map(|text| format!(" with `{text}`")).unwrap_or_default();
         format!("{} answers well{with}", self.url)
@@ -47,10 +47,10 @@ impl Condition for HttpAnswers {
             change: false,
         };
         match observations.http(request) {
-            Ok(answer) => {
-                let found = self.contains.as_ref().is_none_or(|text| answer.body.contains(text.as_str()));
-                let saw = format!("the response has status {}", answer.status);
-                if good(answer, &self.status) && found {
+            Ok(response) => {
+                let found = self.contains.as_ref().is_none_or(|text| response.body.contains(text.as_str()));
+                let saw = format!("the response has status {}", response.status);
+                if good(response, &self.status) && found {
                     return Ok(saw);
                 }
                 refuse_without_hint(saw)

@@ -290,13 +290,13 @@ mod tests {
     use super::*;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
-    use crate::op::host::HostAnswer;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::op::host::HostResponse;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
     fn judged(condition: &ServiceIs, service: &ServiceState) -> Verdict {
         let condition = ServiceIs { on: Some("etcd-1".to_owned()), ..condition.clone() };
-        let observations = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
+        let observations = [Observation::Host(HostResponse::Service(Box::new(service.clone())))];
         let mut verdict = None;
         with_context(|context| verdict = Some(condition.judged(context, &observations)));
         verdict.unwrap()

@@ -105,15 +105,15 @@ pub(crate) mod tests {
     use crate::step::membership::tests::answering;
 
     /// Evaluates a condition against canned responses, given in query order.
-    pub(crate) trait WithAnswers: Condition {
+    pub(crate) trait ConditionTestExt: Condition {
         fn asks(&self, context: &StepContext<'_>) -> Vec<Query> {
             Observations::wanted(|observations| self.judge(context, observations, None))
         }
 
-        fn judged(&self, context: &StepContext<'_>, answers: &[Observation]) -> Verdict {
-            self.judge(context, &answering(self.asks(context), answers), None)
+        fn judged(&self, context: &StepContext<'_>, responses: &[Observation]) -> Verdict {
+            self.judge(context, &answering(self.asks(context), responses), None)
         }
     }
 
-    impl<C: Condition> WithAnswers for C {}
+    impl<C: Condition> ConditionTestExt for C {}
 }

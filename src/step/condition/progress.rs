@@ -76,16 +76,16 @@ impl WaitProgress {
         numbers: [Option<u64>; 2],
         unit: Option<&ServiceState>,
     ) -> Self {
-        let answers = numbers.iter().any(Option::is_some);
+        let responds = numbers.iter().any(Option::is_some);
         let on_disk = unit.and_then(|unit| unit.data_size);
         Self {
             measures: numbers.into_iter().chain([on_disk]).collect(),
             silence: Some(match unit {
-                Some(unit) if unit.is_active() && !answers => READING,
+                Some(unit) if unit.is_active() && !responds => READING,
                 _ => SILENCE,
             }),
             obstacle: unit.and_then(|unit| watch.obstacle(host, unit)),
-            message: on_disk.filter(|_| !answers).map(|size| format!("{} in its data directory", bytes(size))),
+            message: on_disk.filter(|_| !responds).map(|size| format!("{} in its data directory", bytes(size))),
         }
     }
 

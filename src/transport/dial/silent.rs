@@ -25,7 +25,7 @@ impl Silent {
         timeout
     }
 
-    pub(super) fn answered(&self, authority: &str) {
+    pub(super) fn record_response(&self, authority: &str) {
         lock(&self.0).remove(authority);
     }
 

@@ -5,8 +5,8 @@ use etcd_client::{GetResponse, HashKvResponse, MemberListResponse, ResponseHeade
 use crate::base::printable::one_line;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
-use crate::op::EtcdAnswer;
-use crate::op::etcd::StatusAnswer;
+use crate::op::EtcdResponse;
+use crate::op::etcd::EndpointStatus;
 use crate::transport::dial::{SharedNotes, with_notes};
 
 /// A count or size that etcd sends signed and that is never negative.
@@ -23,24 +23,24 @@ pub(super) fn header(header: Option<&ResponseHeader>) -> (u64, u64, u64) {
 }
 
 /// 3.4 added size in use, applied index, errors and learners; 3.6 the quota.
-pub(super) fn status(answer: &StatusResponse, notes: &SharedNotes) -> EtcdAnswer {
-    let (cluster_id, member_id, revision) = header(answer.header());
-    let version: Option<Version> = answer.version().parse().ok();
+pub(super) fn status(response: &StatusResponse, notes: &SharedNotes) -> EtcdResponse {
+    let (cluster_id, member_id, revision) = header(response.header());
+    let version: Option<Version> = response.version().parse().ok();
     let since = |minor| version.is_some_and(|version| version >= Version::new(3, minor, 0));
-    EtcdAnswer::Status(StatusAnswer {
+    EtcdResponse::Status(EndpointStatus {
         cluster_id,
         member_id,
         version,
-        db_size: unsigned(answer.db_size()),
-        db_size_in_use: since(4).then(|| unsigned(answer.raft_used_db_size())),
-        db_quota: Some(unsigned(answer.db_size_quota())).filter(|quota| since(6) && *quota > 0),
-        leader: Some(answer.leader()).filter(|leader| *leader != 0).map(Id),
-        raft_term: answer.raft_term(),
-        raft_index: answer.raft_index(),
-        raft_applied_index: since(4).then(|| answer.raft_applied_index()),
-        learner: answer.is_learner(),
-        errors: since(4).then(|| answer.errors().to_vec()),
-        downgrade_to: answer
+        db_size: unsigned(response.db_size()),
+        db_size_in_use: since(4).then(|| unsigned(response.raft_used_db_size())),
+        db_quota: Some(unsigned(response.db_size_quota())).filter(|quota| since(6) && *quota > 0),
+        leader: Some(response.leader()).filter(|leader| *leader != 0).map(Id),
+        raft_term: response.raft_term(),
+        raft_index: response.raft_index(),
+        raft_applied_index: since(4).then(|| response.raft_applied_index()),
+        learner: response.is_learner(),
+        errors: since(4).then(|| response.errors().to_vec()),
+        downgrade_to: response
             .downgrade_info()
             .filter(|downgrade| downgrade.enabled())
             .and_then(|downgrade| downgrade.target_version().parse().ok()),
@@ -61,26 +61,26 @@ fn member(member: &etcd_client::Member) -> Member {
     }
 }
 
-pub(super) fn members(answer: &MemberListResponse) -> EtcdAnswer {
-    EtcdAnswer::Members {
-        cluster_id: Id(header(answer.header()).0),
-        members: answer.members().iter().map(member).collect(),
+pub(super) fn members(response: &MemberListResponse) -> EtcdResponse {
+    EtcdResponse::Members {
+        cluster_id: Id(header(response.header()).0),
+        members: response.members().iter().map(member).collect(),
     }
 }
 
-pub(super) fn read(answer: &GetResponse, auth_disabled: bool) -> EtcdAnswer {
-    let (cluster_id, _, revision) = header(answer.header());
-    EtcdAnswer::Read { cluster_id: Id(cluster_id), revision, auth_disabled }
+pub(super) fn read(response: &GetResponse, auth_disabled: bool) -> EtcdResponse {
+    let (cluster_id, _, revision) = header(response.header());
+    EtcdResponse::Read { cluster_id: Id(cluster_id), revision, auth_disabled }
 }
 
-pub(super) fn count(answer: &GetResponse) -> EtcdAnswer {
-    EtcdAnswer::Counted { keys: unsigned(answer.count()), revision: header(answer.header()).2 }
+pub(super) fn count(response: &GetResponse) -> EtcdResponse {
+    EtcdResponse::Counted { keys: unsigned(response.count()), revision: header(response.header()).2 }
 }
 
-pub(super) fn hash(answer: &HashKvResponse) -> EtcdAnswer {
-    EtcdAnswer::Hash {
-        hash: answer.hash(),
-        revision: header(answer.header()).2,
-        compacted: unsigned(answer.compact_version()),
+pub(super) fn hash(response: &HashKvResponse) -> EtcdResponse {
+    EtcdResponse::Hash {
+        hash: response.hash(),
+        revision: header(response.header()).2,
+        compacted: unsigned(response.compact_version()),
     }
 }

@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 use super::link::Link;
 use crate::cluster::observed::Symptom;
 use crate::op::etcd::COMPACTED;
-use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault};
+use crate::op::{CallError, EtcdOp, EtcdResponse, Fault};
 use crate::transport::causes;
 use crate::transport::dial::{Reception, SharedNotes, Stage, tls_required, with_notes};
 use crate::transport::target::DialError;
@@ -63,20 +63,20 @@ const NOT_ETCD: [(&str, &str); 2] = [
 ];
 
 /// The error of a call, or a response if the message proves one: a read can be denied after it went through the quorum.
-pub(super) fn classify(error: &Error, op: &EtcdOp, what: &str, link: &Link) -> Result<EtcdAnswer, CallError> {
+pub(super) fn classify(error: &Error, op: &EtcdOp, what: &str, link: &Link) -> Result<EtcdResponse, CallError> {
     let failure = failure(error, what, link);
     if *op == EtcdOp::LinearizableRead && denied_after_quorum(error) {
-        return Ok(EtcdAnswer::ReadDenied);
+        return Ok(EtcdResponse::ReadDenied);
     }
     if *op == EtcdOp::TestWrite && denied_after_quorum(error) {
-        return Ok(EtcdAnswer::Done);
+        return Ok(EtcdResponse::Done);
     }
     // Another client, such as kube-apiserver, has compacted further since the revision was read.
     if matches!(op, EtcdOp::Compact { .. }) && failure.message.contains(COMPACTED) {
-        return Ok(EtcdAnswer::Done);
+        return Ok(EtcdResponse::Done);
     }
     if *op == EtcdOp::CheckRootRole && failure.message.contains("required revision is a future revision") {
-        return Ok(EtcdAnswer::Done);
+        return Ok(EtcdResponse::Done);
     }
     Err(failure)
 }
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_bytes_show_which_server_answers() {
+    fn first_bytes_identify_the_server() {
         assert_eq!(other_protocol(&[0x15, 3, 1]).unwrap().fault, Fault::Tls);
         assert_eq!(other_protocol(b"HTTP/1.0").unwrap().fault, Fault::Garbage);
         assert_eq!(other_protocol(b"SSH-2.0-").unwrap().fault, Fault::Garbage);

@@ -6,7 +6,7 @@ use etcd_client::{
 
 use super::convert::{header, signed, unsigned};
 use crate::base::secret::Secret;
-use crate::op::EtcdAnswer;
+use crate::op::EtcdResponse;
 use crate::op::keys::{KeyContent, KeyState, KeyWrite};
 
 /// The longest response, in bytes: far more than etcd's largest value.
@@ -22,42 +22,47 @@ pub(super) async fn list(
     below: &[u8],
     revision: u64,
     limit: u64,
-) -> Result<EtcdAnswer, Error> {
+) -> Result<EtcdResponse, Error> {
     let options = GetOptions::new().with_keys_only().with_revision(signed(revision)).with_limit(signed(limit));
     let options = if below.is_empty() { options.with_from_key() } else { options.with_range(below) };
     // No cluster has the empty key, and etcd does not accept it.
     let from = if from.is_empty() { &[0] } else { from };
-    let answer = kv(client).get(from, Some(options)).await?;
-    Ok(EtcdAnswer::Keys {
-        keys: answer.kvs().iter().map(without_content).collect(),
-        more: answer.more(),
-        revision: header(answer.header()).2,
+    let response = kv(client).get(from, Some(options)).await?;
+    Ok(EtcdResponse::Keys {
+        keys: response.kvs().iter().map(without_content).collect(),
+        more: response.more(),
+        revision: header(response.header()).2,
     })
 }
 
-pub(super) async fn read(client: &Client, keys: &[Vec<u8>], revision: u64, values: bool) -> Result<EtcdAnswer, Error> {
+pub(super) async fn read(
+    client: &Client,
+    keys: &[Vec<u8>],
+    revision: u64,
+    values: bool,
+) -> Result<EtcdResponse, Error> {
     let options = GetOptions::new().with_revision(signed(revision));
     let options = if values { options } else { options.with_keys_only() };
     let reads = keys.iter().map(|key| TxnOp::get(key.clone(), Some(options.clone())));
-    let answer = kv(client).txn(Txn::new().and_then(reads.collect::<Vec<_>>())).await?;
-    let read = answer.op_responses().into_iter().filter_map(|one| match one {
+    let response = kv(client).txn(Txn::new().and_then(reads.collect::<Vec<_>>())).await?;
+    let read = response.op_responses().into_iter().filter_map(|one| match one {
         TxnOpResponse::Get(found) => Some(found),
         _ => None,
     });
     let found: Vec<GetResponse> = read.collect();
     let state = if values { with_content } else { without_content };
-    Ok(EtcdAnswer::Keys {
+    Ok(EtcdResponse::Keys {
         keys: found.iter().flat_map(GetResponse::kvs).map(state).collect(),
         more: false,
-        revision: header(answer.header()).2,
+        revision: header(response.header()).2,
     })
 }
 
-pub(super) async fn write(client: &Client, writes: &[KeyWrite]) -> Result<EtcdAnswer, Error> {
+pub(super) async fn write(client: &Client, writes: &[KeyWrite]) -> Result<EtcdResponse, Error> {
     let txn = Txn::new()
         .when(writes.iter().flat_map(guards).collect::<Vec<_>>())
         .and_then(writes.iter().map(written).collect::<Vec<_>>());
-    Ok(EtcdAnswer::Written(kv(client).txn(txn).await?.succeeded()))
+    Ok(EtcdResponse::Written(kv(client).txn(txn).await?.succeeded()))
 }
 
 fn guards(write: &KeyWrite) -> impl Iterator<Item = Compare> {

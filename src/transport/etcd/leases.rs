@@ -3,17 +3,17 @@
 use etcd_client::{Client, Error, GetOptions, LeaseTimeToLiveOptions};
 use futures_util::future::try_join_all;
 
-use crate::op::EtcdAnswer;
+use crate::op::EtcdResponse;
 use crate::op::etcd::LeasedCount;
 
 /// Each lease costs a request to the leader. Of more leases than this, a sample is read.
 const MAX_LEASES: usize = 128;
 
-pub(super) async fn count(client: &Client) -> Result<EtcdAnswer, Error> {
+pub(super) async fn count(client: &Client) -> Result<EtcdResponse, Error> {
     let listed = client.lease_client().leases().await?;
     let leases = listed.leases();
     if leases.is_empty() {
-        return Ok(EtcdAnswer::Leased(LeasedCount::default()));
+        return Ok(EtcdResponse::Leased(LeasedCount::default()));
     }
     let sample = leases.iter().step_by(leases.len().div_ceil(MAX_LEASES)).map(async |lease| {
         let options = LeaseTimeToLiveOptions::new().with_keys();
@@ -23,7 +23,7 @@ pub(super) async fn count(client: &Client) -> Result<EtcdAnswer, Error> {
     let counted: usize = sizes.iter().sum();
     let options = GetOptions::new().with_all_keys().with_count_only().with_serializable();
     let keys_after = client.kv_client().get(vec![], Some(options)).await?.count();
-    Ok(EtcdAnswer::Leased(LeasedCount {
+    Ok(EtcdResponse::Leased(LeasedCount {
         counted: counted as u64,
         estimated: (counted * (leases.len() - sizes.len()) / sizes.len()) as u64,
         keys_after: u64::try_from(keys_after).ok(),

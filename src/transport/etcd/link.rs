@@ -161,8 +161,8 @@ impl Service<GrpcRequest> for Router {
     fn call(&mut self, request: GrpcRequest) -> Self::Future {
         let other = lock(&self.elsewhere).clone();
         let Some(mut other) = other.filter(|_| request.uri().path() == AUTHENTICATE) else {
-            let answer = self.own.call(request);
-            return Box::pin(async move { answer.await.map_err(Into::into) });
+            let response = self.own.call(request);
+            return Box::pin(async move { response.await.map_err(Into::into) });
         };
         Box::pin(async move {
             std::future::poll_fn(|cx| other.poll_ready(cx)).await?;

@@ -12,7 +12,7 @@ use super::link::Link;
 use super::{errors, keys, snapshot};
 use crate::cluster::member::Id;
 use crate::op::etcd::TEST_WRITE_BYTES;
-use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
+use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, Watch};
 
 /// The key of the linearizable read: etcdctl reads the same one, so the permissions that it needs are known.
 const PROBE_KEY: &str = "health";
@@ -30,7 +30,7 @@ impl From<Error> for RpcError {
     }
 }
 
-pub(super) async fn carry_out(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer, CallError> {
+pub(super) async fn carry_out(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdResponse, CallError> {
     send(link, op, watch).await.or_else(|error| match error {
         RpcError::Client(error) => errors::classify(&error, op, op.what(), link),
         RpcError::Call(error) => Err(error),
@@ -38,7 +38,7 @@ pub(super) async fn carry_out(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Re
 }
 
 /// Operations of several calls are boxed: `health` has many of these futures at a time, and each has the size of its largest branch.
-async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer, RpcError> {
+async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdResponse, RpcError> {
     let client = &mut link.client.clone();
     Ok(match op {
         EtcdOp::Status => convert::status(&client.status().await?, &link.notes),
@@ -62,7 +62,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer,
         EtcdOp::SampleWrites { length } => Box::pin(super::writes::sample(client, *length)).await?,
         EtcdOp::MemberAdd { peer_urls, learner } => {
             let options = learner.then(|| MemberAddOptions::new().with_is_learner());
-            EtcdAnswer::Added { id: Id(client.member_add(peer_urls, options).await?.member().map_or(0, Member::id)) }
+            EtcdResponse::Added { id: Id(client.member_add(peer_urls, options).await?.member().map_or(0, Member::id)) }
         }
         EtcdOp::MemberRemove { id } => done(client.member_remove(id.0).await?),
         EtcdOp::MemberUpdate { id, peer_urls } => done(client.member_update(id.0, peer_urls.as_slice()).await?),
@@ -89,7 +89,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer,
             for _ in 0..*count {
                 Box::pin(log_entry(client)).await?;
             }
-            EtcdAnswer::Done
+            EtcdResponse::Done
         }
         EtcdOp::Downgrade { to } => Box::pin(downgrade(client, DowngradeOptions::Enable(to.clone()))).await?,
         EtcdOp::CancelDowngrade => Box::pin(downgrade(client, DowngradeOptions::Cancel)).await?,
@@ -100,17 +100,17 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdAnswer,
 }
 
 /// For a call whose response says nothing but that it succeeded.
-fn done<T>(_response: T) -> EtcdAnswer {
-    EtcdAnswer::Done
+fn done<T>(_response: T) -> EtcdResponse {
+    EtcdResponse::Done
 }
 
-async fn alarms(client: &mut Client) -> Result<EtcdAnswer, Error> {
+async fn alarms(client: &mut Client) -> Result<EtcdResponse, Error> {
     let raised = client.alarm(AlarmAction::Get, AlarmType::None, None).await?;
     let alarms = raised.alarms().iter().map(|one| (Id(one.member_id()), one.alarm().as_str_name().to_owned()));
-    Ok(EtcdAnswer::Alarms(alarms.collect()))
+    Ok(EtcdResponse::Alarms(alarms.collect()))
 }
 
-async fn disarm(client: &mut Client, alarm: AlarmType, member: Option<Id>) -> Result<EtcdAnswer, Error> {
+async fn disarm(client: &mut Client, alarm: AlarmType, member: Option<Id>) -> Result<EtcdResponse, Error> {
     let raised = client.alarm(AlarmAction::Get, AlarmType::None, None).await?;
     for one in raised.alarms().iter().filter(|one| one.alarm() == alarm) {
         if member.is_none_or(|member| member.0 == one.member_id()) {
@@ -119,17 +119,17 @@ async fn disarm(client: &mut Client, alarm: AlarmType, member: Option<Id>) -> Re
             client.alarm(AlarmAction::Deactivate, alarm, Some(options)).await?;
         }
     }
-    Ok(EtcdAnswer::Done)
+    Ok(EtcdResponse::Done)
 }
 
-async fn defragment(client: &mut Client) -> Result<EtcdAnswer, Error> {
+async fn defragment(client: &mut Client) -> Result<EtcdResponse, Error> {
     let before = client.status().await?.db_size();
     client.defragment().await?;
     let after = client.status().await?.db_size();
-    Ok(EtcdAnswer::Defragmented { before: unsigned(before), after: unsigned(after) })
+    Ok(EtcdResponse::Defragmented { before: unsigned(before), after: unsigned(after) })
 }
 
-async fn downgrade(client: &Client, options: DowngradeOptions) -> Result<EtcdAnswer, Error> {
+async fn downgrade(client: &Client, options: DowngradeOptions) -> Result<EtcdResponse, Error> {
     client.maintenance_client().downgrade(options).await.map(done)
 }
 
@@ -144,7 +144,7 @@ async fn log_entry(client: &mut Client) -> Result<(), Error> {
 
 /// etcd proposes every transaction that contains another one, even in a branch that never runs. Without a put, it needs
 /// neither quota nor write permission.
-async fn send_test_write(client: &mut Client) -> Result<EtcdAnswer, Error> {
+async fn send_test_write(client: &mut Client) -> Result<EtcdResponse, Error> {
     let padding = Txn::new().when([Compare::value(PROBE_KEY, CompareOp::Equal, vec![b'.'; TEST_WRITE_BYTES])]);
     client.txn(Txn::new().or_else([TxnOp::txn(padding)])).await.map(done)
 }

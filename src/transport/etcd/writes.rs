@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use etcd_client::{Client, Error, WatchOptions};
 
-use crate::op::EtcdAnswer;
+use crate::op::EtcdResponse;
 
 /// The watch ends early after this many bytes or writes, because it costs etcd a copy of every write.
 const MOST_BYTES: usize = 32 << 20;
 const MOST_WRITES: usize = 10_000;
 
 /// Values are dropped as they arrive.
-pub(super) async fn sample(client: &Client, length: Duration) -> Result<EtcdAnswer, Error> {
+pub(super) async fn sample(client: &Client, length: Duration) -> Result<EtcdResponse, Error> {
     let mut watcher = client.watch_client().max_decoding_message_size(4 * MOST_BYTES);
     let mut stream = watcher.watch("", Some(WatchOptions::new().with_all_keys())).await?;
     let end = tokio::time::Instant::now() + length;
@@ -26,5 +26,5 @@ pub(super) async fn sample(client: &Client, length: Duration) -> Result<EtcdAnsw
             writes.push((written.key().to_vec(), size as u64));
         }
     }
-    Ok(EtcdAnswer::Writes(writes))
+    Ok(EtcdResponse::Writes(writes))
 }

@@ -35,8 +35,8 @@ use crate::base::frame;
 use crate::base::secret::Secret;
 use crate::cluster::host::{ClusterConfig, Host, Route, Shell};
 use crate::op::host::script::Values;
-use crate::op::host::{FilePart, HostAnswer, HostOp, Tag};
-use crate::op::{self, CallError, Fault, HostQuery, Reply, Watch, answer_in};
+use crate::op::host::{FilePart, HostOp, HostResponse, Tag};
+use crate::op::{self, CallError, Fault, HostQuery, Reply, Watch, extract_response};
 use crate::transport::dial::silent::Silent;
 use crate::transport::lock;
 use crate::transport::target::target_of;
@@ -67,7 +67,7 @@ struct HostState {
     /// `None` for the local machine.
     ssh: Option<ssh::Connection>,
     slots: Semaphore,
-    answered: AtomicU64,
+    response_count: AtomicU64,
     idle: idle::Idle,
     inspected: Mutex<Option<inspection::LastInspection>>,
     changes: AtomicU64,
@@ -121,7 +121,7 @@ impl Hosts {
         tag: Option<&Tag>,
         timeout: Duration,
         watch: &dyn Watch,
-    ) -> Result<HostAnswer, CallError> {
+    ) -> Result<HostResponse, CallError> {
         let what = op.what();
         let state = self.state_of(host, &what)?;
         let queued = AtomicU64::new(0);
@@ -136,15 +136,17 @@ impl Hosts {
             watch,
         };
         match op {
-            HostOp::InspectService(_) => request.inspect().await.map(|service| HostAnswer::Service(Box::new(service))),
+            HostOp::InspectService(_) => {
+                request.inspect().await.map(|service| HostResponse::Service(Box::new(service)))
+            }
             HostOp::InspectForUpgrade(_) => request.inspect_for_upgrade().await.map(Into::into),
             HostOp::InspectWithLinks(op) => request.inspect_with_links(op).await.map(Into::into),
-            HostOp::ReadConfig(_) => request.read_config().await.map(|config| HostAnswer::Config(Box::new(config))),
+            HostOp::ReadConfig(_) => request.read_config().await.map(|config| HostResponse::Config(Box::new(config))),
             HostOp::Clock(_) => request.clock().await,
             HostOp::Certificates(_) => request.certificates().await,
             HostOp::ReadPart(op::ReadPart { path, offset, length }) => {
                 let (bytes, size) = request.range(path, *offset, *length).await?;
-                Ok(HostAnswer::Part(FilePart { bytes, size }))
+                Ok(HostResponse::Part(FilePart { bytes, size }))
             }
             HostOp::UpgradeBackups(op) => request.upgrade_backups(&op.prefix).await.map(Into::into),
             HostOp::ReadDataDir(_) | HostOp::VerifyDataDir(_) => {
@@ -161,7 +163,7 @@ impl Hosts {
                     }
                     request.read_data_dir(service).await
                 };
-                Box::pin(read).await.map(|data_dir| HostAnswer::DataDir(Box::new(data_dir)))
+                Box::pin(read).await.map(|data_dir| HostResponse::DataDir(Box::new(data_dir)))
             }
             HostOp::Carry(op::Carry { from, file, path, sha256 }) => {
                 let owner = self.state_of(from, &request.what)?;
@@ -197,8 +199,8 @@ impl Hosts {
         query: Q,
         timeout: Duration,
         watch: &dyn Watch,
-    ) -> Result<Q::Answer, CallError> {
-        answer_in(Box::pin(self.perform(host, &query.into(), None, timeout, watch)).await.map(Reply::Host))
+    ) -> Result<Q::Response, CallError> {
+        extract_response(Box::pin(self.perform(host, &query.into(), None, timeout, watch)).await.map(Reply::Host))
     }
 
     /// Reads up to `length` bytes at `offset`. Also returns the size of the file.
@@ -286,7 +288,7 @@ impl Hosts {
             host,
             ssh,
             slots: Semaphore::new(AT_ONCE),
-            answered: AtomicU64::default(),
+            response_count: AtomicU64::default(),
             idle: idle::Idle::default(),
             inspected: Mutex::default(),
             changes: AtomicU64::default(),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::carry::stream;
 use super::shell::Feed;
 use super::{HostCall, Values};
-use crate::op::host::HostAnswer;
+use crate::op::host::HostResponse;
 use crate::op::{self, CallError, Fault};
 
 /// The time limit for removing an incomplete archive.
@@ -13,7 +13,11 @@ const CLEARING: Duration = Duration::from_secs(10);
 
 /// Packs the data on one host and stores it on the other. The archive gets its name when its digest is that of the bytes that were
 /// sent.
-pub(super) async fn send(data: &op::SendData, from: &HostCall<'_>, to: &HostCall<'_>) -> Result<HostAnswer, CallError> {
+pub(super) async fn send(
+    data: &op::SendData,
+    from: &HostCall<'_>,
+    to: &HostCall<'_>,
+) -> Result<HostResponse, CallError> {
     let pack = data.pack(&from.state.host);
     // These are queries: until the archive has its name, nothing has changed anywhere.
     let reading = from.subquery(from.state, "pack what is sent");
@@ -31,7 +35,7 @@ pub(super) async fn send(data: &op::SendData, from: &HostCall<'_>, to: &HostCall
     };
     let keep = data.receive("keep_archive").with("sha256", sha256).with("size", size);
     to.run(to.scripts().step(&keep, Feed::Bytes(Vec::new()))).await?;
-    Ok(HostAnswer::Done)
+    Ok(HostResponse::Done)
 }
 
 /// Checks, right before the deletion, that the archive exists and is what was sent.

@@ -3,13 +3,13 @@
 use super::HostCall;
 use crate::host::service::ServiceState;
 use crate::op::CallError;
-use crate::op::host::{HostAnswer, HostOp};
+use crate::op::host::{HostOp, HostResponse};
 
 /// Lists the leftover data, and reads the content of each data directory in it.
-pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<HostAnswer, CallError> {
-    let answer = request.perform(op, None).await?;
-    let HostAnswer::OldDataDirs(mut state) = answer else {
-        return Ok(answer);
+pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<HostResponse, CallError> {
+    let response = request.perform(op, None).await?;
+    let HostResponse::OldDataDirs(mut state) = response else {
+        return Ok(response);
     };
     let logs: Vec<String> = state.entries.iter().map(|data_dir| data_dir.path.clone()).collect();
     for data_dir in state.entries.iter_mut().filter(|data_dir| data_dir.backup.is_none() && !data_dir.program) {
@@ -24,7 +24,7 @@ pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<
         let held = request.read_data_dir(place).await?;
         data_dir.holds = Some(held).filter(|held| held.there);
     }
-    Ok(HostAnswer::OldDataDirs(state))
+    Ok(HostResponse::OldDataDirs(state))
 }
 
 /// Data and log that were moved away together have names with the same ending.

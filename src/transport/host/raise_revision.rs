@@ -6,20 +6,20 @@ use crate::base::hash::sha256_hex;
 use crate::etcd_files::bolt::Patch;
 use crate::etcd_files::raise_in_place;
 use crate::etcd_files::ranges::Ranges;
-use crate::op::host::HostAnswer;
+use crate::op::host::HostResponse;
 use crate::op::{self, CallError, Fault};
 
 impl HostCall<'_> {
     /// Writes the patch, and reads the database again to verify it. Does nothing if the revision is already raised.
-    pub(super) async fn raise_revision(&self, raise: &op::RaiseRevision) -> Result<HostAnswer, CallError> {
-        let Some(patch) = self.missing_patch(raise).await? else { return Ok(HostAnswer::Done) };
+    pub(super) async fn raise_revision(&self, raise: &op::RaiseRevision) -> Result<HostResponse, CallError> {
+        let Some(patch) = self.missing_patch(raise).await? else { return Ok(HostResponse::Done) };
         let (metas, _) = self.range(&raise.database(), 0, patch.page_size * 2).await?;
         let input = [patch.pages.as_slice(), &patch.meta].concat();
         let write = raise.write(&self.state.host, &patch);
         let write = write.with("sha256", sha256_hex(&input)).with("metas", sha256_hex(&metas));
         self.run(self.scripts().step(&write, Feed::Bytes(input))).await?;
         match self.missing_patch(raise).await? {
-            None => Ok(HostAnswer::Done),
+            None => Ok(HostResponse::Done),
             Some(_) => Err(self.error(Fault::Garbage, "the database still has its old revision")),
         }
     }

@@ -18,7 +18,8 @@ use crate::cluster::observed::Symptom;
 use crate::host::settings::ConfigState;
 use crate::op::host::script::{FILE, Script};
 use crate::op::host::{
-    CertificatesState, ClockState, DetachedState, HostAnswer, HostOp, Inspection, RunOutput, Tag, certificates, marker,
+    CertificatesState, ClockState, DetachedState, HostOp, HostResponse, Inspection, RunOutput, Tag, certificates,
+    marker,
 };
 use crate::op::{self, CallError, Fault, HostQuery};
 
@@ -46,17 +47,17 @@ impl HostCall<'_> {
         deadline.saturating_duration_since(Instant::now())
     }
 
-    pub(super) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Result<HostAnswer, CallError> {
+    pub(super) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Result<HostResponse, CallError> {
         let values = self.values(op).await?;
         // Counted before and after the change, so that no inspection from during the change is reused.
         let changes = u64::from(self.change && !is_bookkeeping(op));
         self.state.changes.fetch_add(changes, Ordering::Relaxed);
-        let answer = self.execute(op, tag, &values).await;
+        let response = self.execute(op, tag, &values).await;
         self.state.changes.fetch_add(changes, Ordering::Relaxed);
-        answer
+        response
     }
 
-    async fn execute(&self, op: &HostOp, tag: Option<&Tag>, values: &Values) -> Result<HostAnswer, CallError> {
+    async fn execute(&self, op: &HostOp, tag: Option<&Tag>, values: &Values) -> Result<HostResponse, CallError> {
         if let HostOp::PutFile(op::PutFile { local, path, sha256, .. }) = op
             && self.is_not_started(tag).await?
         {
@@ -109,15 +110,15 @@ impl HostCall<'_> {
         self.run(script).await.map(drop)
     }
 
-    async fn detached(&self, op: &HostOp, tag: &Tag, values: &Values) -> Result<HostAnswer, CallError> {
+    async fn detached(&self, op: &HostOp, tag: &Tag, values: &Values) -> Result<HostResponse, CallError> {
         // The host reports "still running" shortly before our time limit.
         let bound = self.left().saturating_sub(Duration::from_millis(500)).as_secs().max(1);
         let frame = self.run(self.scripts().detached(op, tag, values, bound)).await?;
         match op::Detached::read(&frame).map_err(|why| self.error(Fault::Garbage, why))? {
             DetachedState::Ended(ran) => {
-                let (answer, frame) = parse_detached(op, ran).map_err(|why| self.error(Fault::Garbage, why))?;
+                let (response, frame) = parse_detached(op, ran).map_err(|why| self.error(Fault::Garbage, why))?;
                 self.check(&frame)?;
-                Ok(answer)
+                Ok(response)
             }
             DetachedState::Running { seconds } => {
                 Err(self.error(Fault::Timeout, format!("it still runs on the host, for {seconds} s now")))
@@ -129,7 +130,7 @@ impl HostCall<'_> {
         }
     }
 
-    pub(super) async fn clock(&self) -> Result<HostAnswer, CallError> {
+    pub(super) async fn clock(&self) -> Result<HostResponse, CallError> {
         let script = self.scripts().direct(&op::Clock.into(), &Values::new());
         // The first exchange may have to connect; only the second is timed.
         self.exchange(script.clone()).await?;
@@ -139,10 +140,10 @@ impl HostCall<'_> {
         let there: Option<i128> = frame.number("nanos");
         let there = there.ok_or_else(|| self.error(Fault::Garbage, "the host's `date` shows no nanoseconds"))?;
         let offset_ms = milliseconds(there - began.as_nanosecond()) - round_trip_ms / 2.0;
-        Ok(HostAnswer::Clock(ClockState { round_trip_ms, offset_ms }))
+        Ok(HostResponse::Clock(ClockState { round_trip_ms, offset_ms }))
     }
 
-    pub(super) async fn certificates(&self) -> Result<HostAnswer, CallError> {
+    pub(super) async fn certificates(&self) -> Result<HostResponse, CallError> {
         let service = self.inspect().await?;
         let named = certificates::of(&service);
         let script = self.scripts().direct(&op::Certificates.into(), &certificates::values(&named));
@@ -154,7 +155,7 @@ impl HostCall<'_> {
         };
         certificates::read(&named, &service.config.settings, &frame)
             .map(completed)
-            .map(HostAnswer::Certificates)
+            .map(HostResponse::Certificates)
             .ok_or_else(|| self.error(Fault::Garbage, "the host's `date` shows no time"))
     }
 
@@ -202,9 +203,9 @@ impl HostCall<'_> {
         let _slot = self.slot().await?;
         let sent = AtomicBool::new(false);
         match tokio::time::timeout(self.left(), self.exchange_in_slot(&script, flow, &sent)).await {
-            Ok(answer) => {
-                self.state.answered.fetch_add(u64::from(answer.is_ok()), Ordering::Relaxed);
-                answer
+            Ok(response) => {
+                self.state.response_count.fetch_add(u64::from(response.is_ok()), Ordering::Relaxed);
+                response
             }
             Err(_) => Err(CallError {
                 maybe_done: self.change && sent.load(Ordering::Relaxed),
@@ -219,9 +220,9 @@ impl HostCall<'_> {
         let (begun, timeout) = (Instant::now(), self.left());
         let mut next = pin!(self.state.slots.acquire());
         let slot = loop {
-            let before = self.state.answered.load(Ordering::Relaxed);
+            let before = self.state.response_count.load(Ordering::Relaxed);
             let slot = tokio::time::timeout(timeout, next.as_mut()).await;
-            if slot.is_ok() || self.state.answered.load(Ordering::Relaxed) == before {
+            if slot.is_ok() || self.state.response_count.load(Ordering::Relaxed) == before {
                 break slot;
             }
         };
@@ -262,12 +263,12 @@ impl HostCall<'_> {
                 },
                 (None, None) => local::open(name, &self.what, &exchange.command_line())?,
             };
-            let (answer, shell) = exchange.run(pipes).await;
+            let (response, shell) = exchange.run(pipes).await;
             state.idle.keep(shell);
-            match answer {
+            match response {
                 // The idle shell had ended and received nothing: another one is used.
                 Err(ExchangeError::NotStarted(_)) if was_idle => {}
-                answer => return answer.map_err(|error| self.call_error(error)),
+                response => return response.map_err(|error| self.call_error(error)),
             }
         }
     }
@@ -307,12 +308,12 @@ fn nonce() -> String {
 }
 
 /// The records that a detached change wrote. The command of a runbook writes none, and is a response whatever its status.
-fn parse_detached(op: &HostOp, ran: RunOutput) -> Result<(HostAnswer, Frame), String> {
+fn parse_detached(op: &HostOp, ran: RunOutput) -> Result<(HostResponse, Frame), String> {
     if matches!(op, HostOp::Run(_)) {
-        return Ok((HostAnswer::Ran(ran), Frame::default()));
+        return Ok((HostResponse::Ran(ran), Frame::default()));
     }
     let framed = format!("{}\nend detached {}\n", ran.stdout, ran.code);
     let frame =
         Frame::parse(framed.as_bytes(), "detached").map_err(|error| format!("{error}; {}", ran.stderr.trim()))?;
-    Ok((HostAnswer::Done, frame))
+    Ok((HostResponse::Done, frame))
 }

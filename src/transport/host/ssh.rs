@@ -260,7 +260,7 @@ impl Connection {
                 let _probing = self.probing.lock().await;
                 let ssh_port = port_probe::ssh_port(self.settings().await);
                 if let Some(within) = self.probe_time() {
-                    let answered = port_probe::is_answered(&ssh_port, within).await;
+                    let answered = port_probe::responds(&ssh_port, within).await;
                     self.availability().probed(answered);
                 }
             } else {
@@ -283,7 +283,7 @@ impl Connection {
         self.availability().attempt_started();
         match self.log_in(settings, timeout).await {
             Ok(session) => {
-                self.availability().answered();
+                self.availability().record_response();
                 let session = Arc::new(session);
                 *cached = CachedSession { session: Some(session.clone()), failed: None };
                 Ok(session)
@@ -293,7 +293,7 @@ impl Connection {
                 cached.failed = Some((Instant::now(), message));
                 // A quick refusal is a response, too.
                 if begun.elapsed() < FRESH {
-                    self.availability().answered();
+                    self.availability().record_response();
                 } else {
                     self.availability().attempt_failed();
                 }

@@ -29,7 +29,7 @@ use super::Hosts;
 use crate::base::duration::Span;
 use crate::cluster::host::{Become, ClusterConfig, FreezeCommands, Host, Service, ServiceKind, Shell};
 use crate::op::host::{
-    Command, DetachedState, FileState, HostAnswer, HostOp, Marker, PathState, Restore, RunOutput, Tag,
+    Command, DetachedState, FileState, HostOp, HostResponse, Marker, PathState, Restore, RunOutput, Tag,
 };
 use crate::op::{self, CallError, Fault, Unwatched};
 
@@ -84,17 +84,17 @@ impl World {
         self.dir.path().join(name).display().to_string()
     }
 
-    async fn ask(&self, op: HostOp) -> Result<HostAnswer, CallError> {
+    async fn ask(&self, op: HostOp) -> Result<HostResponse, CallError> {
         self.hosts.perform("h", &op, None, TIMEOUT, &Unwatched).await
     }
 
-    async fn change(&self, op: HostOp, key: &str) -> Result<HostAnswer, CallError> {
+    async fn change(&self, op: HostOp, key: &str) -> Result<HostResponse, CallError> {
         self.hosts.perform("h", &op, Some(&tag(key)), TIMEOUT, &Unwatched).await
     }
 
     async fn stat(&self, path: &str) -> PathState {
         match self.ask(op::Stat { path: path.to_owned() }.into()).await.unwrap() {
-            HostAnswer::Stat(state) => state,
+            HostResponse::Stat(state) => state,
             other => panic!("{other:?}"),
         }
     }
@@ -133,7 +133,7 @@ async fn files_are_replaced_as_a_whole_and_the_old_one_is_kept() {
     };
     assert_eq!(world.stat(&path).await.kind, None);
     for (key, content) in [("one", "first\n"), ("two", "second `x` ${Y} 'z'\n\n")] {
-        assert_eq!(world.change(write(content).into(), key).await.unwrap(), HostAnswer::Done);
+        assert_eq!(world.change(write(content).into(), key).await.unwrap(), HostResponse::Done);
         let state = world.stat(&path).await;
         assert_eq!(state.content.as_deref(), Some(content));
         assert_eq!((state.kind.as_deref(), state.mode.as_str()), (Some("file"), "640"));
@@ -142,7 +142,7 @@ async fn files_are_replaced_as_a_whole_and_the_old_one_is_kept() {
     let kept: Vec<_> = kept.map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap()).collect();
     assert_eq!(kept, ["first\n"]);
     // Without a tag the change is made in place.
-    assert_eq!(world.ask(write("third").into()).await.unwrap(), HostAnswer::Done);
+    assert_eq!(world.ask(write("third").into()).await.unwrap(), HostResponse::Done);
     assert_eq!(world.stat(&path).await.content.as_deref(), Some("third"));
 }
 
@@ -151,7 +151,7 @@ async fn the_manifest_that_a_changed_one_will_replace_is_kept() {
     let world = World::new();
     let manifest = world.path("manifests/etcd.yaml");
     for (key, path) in [("1", manifest.clone()), ("2", world.path("manifests.etcdops/.etcd.yaml.later"))] {
-        assert_eq!(world.change(replace_text(&path, None, key), key).await.unwrap(), HostAnswer::Done);
+        assert_eq!(world.change(replace_text(&path, None, key), key).await.unwrap(), HostResponse::Done);
     }
     let kept = format!("{}/{}", world.path("state/2026-11-20-1304-k3f9/replaced"), manifest.replace('/', "+"));
     assert_eq!(std::fs::read_to_string(kept).unwrap(), "1");
@@ -162,8 +162,8 @@ async fn the_manifest_that_a_changed_one_will_replace_is_kept() {
 async fn a_file_that_another_program_has_changed_is_not_overwritten() {
     let world = World::new();
     let path = world.path("etcd.env");
-    assert_eq!(world.change(replace_text(&path, None, "a\n"), "1").await.unwrap(), HostAnswer::Done);
-    assert_eq!(world.change(replace_text(&path, Some("a\n"), "b\n"), "2").await.unwrap(), HostAnswer::Done);
+    assert_eq!(world.change(replace_text(&path, None, "a\n"), "1").await.unwrap(), HostResponse::Done);
+    assert_eq!(world.change(replace_text(&path, Some("a\n"), "b\n"), "2").await.unwrap(), HostResponse::Done);
     for (key, old) in [("3", Some("a\n")), ("4", None)] {
         let error = world.change(replace_text(&path, old, "c\n"), key).await.unwrap_err();
         assert_eq!(error.fault, Fault::Refused, "{error}");
@@ -191,7 +191,7 @@ async fn a_file_arrives_only_with_its_digest() {
     };
     let error = world.change(put(&"0".repeat(64)).into(), "bad").await.unwrap_err();
     assert_eq!((error.fault, world.stat(&world.path("there")).await.kind), (Fault::Refused, None), "{error}");
-    assert_eq!(world.change(put(&digest).into(), "good").await.unwrap(), HostAnswer::Done);
+    assert_eq!(world.change(put(&digest).into(), "good").await.unwrap(), HostResponse::Done);
     let state = world.stat(&world.path("there")).await;
     assert_eq!((state.sha256.as_deref(), state.size), (Some(digest.as_str()), content.len() as u64));
 }
@@ -217,7 +217,7 @@ async fn a_link_to_a_file_stays_and_the_file_is_replaced() {
     std::os::unix::fs::symlink("ca.crt", &link).unwrap();
     let new = replace_text(&link, Some("old"), "new");
     for (key, op, content) in [("1", new, "new"), ("2", op::PutBack { paths: vec![link.clone()] }.into(), "old")] {
-        assert_eq!(world.change(op, key).await.unwrap(), HostAnswer::Done);
+        assert_eq!(world.change(op, key).await.unwrap(), HostResponse::Done);
         assert_eq!(std::fs::read_to_string(&file).unwrap(), content);
         assert!(std::fs::symlink_metadata(&link).unwrap().is_symlink());
     }
@@ -228,7 +228,7 @@ async fn a_rename_never_overwrites() {
     let world = World::new();
     let rename = |from: &str, to: &str| op::Rename { from: world.path(from), to: world.path(to) };
     std::fs::create_dir(world.dir.path().join("a")).unwrap();
-    assert_eq!(world.change(rename("a", "b").into(), "1").await.unwrap(), HostAnswer::Done);
+    assert_eq!(world.change(rename("a", "b").into(), "1").await.unwrap(), HostResponse::Done);
     std::fs::create_dir(world.dir.path().join("a")).unwrap();
     assert_eq!(world.change(rename("a", "b").into(), "2").await.unwrap_err().fault, Fault::Refused);
     assert_eq!(world.change(rename("none", "c").into(), "3").await.unwrap_err().fault, Fault::Missing);
@@ -249,21 +249,21 @@ async fn a_change_continues_after_a_timeout_and_is_never_started_twice() {
     assert!(error.fault == Fault::Timeout && error.maybe_done, "{error:?}");
     let query = op::Detached { tag: tag.clone() };
     let observed = world.ask(query.clone().into()).await.unwrap();
-    assert!(matches!(observed, HostAnswer::Detached(DetachedState::Running { .. })), "{observed:?}");
+    assert!(matches!(observed, HostResponse::Detached(DetachedState::Running { .. })), "{observed:?}");
     std::fs::File::create(world.path("go")).unwrap();
     let (first, second) = tokio::join!(
         world.hosts.perform("h", &op, Some(&tag), TIMEOUT, &Unwatched),
         world.hosts.perform("h", &op, Some(&tag), TIMEOUT, &Unwatched),
     );
-    let ran = HostAnswer::Ran(RunOutput { code: 0, stdout: "out\n".to_owned(), stderr: String::new() });
+    let ran = HostResponse::Ran(RunOutput { code: 0, stdout: "out\n".to_owned(), stderr: String::new() });
     assert_eq!((first.unwrap(), second.unwrap()), (ran.clone(), ran));
     assert_eq!(std::fs::read_to_string(world.path("count")).unwrap(), "x\n");
-    let Ok(HostAnswer::Detached(DetachedState::Ended(ended))) = world.ask(query.into()).await else {
+    let Ok(HostResponse::Detached(DetachedState::Ended(ended))) = world.ask(query.into()).await else {
         panic!("it has ended");
     };
     assert_eq!((ended.code, ended.stdout.as_str()), (0, "out\n"));
     let absent = world.ask(op::Detached { tag: Tag { key: "other".to_owned(), ..tag } }.into()).await.unwrap();
-    assert_eq!(absent, HostAnswer::Detached(DetachedState::Absent));
+    assert_eq!(absent, HostResponse::Detached(DetachedState::Absent));
 }
 
 #[tokio::test]
@@ -274,7 +274,7 @@ async fn a_killed_change_has_vanished() {
     let error = world.hosts.perform("h", &op, Some(&tag), TIMEOUT, &Unwatched).await.unwrap_err();
     assert!(error.fault == Fault::Lost && error.maybe_done, "{error:?}");
     let observed = world.ask(op::Detached { tag }.into()).await.unwrap();
-    assert_eq!(observed, HostAnswer::Detached(DetachedState::Vanished));
+    assert_eq!(observed, HostResponse::Detached(DetachedState::Vanished));
 }
 
 #[tokio::test]
@@ -282,7 +282,8 @@ async fn the_output_of_a_failed_command_is_returned_whatever_its_status() {
     let world = World::new();
     for status in [1, 126, 127, 255] {
         let key = format!("s{status}");
-        let Ok(HostAnswer::Ran(output)) = world.change(run(&format!("echo sad >&2; exit {status}")), &key).await else {
+        let Ok(HostResponse::Ran(output)) = world.change(run(&format!("echo sad >&2; exit {status}")), &key).await
+        else {
             panic!("a command ran");
         };
         assert_eq!((output.code, output.stderr.as_str()), (status, "sad\n"));
@@ -290,7 +291,7 @@ async fn the_output_of_a_failed_command_is_returned_whatever_its_status() {
             command: Command::Script(format!("echo out; echo err >&2; exit {status}")),
             become_root: true,
         };
-        let HostAnswer::Ran(output) = world.ask(query.into()).await.unwrap() else {
+        let HostResponse::Ran(output) = world.ask(query.into()).await.unwrap() else {
             panic!("a command ran");
         };
         assert_eq!((output.code, output.stdout.as_str(), output.stderr.as_str()), (status, "out\n", "err\n"));
@@ -345,9 +346,9 @@ async fn at_most_8_calls_run_at_a_time_and_waiting_does_not_use_up_their_limit()
     let script = format!("cd {dir}; : >in.$$; set -- in.*; echo $#; sleep 4; rm in.$$");
     let slow = op::RunQuery { command: Command::Script(script), become_root: false }.into();
     let ask = || world.hosts.perform("h", &slow, None, Duration::from_secs(12), &Unwatched);
-    let answers = futures_util::future::join_all((0..=3 * super::AT_ONCE).map(|_| ask())).await;
-    let at_once = answers.into_iter().map(|answer| match answer {
-        Ok(HostAnswer::Ran(RunOutput { code: 0, stdout, .. })) => stdout.trim().parse().unwrap(),
+    let responses = futures_util::future::join_all((0..=3 * super::AT_ONCE).map(|_| ask())).await;
+    let at_once = responses.into_iter().map(|response| match response {
+        Ok(HostResponse::Ran(RunOutput { code: 0, stdout, .. })) => stdout.trim().parse().unwrap(),
         other => panic!("{other:?}"),
     });
     assert_eq!(at_once.max(), Some(8));

@@ -21,7 +21,7 @@ use crate::base::secret::Secret;
 use crate::op::Watch;
 
 /// The longest reply of a script, in bytes.
-const LONGEST_ANSWER: usize = 64 * 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 const LONGEST_ERROR: usize = 64 * 1024;
 
 /// Decodes its first argument, which `portable` has encoded, and runs it with the other arguments.
@@ -155,19 +155,19 @@ impl Exchange<'_> {
             // An error of these ends the exchange at once: sudo would wait for another password.
             let writing = async { tokio::try_join!(send, errors.map(Ok)).map(|_| ()) };
             tokio::pin!(writing);
-            let answer = self.read_answer(&mut pipes.stdout, &stages);
-            tokio::pin!(answer);
+            let response = self.read_response(&mut pipes.stdout, &stages);
+            tokio::pin!(response);
             let mut writing_done = false;
             loop {
                 tokio::select! {
-                    answer = &mut answer => {
+                    response = &mut response => {
                         // Another shell replaces an idle one that had ended.
-                        let is_replaced = first.is_some() && matches!(answer, Err(ExchangeError::NotStarted(_)));
-                        if answer.is_err() && !writing_done && !is_replaced {
+                        let is_replaced = first.is_some() && matches!(response, Err(ExchangeError::NotStarted(_)));
+                        if response.is_err() && !writing_done && !is_replaced {
                             // The last error output explains why there is no reply.
                             let _ = tokio::time::timeout(std::time::Duration::from_millis(500), &mut writing).await;
                         }
-                        break answer;
+                        break response;
                     }
                     written = &mut writing, if !writing_done => {
                         writing_done = true;
@@ -291,7 +291,7 @@ impl Exchange<'_> {
     }
 
     /// Reads the reply; the second value: whether the shell is ready for another script.
-    async fn read_answer(
+    async fn read_response(
         &self,
         stdout: &mut (dyn AsyncRead + Send + Unpin),
         stages: &watch::Sender<WireStage>,
@@ -346,7 +346,7 @@ impl Exchange<'_> {
                 let last_line = printed.trim().lines().last().unwrap_or_default().chars().take(200).collect();
                 return Err(if begun { ExchangeError::Disconnected } else { ExchangeError::NotStarted(last_line) });
             }
-            if output.len() > LONGEST_ANSWER {
+            if output.len() > MAX_RESPONSE_BYTES {
                 return Err(ExchangeError::Malformed("the response is too long".to_owned()));
             }
         }

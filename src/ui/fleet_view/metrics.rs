@@ -156,19 +156,19 @@ mod tests {
         let member = |(id, name): (u64, &str)| {
             let (name, peer_urls, client_urls) = (name.to_owned(), Vec::new(), Vec::new());
             let member = Some(Member { id: Id(id), name, peer_urls, client_urls, learner: false });
-            MemberState { member, ..MemberState::without_answer("http://a:1") }
+            MemberState { member, ..MemberState::unreachable("http://a:1") }
         };
         let mut members: Vec<MemberState> =
             [(1, "a"), (2, "default"), (3, "default"), (4, ""), (5, "")].into_iter().map(member).collect();
-        members.push(MemberState::without_answer("http://b:1"));
+        members.push(MemberState::unreachable("http://b:1"));
         let observed = Observed { members, member_list_known: true, ..Observed::default() };
         let names: Vec<String> = observed.members.iter().map(|state| unique_name(&observed, state)).collect();
         assert_eq!(names, ["a", "2", "3", "4", "5", "http://b:1"]);
     }
 
     #[test]
-    fn a_cluster_that_does_not_answer_keeps_its_labels() {
-        let row = |host: &str| MemberState { host: Some(host.to_owned()), ..MemberState::without_answer("http://x:1") };
+    fn unreachable_cluster_keeps_its_labels() {
+        let row = |host: &str| MemberState { host: Some(host.to_owned()), ..MemberState::unreachable("http://x:1") };
         let observed = Observed { members: vec![row("etcd-1"), row("etcd-2")], ..Observed::default() };
         assert_eq!(unique_name(&observed, &observed.members[1]), "etcd-2");
     }

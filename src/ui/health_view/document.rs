@@ -99,6 +99,6 @@ mod tests {
 
     #[test]
     fn a_row_always_has_a_name() {
-        assert_eq!(member(&MemberState::without_answer("http://e1:2379"))["name"], "http://e1:2379");
+        assert_eq!(member(&MemberState::unreachable("http://e1:2379"))["name"], "http://e1:2379");
     }
 }

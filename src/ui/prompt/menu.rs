@@ -86,7 +86,7 @@ impl Menu {
             let gap = if used + 2 + KEYS.len() <= columns { "" } else { "\n" };
             format!("{question}{gap}  {KEYS}")
         } else {
-            answered(&self.question, &format!("{}|", self.typed), columns)
+            render_answer(&self.question, &format!("{}|", self.typed), columns)
         };
         head.lines().map(str::to_owned).collect()
     }
@@ -109,7 +109,7 @@ impl Menu {
 }
 
 /// The line that remains on the screen after a choice.
-pub(super) fn answered(question: &str, answer: &str, columns: usize) -> String {
+pub(super) fn render_answer(question: &str, answer: &str, columns: usize) -> String {
     let separator = if question.ends_with(['?', ':']) { "" } else { ":" };
     text::wrap("? ", &text::one_line(&format!("{question}{separator} {answer}")), columns)
 }
@@ -209,8 +209,8 @@ mod tests {
         let lines = Menu::new(question, &[("etcd-1".to_owned(), "healthy".repeat(9))], 40).lines(24);
         assert!(lines.iter().all(|line| text::width(line) < 40), "{lines:?}");
         assert_eq!(lines[2], format!("  {KEYS}"));
-        assert_eq!(answered("Member to replace", "etcd-3", 80), "? Member to replace: etcd-3");
-        assert_eq!(answered("Which host?", "etcd-3", 80), "? Which host? etcd-3");
+        assert_eq!(render_answer("Member to replace", "etcd-3", 80), "? Member to replace: etcd-3");
+        assert_eq!(render_answer("Which host?", "etcd-3", 80), "? Which host? etcd-3");
     }
 
     #[test]

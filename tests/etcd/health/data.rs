@@ -23,9 +23,9 @@ fn raise(etcds: &Etcds, member: &str) {
         body.len()
     );
     std::io::Write::write_all(&mut stream, request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    std::io::Read::read_to_string(&mut stream, &mut answer).unwrap();
-    assert!(answer.contains("200 OK"), "{answer}");
+    let mut response = String::new();
+    std::io::Read::read_to_string(&mut stream, &mut response).unwrap();
+    assert!(response.contains("200 OK"), "{response}");
 }
 
 /// Changes a value in the stopped member's database, as a bad disk would.

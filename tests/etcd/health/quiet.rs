@@ -5,7 +5,7 @@ use std::time::Duration;
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::observe::{Depth, observe_with_evidence, see};
-use etcdops::op::{Call, EtcdAnswer, EtcdOp, HttpRequest, Observation, Query, Reply, To, Unwatched};
+use etcdops::op::{Call, EtcdOp, EtcdResponse, HttpRequest, Observation, Query, Reply, To, Unwatched};
 use etcdops::transport::Transport;
 
 use super::{all_healthy, cluster_of, transport, until};
@@ -28,7 +28,7 @@ async fn get(cluster: &ClusterConfig, path: &str) -> String {
         change: false,
     };
     match ask(&transport(cluster, None), To::Http(request)).await {
-        Reply::Http(answer) => answer.body,
+        Reply::Http(response) => response.body,
         other => panic!("{other:?}"),
     }
 }
@@ -38,7 +38,7 @@ async fn index(cluster: &ClusterConfig) -> u64 {
     let endpoint = cluster.endpoints[0].clone();
     let op = EtcdOp::Status;
     match ask(&transport(cluster, None), To::Etcd { endpoint, op }).await {
-        Reply::Etcd(EtcdAnswer::Status(status)) => status.raft_index,
+        Reply::Etcd(EtcdResponse::Status(status)) => status.raft_index,
         other => panic!("{other:?}"),
     }
 }

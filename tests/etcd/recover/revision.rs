@@ -19,8 +19,8 @@ impl Cluster {
     }
 
     fn header(&self, line: &str) -> u64 {
-        let answer: Value = serde_json::from_str(&self.control(&format!("{line} --write-out=json"))).unwrap();
-        answer["header"]["revision"].as_u64().unwrap()
+        let response: Value = serde_json::from_str(&self.control(&format!("{line} --write-out=json"))).unwrap();
+        response["header"]["revision"].as_u64().unwrap()
     }
 
     /// From now on backups are encrypted, and only the last one is kept.

@@ -6,7 +6,7 @@ use etcdops::cluster::runs::summary::Effect;
 use etcdops::engine::plan::types::PlannedStep;
 use etcdops::engine::run::{left, summary};
 use etcdops::op::host::Restore;
-use etcdops::op::{HostAnswer, Reply};
+use etcdops::op::{HostResponse, Reply};
 
 const ENV: &str = "/etc/default/etcd";
 
@@ -159,7 +159,7 @@ impl Transport for Filled<'_> {
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
         Box::pin(async move {
             let mut reply = self.0.perform(call, watch).await?;
-            if let Reply::Host(HostAnswer::DataDir(data_dir)) = &mut reply {
+            if let Reply::Host(HostResponse::DataDir(data_dir)) = &mut reply {
                 data_dir.db_size = self.1;
             }
             Ok(reply)

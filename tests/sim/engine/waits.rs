@@ -2,7 +2,7 @@
 
 use super::meanwhile::{At, is_done, told};
 use super::*;
-use etcdops::op::{CallError, EtcdAnswer, EtcdOp, Fault, Reply};
+use etcdops::op::{CallError, EtcdOp, EtcdResponse, Fault, Reply};
 use etcdops::step::Named;
 
 /// Here the joiner receives the database.
@@ -197,7 +197,7 @@ fn an_addition_waits_until_the_url_of_a_member_just_removed_may_come_back() {
             };
             let peer_urls = vec!["http://etcd-4:2380".to_owned()];
             let added = ask(EtcdOp::MemberAdd { peer_urls, learner: true });
-            let Reply::Etcd(EtcdAnswer::Added { id, .. }) = added else {
+            let Reply::Etcd(EtcdResponse::Added { id, .. }) = added else {
                 panic!("{added:?}");
             };
             ask(EtcdOp::MemberRemove { id });

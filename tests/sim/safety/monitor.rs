@@ -64,8 +64,8 @@ fn collect_warnings(scenario: &Scenario, world: &World, departed: &[String]) -> 
             let examined = examine(cluster, world, Request::new(TIMEOUT, Depth::Brief)).await;
             let mut found: Vec<Problem> = examined.health.report.problems().cloned().collect();
             let mut left = leftovers::ask(&cluster.hosts.iter().collect::<Vec<_>>(), world, TIMEOUT).await;
-            for (host, answer) in &mut left {
-                if let Ok(state) = answer {
+            for (host, response) in &mut left {
+                if let Ok(state) = response {
                     state.departed |= departed.contains(host);
                 }
             }

@@ -16,11 +16,11 @@ fn the_log_level_is_set_live_up_to_3_4_and_not_at_all_later() {
             cluster_tls: false,
             change: true,
         };
-        let Ok(Reply::Http(answer)) = perform(&world, To::Http(put)) else {
+        let Ok(Reply::Http(response)) = perform(&world, To::Http(put)) else {
             panic!("an answer");
         };
         let live = !version.log_level_needs_restart();
-        assert_eq!(answer.status, if live { 204 } else { 404 }, "{version}");
+        assert_eq!(response.status, if live { 204 } else { 404 }, "{version}");
         assert_eq!(world.debugging("etcd-1"), live, "{version}");
     }
 }

@@ -156,7 +156,7 @@ impl Transport for Large<'_> {
                 return Err(CallError::new(Fault::Timeout, "hash the keys", "etcd", "no answer in time"));
             }
             let mut reply = self.0.perform(call, watch).await?;
-            if let Reply::Etcd(EtcdAnswer::Status(status)) = &mut reply {
+            if let Reply::Etcd(EtcdResponse::Status(status)) = &mut reply {
                 status.db_size = 8 << 30;
             }
             Ok(reply)

@@ -59,8 +59,8 @@ fn an_add_with_one_down_depends_on_size_and_version() {
             let (world, _) = World::of(version, size).spare(1).build();
             world.power_off(&format!("etcd-{size}"));
             pass(&world, 10);
-            let answer = add(&world, "etcd-1", &format!("etcd-{}", size + 1), true);
-            assert_eq!(answer.is_ok(), accepted, "{version}, {size}: {answer:?}");
+            let response = add(&world, "etcd-1", &format!("etcd-{}", size + 1), true);
+            assert_eq!(response.is_ok(), accepted, "{version}, {size}: {response:?}");
         }
     }
 }
@@ -95,7 +95,7 @@ fn learners_exist_from_3_4_on_one_at_a_time_and_are_promoted_in_sync_only() {
     assert_eq!(old.model().voter_count(), 4, "3.3 does not know the field");
     let (world, _) = World::of(V3516, 3).spare(2).build();
     world.configure_joiner("etcd-4");
-    let Ok(EtcdAnswer::Added { id, .. }) = add(&world, "etcd-1", "etcd-4", true) else {
+    let Ok(EtcdResponse::Added { id, .. }) = add(&world, "etcd-1", "etcd-4", true) else {
         panic!("a learner is added");
     };
     assert!(refusal(add(&world, "etcd-1", "etcd-5", true)).contains("too many learner members"));

@@ -189,17 +189,17 @@ impl Testbed for RealHosts {
     fn settle(&mut self) {
         let began = Instant::now();
         while self.serving.is_none() {
-            let answer = |number| {
+            let response = |number| {
                 let runs = self.lab.try_exec(&host(number), "systemctl is-active etcd").stdout.starts_with("activ");
                 runs.then(|| (number, self.etcdctl(number, "get health").code == Some(0)))
             };
-            let answers: Vec<(usize, bool)> = std::thread::scope(|scope| {
-                let asked: Vec<_> = self.powered().map(|number| scope.spawn(move || answer(number))).collect();
+            let responses: Vec<(usize, bool)> = std::thread::scope(|scope| {
+                let asked: Vec<_> = self.powered().map(|number| scope.spawn(move || response(number))).collect();
                 asked.into_iter().filter_map(|asked| asked.join().unwrap()).collect()
             });
-            if answers.iter().all(|(_, serves)| *serves) || began.elapsed() > ELECTION {
+            if responses.iter().all(|(_, serves)| *serves) || began.elapsed() > ELECTION {
                 self.serving =
-                    Some(answers.into_iter().filter_map(|(number, serves)| serves.then_some(number)).collect());
+                    Some(responses.into_iter().filter_map(|(number, serves)| serves.then_some(number)).collect());
             }
         }
     }

@@ -10,7 +10,7 @@ use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::engine::registry::action;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE, login_hint};
-use crate::op::{self, CallError, DataDirState, EtcdAnswer, Fault, Query};
+use crate::op::{self, CallError, DataDirState, EtcdResponse, Fault, Query};
 use crate::procedures::recovery::checks::content;
 use crate::step::Named;
 use crate::step::actions::etcd_swap;
@@ -88,7 +88,7 @@ impl<'a> Builder<'a> {
         else {
             return unknown(if has_password { "a login needs quorum" } else { "no member responds" });
         };
-        match self.known.read::<EtcdAnswer>(&Query::RootRole { endpoint: member.endpoint.clone() }) {
+        match self.known.read::<EtcdResponse>(&Query::RootRole { endpoint: member.endpoint.clone() }) {
             Ok(_) => Access::Granted,
             Err(error) if error.fault == Fault::Auth && error.symptom != Some(Symptom::SshDenied) => {
                 Access::Denied(error)

@@ -6,7 +6,7 @@ use crate::engine::runbook::scope::ROOTS;
 use crate::engine::runbook::scope::tests::differences;
 
 #[test]
-fn spare_hosts_are_left_out_also_if_no_member_answers() {
+fn member_hosts_exclude_spares_when_no_member_responds() {
     let host = |number: u8| Host {
         client_url: Some(format!("http://etcd-{number}:2379")),
         ..Host::named(&format!("etcd-{number}"))

@@ -52,8 +52,8 @@ impl Driver<'_, '_> {
         let observations = together(queries, cluster, self.transport, cluster.call_timeout).await;
         let units =
             queries.iter().zip(&observations).filter_map(|(query, observation)| Some((unit(query)?, observation)));
-        let answered = units.filter(|(_, observation)| !matches!(observation, Observation::Failed(_)));
-        self.recent.units().extend(answered.map(|(host, observation)| (host.clone(), (began, observation.clone()))));
+        let succeeded = units.filter(|(_, observation)| !matches!(observation, Observation::Failed(_)));
+        self.recent.units().extend(succeeded.map(|(host, observation)| (host.clone(), (began, observation.clone()))));
         observations
     }
 
@@ -85,8 +85,8 @@ impl Driver<'_, '_> {
                 return (result, observations);
             }
 
-            let answers = self.see(&missing).await;
-            std::iter::zip(missing, answers).for_each(|(query, observation)| observations.add(query, observation));
+            let responses = self.see(&missing).await;
+            std::iter::zip(missing, responses).for_each(|(query, observation)| observations.add(query, observation));
         }
     }
 

@@ -8,7 +8,7 @@ use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::executor;
 use crate::engine::run::state::{State, doubtful_holds, doubtful_services};
 use crate::observe::together::together;
-use crate::op::host::HostAnswer;
+use crate::op::host::HostResponse;
 use crate::op::{Observation, Query};
 use crate::step::Undone;
 use crate::transport::Transport;
@@ -31,7 +31,7 @@ pub async fn undone_services<'p>(
     let observations = together(&queries, &plan.cluster, transport, plan.cluster.call_timeout).await;
     let mut undone = Vec::new();
     for ((step, call), observation) in doubtful.into_iter().zip(observations) {
-        let Observation::Host(HostAnswer::Service(service)) = observation else { continue };
+        let Observation::Host(HostResponse::Service(service)) = observation else { continue };
         let saw = format!("its unit is {}", service.active);
         if call.starts_member() {
             undone.extend(service.proved_stopped().then_some((step, call, saw)));

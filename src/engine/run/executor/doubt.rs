@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::{CallExecutor, LONGEST_PAUSE, SHORTEST_PAUSE, Turn, later};
 use crate::engine::event::CallEnd;
 use crate::engine::run::driver::Halt;
-use crate::op::host::{DetachedState, HostAnswer};
+use crate::op::host::{DetachedState, HostResponse};
 use crate::op::{self, Call, CallError, Fault, Observation, Observations, Query, To};
 
 impl CallExecutor<'_, '_, '_> {
@@ -75,7 +75,7 @@ impl CallExecutor<'_, '_, '_> {
         loop {
             let observations = self.driver.see(std::slice::from_ref(&query)).await;
             let seconds = match observations.first() {
-                Some(Observation::Host(HostAnswer::Detached(DetachedState::Running { seconds }))) => *seconds,
+                Some(Observation::Host(HostResponse::Detached(DetachedState::Running { seconds }))) => *seconds,
                 // The host is unreachable, but the probe may still show the outcome.
                 Some(Observation::Failed(_)) => return Ok(None),
                 _ => {

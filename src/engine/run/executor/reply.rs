@@ -4,7 +4,7 @@ use std::sync::PoisonError;
 
 use super::CallExecutor;
 use crate::engine::event::EventKind;
-use crate::op::host::{HostAnswer, HostOp};
+use crate::op::host::{HostOp, HostResponse};
 use crate::op::{Call, CallError, Fault, Reply, THIS_MACHINE, To, Watch};
 
 impl Watch for CallExecutor<'_, '_, '_> {
@@ -45,7 +45,7 @@ pub(super) fn check_exit_status(
     place: &str,
 ) -> Result<Reply, CallError> {
     match (reply?, &call.to) {
-        (Reply::Host(HostAnswer::Ran(ran)), To::Host { op: HostOp::Run(_), .. }) if ran.code != 0 => {
+        (Reply::Host(HostResponse::Ran(ran)), To::Host { op: HostOp::Run(_), .. }) if ran.code != 0 => {
             Err(CallError::new(Fault::Refused, what, place, ran.failure()))
         }
         (Reply::Ran(ran), To::Bastion { .. }) if ran.code != 0 => {

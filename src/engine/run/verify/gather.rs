@@ -14,7 +14,7 @@ use crate::observe::streams::{self, Logs, Stream};
 use crate::observe::{Depth, Evidence, compare, observe_with_metrics, stores};
 use crate::op::comparison::Comparison;
 use crate::op::host::inspect_control_plane::Readiness;
-use crate::op::{self, Call, CallError, DataDirState, EtcdAnswer, EtcdOp, Observations, Reply, To, Unwatched};
+use crate::op::{self, Call, CallError, DataDirState, EtcdOp, EtcdResponse, Observations, Reply, To, Unwatched};
 use crate::step::api_server::ApiServer;
 use crate::transport::ask_host;
 
@@ -107,7 +107,7 @@ impl Driver<'_, '_> {
             Some(evidence.alarms.clone())
         } else if let Some(member) = judge::healthy_voters(observed).next().filter(|_| observed.quorum_proved)
             // etcd 3.3 has no alarms in its status.
-            && let Ok(EtcdAnswer::Alarms(listed)) = self.ask_member(member, EtcdOp::AlarmList).await
+            && let Ok(EtcdResponse::Alarms(listed)) = self.ask_member(member, EtcdOp::AlarmList).await
         {
             Some(listed.into_iter().map(|(by, kind)| Alarm { kind, by: Some(by) }).collect())
         } else {
@@ -159,11 +159,11 @@ impl Driver<'_, '_> {
         streams::all(evidence, logs, self.transport, self.plan.cluster.call_timeout).await
     }
 
-    pub(super) async fn ask_member(&self, member: &MemberState, op: EtcdOp) -> Result<EtcdAnswer, CallError> {
+    pub(super) async fn ask_member(&self, member: &MemberState, op: EtcdOp) -> Result<EtcdResponse, CallError> {
         let timeout = stores::time_limit(member, self.plan.cluster.call_timeout);
         let (what, endpoint) = (op.what(), member.endpoint.clone());
         match self.perform(&Call { to: To::Etcd { endpoint, op }, timeout }, &Unwatched).await? {
-            Reply::Etcd(answer) => Ok(answer),
+            Reply::Etcd(response) => Ok(response),
             _ => Err(CallError::new(op::Fault::Garbage, what, &member.endpoint, "unexpected reply")),
         }
     }

@@ -13,7 +13,7 @@ use crate::host::service::ServiceState;
 use crate::observe::Evidence;
 use crate::observe::alarms::Alarm;
 use crate::observe::streams::{Stream, StreamState};
-use crate::op::Answered;
+use crate::op::QueryResult;
 use crate::op::comparison::{Comparison, place_of, votes};
 use crate::op::host::inspect_control_plane::{ControlPlaneState, Readiness};
 use crate::step::membership::{is_healthy_voter, same_urls};
@@ -433,7 +433,7 @@ pub(super) fn over_quota(evidence: &Evidence) -> impl Iterator<Item = (String, u
     })
 }
 
-pub(super) fn api_server(host: &str, plane: Answered<'_, ControlPlaneState>) -> Option<Issue> {
+pub(super) fn api_server(host: &str, plane: QueryResult<'_, ControlPlaneState>) -> Option<Issue> {
     let unverified =
         |why: &str| Issue::unverified(Promise::Clients, SETTLE, format!("/readyz was not checked on {host} ({why})."));
     let broken = |why: &str| Issue::broken(Promise::Clients, START, format!("On {host}, {why}.")).on(host);

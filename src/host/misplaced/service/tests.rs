@@ -59,7 +59,7 @@ fn finding(hosts: &[(Service, ServiceState)]) -> Option<Misplaced> {
         member: Some(member(number, &usual(number))),
         host: Some(name(number)),
         standing: Standing::Healthy,
-        ..MemberState::without_answer("")
+        ..MemberState::unreachable("")
     };
     let observed = Observed { members: hosts.iter().zip(1_u64..).map(row).collect(), ..Observed::default() };
     let before = Remembered::default();

@@ -176,7 +176,7 @@ mod tests {
     use crate::etcd_files::manifest::tests::sample;
     use crate::op::{BackupStoreResponse, Observation};
     use crate::step::condition::Unmet;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
     #[test]

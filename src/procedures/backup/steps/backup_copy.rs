@@ -86,16 +86,16 @@ mod tests {
     use crate::host::service::ServiceState;
     use crate::op::Observation;
     use crate::op::backup_store::BackupStoreResponse;
-    use crate::op::host::{HostAnswer, PathState};
+    use crate::op::host::{HostResponse, PathState};
     use crate::procedures::backup::steps::backup_fetch::BackupFetch;
     use crate::procedures::backup::steps::backup_salvage::BackupSalvage;
     use crate::step::actions::service_stop::ServiceStop;
-    use crate::step::membership::tests::{WithAnswers, with_host_context};
+    use crate::step::membership::tests::{ActionTestExt, with_host_context};
     use crate::step::{Deferred, Undone};
 
     #[test]
     fn whoever_needs_a_stopped_etcd_names_the_process_that_holds_its_data() {
-        let service = Observation::Host(HostAnswer::Service(Box::new(ServiceState {
+        let service = Observation::Host(HostResponse::Service(Box::new(ServiceState {
             exists: true,
             active: "inactive".to_owned(),
             holders: vec!["4711 rsync".to_owned()],

@@ -87,9 +87,9 @@ pub(super) fn alarm_note(manifest: &Manifest) -> String {
 /// The warning if the cluster has keys of the v2 API. etcd 3.6 has removed that API.
 fn v2_warning(observed: &Observed, observations: &Observations) -> Option<String> {
     let member = candidates(observed).into_iter().find(|state| state.version < Some(Version::new(3, 6, 0)))?;
-    let answer = observations.http(HttpRequest::get(&member.endpoint, "/v2/keys/")).ok()?;
+    let response = observations.http(HttpRequest::get(&member.endpoint, "/v2/keys/")).ok()?;
     let offline = etcdops("backup").args(["--offline", member.host.as_deref().unwrap_or("HOST")]);
-    answer.has_v2_keys()?.then(|| format!("The backup lacks the cluster's v2 data. To include it: {offline}"))
+    response.has_v2_keys()?.then(|| format!("The backup lacks the cluster's v2 data. To include it: {offline}"))
 }
 
 impl BackupTake {

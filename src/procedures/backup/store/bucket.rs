@@ -153,7 +153,7 @@ impl ObjectBucket {
         let manifest = self.parse_manifest(name, &content).map_err(useless)?;
         let file = match self.store.head(&self.path(&[name, &manifest.file])?).await {
             Err(object_store::Error::NotFound { .. }) => None,
-            answer => Some(answer.map_err(|error| self.failed(&what, &error))?.size),
+            response => Some(response.map_err(|error| self.failed(&what, &error))?.size),
         };
         let kept = self.kept(manifest, file);
         match &kept.manifest.damage {
@@ -225,12 +225,12 @@ impl ObjectBucket {
     ) -> Result<String, CallError> {
         let what = format!("fetch backup {}", kept.manifest.name);
         let path = self.path(&[&kept.manifest.name, &kept.manifest.file])?;
-        let answer = self.store.get(&path).await;
-        let answer = answer.map_err(|error| self.failed(&what, &error))?;
+        let response = self.store.get(&path).await;
+        let response = response.map_err(|error| self.failed(&what, &error))?;
         let on_disk =
             |error: std::io::Error| CallError::new(Fault::of_disk(&error), &what, THIS_MACHINE, error.to_string());
-        let total = answer.meta.size;
-        let mut parts = answer.into_stream();
+        let total = response.meta.size;
+        let mut parts = response.into_stream();
         let (mut goal, mut done) = (Sha256Writer::new(goal), 0);
         while let Some(part) = parts.try_next().await.map_err(|error| self.failed(&what, &error))? {
             tokio::task::block_in_place(|| std::io::Write::write_all(&mut goal, &part)).map_err(on_disk)?;

@@ -114,14 +114,14 @@ impl BackupStore {
         timeout: Duration,
         watch: &dyn Watch,
     ) -> Result<BackupStoreResponse, CallError> {
-        let answer = self.carry_out(op, etcd, hosts, timeout, watch).await;
+        let response = self.carry_out(op, etcd, hosts, timeout, watch).await;
         if op.is_change() {
             self.share_own_entries();
         }
-        if let Ok(BackupStoreResponse::Found(Some(kept))) = &answer {
+        if let Ok(BackupStoreResponse::Found(Some(kept))) = &response {
             in_use::hold(&self.dir.join(&kept.manifest.name));
         }
-        answer
+        response
     }
 
     async fn carry_out(

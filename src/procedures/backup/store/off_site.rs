@@ -29,9 +29,9 @@ impl BackupStore {
     /// The copies at each place. All places are asked in parallel.
     pub(crate) async fn copies(&self, timeout: Duration) -> Vec<OffSiteCopies> {
         let asked = self.off_site.iter().map(|place| async move {
-            let answer = async { self.list_bucket(&self.bucket(place).await?).await };
-            let listing = match tokio::time::timeout(timeout, answer).await {
-                Ok(answer) => answer.map_err(|error| error.message),
+            let response = async { self.list_bucket(&self.bucket(place).await?).await };
+            let listing = match tokio::time::timeout(timeout, response).await {
+                Ok(response) => response.map_err(|error| error.message),
                 Err(_) => Err(format!("no response within {} s", timeout.as_secs())),
             };
             let abandoned = listing.as_ref().map(|listing| listing.abandoned(clock::now())).unwrap_or_default();

@@ -12,8 +12,8 @@ use crate::etcd_files::{
     BackupSource, Damage, Form, How, Inspected, Manifest, WantedDigests, blake3_of, inspect, inspect_archive,
 };
 use crate::op::backup_store::TakeSnapshot;
-use crate::op::etcd::StatusAnswer;
-use crate::op::{CallError, EtcdAnswer, EtcdOp, Fault, Watch};
+use crate::op::etcd::EndpointStatus;
+use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, Watch};
 use crate::transport::etcd::Etcd;
 
 const WHAT: &str = "take a snapshot";
@@ -32,8 +32,8 @@ impl BackupStore {
         let (path, hidden) = self.new_file(draft.dir(), SNAPSHOT, WHAT)?;
         let op = EtcdOp::Snapshot { path: path.display().to_string() };
         let (sha256, blake3) = match etcd.perform(&take.endpoint, &op, timeout, watch).await? {
-            EtcdAnswer::Snapshot { sha256, blake3, .. } => (sha256, blake3),
-            other => return Err(unexpected_answer(take, &other)),
+            EtcdResponse::Snapshot { sha256, blake3, .. } => (sha256, blake3),
+            other => return Err(unexpected_response(take, &other)),
         };
         watch.line("reads every page of it");
         // Both run in parallel. A file that will be encrypted need not be synced to the disk.
@@ -79,26 +79,26 @@ async fn current(
     etcd: &Etcd,
     timeout: Duration,
     watch: &dyn Watch,
-) -> Result<(StatusAnswer, u64), CallError> {
+) -> Result<(EndpointStatus, u64), CallError> {
     let read = match how {
         How::History => None,
         _ => Some(etcd.perform(&take.endpoint, &EtcdOp::LinearizableRead, timeout, watch).await?),
     };
     let status = match etcd.perform(&take.endpoint, &EtcdOp::Status, timeout, watch).await? {
-        EtcdAnswer::Status(status) => status,
-        other => return Err(unexpected_answer(take, &other)),
+        EtcdResponse::Status(status) => status,
+        other => return Err(unexpected_response(take, &other)),
     };
     let revision = match read {
-        Some(EtcdAnswer::Read { revision, .. }) => revision,
+        Some(EtcdResponse::Read { revision, .. }) => revision,
         // The read went through the quorum before it was denied, and the status was requested after it: it is at least as new.
-        Some(EtcdAnswer::ReadDenied) | None => status.revision,
-        Some(other) => return Err(unexpected_answer(take, &other)),
+        Some(EtcdResponse::ReadDenied) | None => status.revision,
+        Some(other) => return Err(unexpected_response(take, &other)),
     };
     Ok((status, revision))
 }
 
-fn unexpected_answer(take: &TakeSnapshot, answer: &EtcdAnswer) -> CallError {
-    let why = format!("unexpected response: {answer:?}");
+fn unexpected_response(take: &TakeSnapshot, response: &EtcdResponse) -> CallError {
+    let why = format!("unexpected response: {response:?}");
     CallError::new(Fault::Garbage, WHAT, &take.endpoint, why)
 }
 

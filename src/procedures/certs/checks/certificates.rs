@@ -86,9 +86,9 @@ impl Condition for CertificatesValid {
 mod tests {
     use super::*;
     use crate::op::Observation;
-    use crate::op::host::HostAnswer;
+    use crate::op::host::HostResponse;
     use crate::step::condition::Unmet;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
     fn judged(now: &str, trouble: Option<&str>) -> Verdict {
@@ -100,7 +100,7 @@ mod tests {
             trouble: trouble.map(str::to_owned),
             ..CertificateState::default()
         };
-        let observation = Observation::Host(HostAnswer::Certificates(CertificatesState {
+        let observation = Observation::Host(HostResponse::Certificates(CertificatesState {
             now: now.parse().unwrap(),
             files: vec![peer],
             ..CertificatesState::default()

@@ -142,9 +142,9 @@ impl Served {
 mod tests {
     use super::*;
     use crate::op::Observation;
-    use crate::op::host::HostAnswer;
+    use crate::op::host::HostResponse;
     use crate::step::condition::Unmet;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
     /// Four hosts with data, of which the first two were started. The arguments select which are running and healthy.
@@ -152,7 +152,7 @@ mod tests {
         let members = healthy.iter().enumerate().map(|(place, healthy)| MemberState {
             host: Some(format!("etcd-{}", place + 1)),
             standing: if *healthy { Standing::Healthy } else { Standing::Unreachable },
-            ..MemberState::without_answer("http://h:1")
+            ..MemberState::unreachable("http://h:1")
         });
         let observed = Observed { quorum_proved: quorum, members: members.collect(), ..Observed::default() };
         let unit = |runs: &bool| {
@@ -161,7 +161,7 @@ mod tests {
                 data_dir_exists: true,
                 ..ServiceState::default()
             };
-            Observation::Host(HostAnswer::Service(Box::new(service)))
+            Observation::Host(HostResponse::Service(Box::new(service)))
         };
         let observations: Vec<Observation> =
             std::iter::once(Observation::Cluster(Box::new(observed))).chain(running.iter().map(unit)).collect();

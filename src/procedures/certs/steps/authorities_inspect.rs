@@ -228,9 +228,9 @@ mod tests {
     use super::*;
     use crate::cluster::host::Host;
     use crate::op::Observation;
-    use crate::op::host::{CertificatesState, HostAnswer};
+    use crate::op::host::{CertificatesState, HostResponse};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, with_context};
+    use crate::step::membership::tests::{ActionTestExt, with_context};
 
     struct Authority(rcgen::CertifiedIssuer<'static, rcgen::KeyPair>);
 
@@ -269,7 +269,7 @@ mod tests {
             .iter()
             .map(|files| {
                 let state = CertificatesState { files: files.clone(), ..CertificatesState::default() };
-                Observation::Host(HostAnswer::Certificates(state))
+                Observation::Host(HostResponse::Certificates(state))
             })
             .collect();
         let mut found = None;

@@ -16,18 +16,18 @@ fn tls_policy() -> UrlPolicy {
     UrlPolicy::of(&ClusterConfig { endpoints: vec!["https://etcd-1:2379".to_owned()], ..ClusterConfig::default() })
 }
 
-fn answer(ssh: &str) -> (String, ServiceAnswer) {
+fn response(ssh: &str) -> (String, ServiceResponse) {
     (ssh.to_owned(), Ok(Box::new(ServiceState { exists: true, ..ServiceState::default() })))
 }
 
 /// The hosts of these members, if ssh reaches each under its first name.
 fn found(members: Vec<Member>) -> Vec<FoundHost> {
-    let seen = |member| MemberState { member: Some(member), ..MemberState::without_answer("") };
+    let seen = |member| MemberState { member: Some(member), ..MemberState::unreachable("") };
     let observed = Observed { members: members.into_iter().map(seen).collect(), ..Observed::default() };
     let mut found: Vec<FoundHost> = Vec::new();
     for one in wanted(&observed, &[]) {
-        let answers = vec![answer(&one.names[0])];
-        let next = from_answers(one, answers, &|name| found.iter().all(|other| other.name != name));
+        let responses = vec![response(&one.names[0])];
+        let next = from_responses(one, responses, &|name| found.iter().all(|other| other.name != name));
         found.push(next);
     }
     found
@@ -92,7 +92,7 @@ fn a_host_whose_sudo_wants_a_password_is_reached_by_ssh() {
     let refused = CallError::new(Fault::Sudo, "look", "etcd-2", "sudo: a password is required");
     let one =
         WantedHost { member: Some(member("etcd-2", "10.0.0.2")), names: vec!["etcd-2".to_owned()], certificate: None };
-    let found = from_answers(one, vec![("etcd-2".to_owned(), Err(refused.clone()))], &|_| true);
+    let found = from_responses(one, vec![("etcd-2".to_owned(), Err(refused.clone()))], &|_| true);
     assert_eq!((found.ssh.as_deref(), found.no_sudo.as_ref()), (Ok("etcd-2"), Some(&refused)));
     assert_eq!(
         lines(&[found], &BTreeMap::new(), &tls_policy())[0].unsure,

@@ -28,7 +28,7 @@ const SPARE_WAIT: Duration = Duration::from_secs(2);
 const DOWN_WAIT: Duration = Duration::from_secs(1);
 
 /// A host with its service, or with the reason why it was not inspected.
-pub type HostAnswer = (String, Result<ServiceState, Gap>);
+pub type HostResponse = (String, Result<ServiceState, Gap>);
 
 /// The gap that a failed query to a host leaves. SSH may time out long before the time limit of the command.
 pub fn host_gap(error: &CallError) -> Gap {
@@ -66,8 +66,8 @@ pub(super) struct Inspection<'a> {
     wanted: Vec<&'a str>,
     /// The peer URLs of the member list that the queries are based on. `None`: no query was sent yet.
     peer_urls: Option<BTreeSet<String>>,
-    pending: FuturesUnordered<LocalBoxFuture<'a, HostAnswer>>,
-    answers: BTreeMap<String, Result<ServiceState, Gap>>,
+    pending: FuturesUnordered<LocalBoxFuture<'a, HostResponse>>,
+    responses: BTreeMap<String, Result<ServiceState, Gap>>,
 }
 
 impl<'a> Inspection<'a> {
@@ -75,17 +75,17 @@ impl<'a> Inspection<'a> {
     pub(super) fn new(cluster: &'a ClusterConfig, transport: &'a dyn Transport, request: Request<'a>) -> Self {
         let no_hosts = (!request.inventory).then_some("no inventory");
         let no_hosts = no_hosts.or(request.no_hosts).or((!transport.reaches_hosts()).then_some("--no-ssh"));
-        let mut answers: BTreeMap<_, _> = request.inspected.iter().cloned().collect();
+        let mut responses: BTreeMap<_, _> = request.inspected.iter().cloned().collect();
         for host in &cluster.hosts {
             if let Some(reason) = no_hosts.or(request.dead.contains(&host.name).then_some("declared dead")) {
-                answers.insert(host.name.clone(), Err(Gap::Unavailable(reason.to_owned())));
+                responses.insert(host.name.clone(), Err(Gap::Unavailable(reason.to_owned())));
             }
         }
         let names = cluster.hosts.iter().map(|host| host.name.as_str());
-        let wanted: Vec<&str> = names.filter(|host| !answers.contains_key(*host)).collect();
+        let wanted: Vec<&str> = names.filter(|host| !responses.contains_key(*host)).collect();
         transport.expect(&wanted);
         let pending = FuturesUnordered::new();
-        Self { cluster, transport, request, started: transport.now(), wanted, peer_urls: None, pending, answers }
+        Self { cluster, transport, request, started: transport.now(), wanted, peer_urls: None, pending, responses }
     }
 
     fn elapsed(&self) -> Duration {
@@ -104,16 +104,16 @@ impl<'a> Inspection<'a> {
         self.pending.clear();
         let (leftovers, started) = (self.request.runs.is_some(), self.started);
         for &host in &self.wanted {
-            self.answers.remove(host);
+            self.responses.remove(host);
             let members = members.to_vec();
             self.pending.push(Box::pin(async move {
-                let answer = inspect(host, cluster, &members, transport, (Span(remaining), leftovers)).await;
+                let response = inspect(host, cluster, &members, transport, (Span(remaining), leftovers)).await;
                 let has_expired = transport.now().duration_since(started).unsigned_abs() >= limit.0 / 10 * 9;
                 let gap = |error: CallError| match error.fault {
                     Fault::Timeout | Fault::Silent if has_expired => timed_out(limit.0),
                     _ => host_gap(&error),
                 };
-                (host.to_owned(), answer.map_err(gap))
+                (host.to_owned(), response.map_err(gap))
             }));
         }
     }
@@ -124,8 +124,8 @@ impl<'a> Inspection<'a> {
         loop {
             tokio::select! {
                 biased;
-                Some((host, answer)) = self.pending.next() => {
-                    self.answers.insert(host, answer);
+                Some((host, response)) = self.pending.next() => {
+                    self.responses.insert(host, response);
                 }
                 done = &mut work => return done,
             }
@@ -134,7 +134,7 @@ impl<'a> Inspection<'a> {
 
     /// The hosts that have not responded yet.
     pub(super) fn awaited(&self) -> Vec<String> {
-        let open = self.wanted.iter().filter(|host| !self.answers.contains_key(**host));
+        let open = self.wanted.iter().filter(|host| !self.responses.contains_key(**host));
         open.map(|host| (*host).to_owned()).collect()
     }
 
@@ -146,16 +146,16 @@ impl<'a> Inspection<'a> {
                 awaited.iter().map(|host| self.short_timeout(host, evidence)).collect();
             let timeout = timeouts.and_then(|timeouts| timeouts.into_iter().max());
             let (left, transport) = (timeout.map(|timeout| timeout.saturating_sub(self.elapsed())), self.transport);
-            let answer = tokio::select! {
+            let response = tokio::select! {
                 biased;
-                answer = self.pending.next() => answer,
+                response = self.pending.next() => response,
                 () = transport.pause(left.unwrap_or_default()), if left.is_some() => None,
             };
-            if let Some((host, answer)) = answer {
-                self.answers.insert(host, answer);
+            if let Some((host, response)) = response {
+                self.responses.insert(host, response);
             } else {
                 let gap = timed_out(timeout.unwrap_or(self.request.limit.0).max(DOWN_WAIT));
-                self.answers.extend(awaited.into_iter().map(|host| (host, Err(gap.clone()))));
+                self.responses.extend(awaited.into_iter().map(|host| (host, Err(gap.clone()))));
             }
         }
         !self.awaited().is_empty()
@@ -174,9 +174,9 @@ impl<'a> Inspection<'a> {
     }
 
     /// One response for each host, in the order of the inventory.
-    pub(super) fn answers(&self) -> Vec<HostAnswer> {
+    pub(super) fn responses(&self) -> Vec<HostResponse> {
         let waiting = || Err(Gap::Unavailable("no response yet".to_owned()));
         let names = self.cluster.hosts.iter().map(|host| &host.name);
-        names.map(|host| (host.clone(), self.answers.get(host).cloned().unwrap_or_else(waiting))).collect()
+        names.map(|host| (host.clone(), self.responses.get(host).cloned().unwrap_or_else(waiting))).collect()
     }
 }

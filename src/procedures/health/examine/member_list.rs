@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::op::{Call, EtcdAnswer, Reply, To, Watch};
+use crate::op::{Call, EtcdResponse, Reply, To, Watch};
 use crate::transport::{FutureLogin, FutureReply, Transport};
 
 /// A transport that forwards every call and watches the replies.
@@ -30,7 +30,7 @@ impl<'a> MemberListTap<'a> {
     }
 
     fn pass_on(&self, call: &Call, reply: &Reply) {
-        if let (To::Etcd { endpoint, .. }, Reply::Etcd(EtcdAnswer::Members { members, .. })) = (&call.to, reply)
+        if let (To::Etcd { endpoint, .. }, Reply::Etcd(EtcdResponse::Members { members, .. })) = (&call.to, reply)
             && (self.endpoints.is_empty() || self.endpoints.contains(endpoint))
             && let Some(sender) = self.sender.lock().unwrap_or_else(PoisonError::into_inner).take()
         {

@@ -6,7 +6,7 @@ use crate::cluster::observed::{Role, Standing};
 use crate::observe::alarms::Alarm;
 use crate::observe::{Evidence, test_write};
 use crate::op::comparison::votes;
-use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Reply, To, Unwatched};
+use crate::op::{Call, CallError, EtcdOp, EtcdResponse, Fault, Reply, To, Unwatched};
 use crate::procedures::health::problems::space;
 use crate::transport::Transport;
 
@@ -21,7 +21,7 @@ pub(super) async fn run(evidence: &mut Evidence, transport: &dyn Transport, time
     let Some(endpoint) = best.map(|state| state.endpoint.clone()) else { return };
     let call = Call { to: To::Etcd { endpoint: endpoint.clone(), op: EtcdOp::AlarmList }, timeout };
     evidence.tried_write = Some(match transport.perform(&call, &Unwatched).await {
-        Ok(Reply::Etcd(EtcdAnswer::Alarms(alarms))) => {
+        Ok(Reply::Etcd(EtcdResponse::Alarms(alarms))) => {
             replace_alarms(evidence, alarms);
             let elapsed = transport.now().duration_since(started).unsigned_abs();
             write_through_voters(evidence, transport, Span(timeout.0.saturating_sub(elapsed))).await

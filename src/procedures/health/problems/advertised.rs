@@ -11,16 +11,17 @@ use crate::step::explain::HOST;
 pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option<Trouble> {
     // Only a response of the member itself shows how it can be reached.
     let member = state.member.as_ref().filter(|_| state.raft_term.is_some())?;
-    let answers = parse_url(&state.endpoint)?;
+    let working_url = parse_url(&state.endpoint)?;
     let host = state.host.as_ref().and_then(|name| cluster.host(name));
     let urls: Vec<Address> = member.client_urls.iter().filter_map(|url| parse_url(url)).collect();
     // One port speaks either with TLS or without.
-    let has_other_scheme =
-        |url: &Address| url.is_https != answers.is_https && (&url.host, url.port) == (&answers.host, answers.port);
+    let has_other_scheme = |url: &Address| {
+        url.is_https != working_url.is_https && (&url.host, url.port) == (&working_url.host, working_url.port)
+    };
     let through_ssh = host.map_or(cluster.route, |host| cluster.route_to(host)) != Route::Direct;
-    let only_local = !through_ssh && !answers.is_loopback() && urls.iter().all(Address::is_loopback);
+    let only_local = !through_ssh && !working_url.is_loopback() && urls.iter().all(Address::is_loopback);
     let why = if urls.iter().any(has_other_scheme) {
-        if answers.is_https {
+        if working_url.is_https {
             "etcd advertises http:// to clients on a port that uses TLS"
         } else {
             "etcd advertises https:// to clients on a port without TLS"
@@ -30,7 +31,7 @@ pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option
     } else {
         return None;
     };
-    let right = if only_local { vec![own_url(host, state)] } else { corrected(&urls, &answers, has_other_scheme) };
+    let right = if only_local { vec![own_url(host, state)] } else { corrected(&urls, &working_url, has_other_scheme) };
     // Members whose line differs only in their own URL share one problem.
     let right = match right.as_slice() {
         [one] if *one == state.endpoint => ENDPOINT.to_owned(),
@@ -55,10 +56,10 @@ fn own_url(host: Option<&Host>, state: &MemberState) -> String {
 }
 
 /// The advertised URLs, with the right one in place of the wrong ones.
-fn corrected(urls: &[Address], answers: &Address, is_wrong: impl Fn(&Address) -> bool) -> Vec<String> {
+fn corrected(urls: &[Address], working_url: &Address, is_wrong: impl Fn(&Address) -> bool) -> Vec<String> {
     let mut right: Vec<String> = Vec::new();
     for url in urls {
-        let url = if is_wrong(url) { answers.url() } else { url.url() };
+        let url = if is_wrong(url) { working_url.url() } else { url.url() };
         if !right.contains(&url) {
             right.push(url);
         }

@@ -23,7 +23,7 @@ impl Checks {
             raft_term: Some(2),
             latency_ms: Some(3.0),
             version: "3.4.23".parse().ok(),
-            ..MemberState::without_answer(&format!("http://etcd-{number}:2379"))
+            ..MemberState::unreachable(&format!("http://etcd-{number}:2379"))
         };
         let observed = Observed { cluster_id: Some(Id(7)), members: (1..=3).map(row).collect(), ..Observed::default() };
         let mut checks = Self {

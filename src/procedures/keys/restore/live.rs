@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::AskedMember;
 use crate::etcd_files::keys::Selection;
 use crate::op::keys::KeyState;
-use crate::op::{CallError, EtcdAnswer, EtcdOp};
+use crate::op::{CallError, EtcdOp, EtcdResponse};
 
 /// The number of keys in one response.
 const PAGE: u64 = 2000;
@@ -41,8 +41,8 @@ impl<'a> LiveKeys<'a> {
                 revision: self.revision,
                 limit: PAGE,
             };
-            let EtcdAnswer::Keys { keys, more, revision } = self.member.ask(&op).await? else {
-                return Err(self.member.unexpected_answer("list keys"));
+            let EtcdResponse::Keys { keys, more, revision } = self.member.ask(&op).await? else {
+                return Err(self.member.unexpected_response("list keys"));
             };
             if self.revision == 0 {
                 self.revision = revision;

@@ -28,7 +28,7 @@ use crate::base::ownership::{self, Kind};
 use crate::base::{clock, directory};
 use crate::etcd_files::StoredBackup;
 use crate::op::keys::{KeyContent, KeyState, KeysRestored};
-use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdAnswer, EtcdOp, Fault, Watch};
+use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, EtcdResponse, Fault, Watch};
 use crate::procedures::backup::store::{BackupStore, KEY_LIST_PREFIX, KEY_RECORD_AGE, refused};
 use crate::transport::etcd::Etcd;
 
@@ -51,13 +51,13 @@ impl KeyRestorer<'_> {
         watch: &dyn Watch,
     ) -> Option<Result<BackupStoreResponse, CallError>> {
         let member = |endpoint| AskedMember { etcd, endpoint, timeout, watch };
-        let answer = match op {
+        let response = match op {
             BackupStoreOp::CompareKeys(compare) => self.compare(compare, member(&compare.endpoint)).await,
             BackupStoreOp::RestoreKeys(restore) => self.write(restore, member(&restore.endpoint)).await,
             _ => return None,
         };
         self.0.share_own_entries();
-        Some(answer)
+        Some(response)
     }
 
     fn list_dir(self, run: &RunId) -> PathBuf {
@@ -108,7 +108,7 @@ struct AskedMember<'a> {
 }
 
 impl AskedMember<'_> {
-    async fn ask(self, op: &EtcdOp) -> Result<EtcdAnswer, CallError> {
+    async fn ask(self, op: &EtcdOp) -> Result<EtcdResponse, CallError> {
         self.etcd.perform(self.endpoint, op, self.timeout, self.watch).await
     }
 
@@ -120,7 +120,7 @@ impl AskedMember<'_> {
         mut each: impl FnMut(Vec<u8>, u64, KeyContent) + Send,
     ) -> Result<(), CallError> {
         self.read_in_parts(keys, revision, true, |state| {
-            let content = state.content.ok_or_else(|| self.unexpected_answer(READ))?;
+            let content = state.content.ok_or_else(|| self.unexpected_response(READ))?;
             each(state.key, state.modified, content);
             Ok(())
         })
@@ -149,8 +149,8 @@ impl AskedMember<'_> {
         let mut parts: Vec<Vec<Vec<u8>>> = keys.chunks(MOST_AT_ONCE).map(<[_]>::to_vec).collect();
         while let Some(mut keys) = parts.pop() {
             match self.ask(&EtcdOp::ReadKeys { keys: keys.clone(), revision, values }).await {
-                Ok(EtcdAnswer::Keys { keys, .. }) => keys.into_iter().try_for_each(&mut each)?,
-                Ok(_) => return Err(self.unexpected_answer(READ)),
+                Ok(EtcdResponse::Keys { keys, .. }) => keys.into_iter().try_for_each(&mut each)?,
+                Ok(_) => return Err(self.unexpected_response(READ)),
                 Err(error) if is_too_large(&error) && keys.len() > 1 => {
                     let rest = keys.split_off(keys.len() / 2);
                     parts.extend([rest, keys]);
@@ -161,7 +161,7 @@ impl AskedMember<'_> {
         Ok(())
     }
 
-    fn unexpected_answer(self, what: &str) -> CallError {
+    fn unexpected_response(self, what: &str) -> CallError {
         CallError::new(Fault::Garbage, what, self.endpoint, "unexpected response")
     }
 }

@@ -13,7 +13,7 @@ use crate::base::printable::key_text;
 use crate::etcd_files::keys::KeyValues;
 use crate::etcd_files::kubernetes::Edition;
 use crate::op::keys::{KeysRestored, RestoreKeys};
-use crate::op::{BackupStoreResponse, CallError, EtcdAnswer, EtcdOp, Fault, THIS_MACHINE};
+use crate::op::{BackupStoreResponse, CallError, EtcdOp, EtcdResponse, Fault, THIS_MACHINE};
 
 const WHAT: &str = "write keys";
 /// The number of refused transactions after which an object that keeps changing is no longer retried.
@@ -89,8 +89,8 @@ async fn write(member: AskedMember<'_>, writes: Vec<ListedWrite>, progress: &mut
         }
         let op = EtcdOp::WriteKeys(writes.iter().map(|listed| listed.write.clone()).collect());
         match member.ask(&op).await {
-            Ok(EtcdAnswer::Written(true)) => writes.iter().for_each(|write| count(write, &mut progress.restored)),
-            Ok(EtcdAnswer::Written(false)) => {
+            Ok(EtcdResponse::Written(true)) => writes.iter().for_each(|write| count(write, &mut progress.restored)),
+            Ok(EtcdResponse::Written(false)) => {
                 refusals += 1;
                 let current = current(member, &writes).await?;
                 let (remaining, stops) = remaining(writes, current, refusals <= RETRIES, progress);
@@ -99,7 +99,7 @@ async fn write(member: AskedMember<'_>, writes: Vec<ListedWrite>, progress: &mut
                 }
                 groups.push(remaining);
             }
-            Ok(_) => return Err(member.unexpected_answer(WHAT)),
+            Ok(_) => return Err(member.unexpected_response(WHAT)),
             Err(error) if is_too_large(&error) && writes.len() > 1 => {
                 let rest = writes.split_off(writes.len() / 2);
                 groups.extend([rest, writes]);

@@ -111,7 +111,7 @@ impl Condition for BelowQuota {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::{cluster_observations, three, with_context};
 
     #[test]
@@ -141,9 +141,11 @@ mod tests {
             for member in &mut members {
                 (member.db_size, member.db_size_in_use, member.db_quota) = (Some(size), Some(size - 4096), quota);
             }
-            let answers = cluster_observations(members);
+            let responses = cluster_observations(members);
             let mut message = None;
-            with_context(|context| message = Some(BelowQuota { needed: true, defragmented }.judged(context, &answers)));
+            with_context(|context| {
+                message = Some(BelowQuota { needed: true, defragmented }.judged(context, &responses))
+            });
             message.unwrap()
         };
         let judged = |size: u64, quota: Option<u64>| judge(size, quota, false);

@@ -81,14 +81,14 @@ impl Condition for DefragRoom {
 mod tests {
     use super::*;
     use crate::host::service::{DiskState, ServiceState};
-    use crate::op::host::HostAnswer;
+    use crate::op::host::HostResponse;
     use crate::op::{CallError, Fault, Observation};
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::{cluster_observations, three, with_context};
 
     fn unit(free: Option<u64>) -> Observation {
         let data_disk = free.map(|free| DiskState { free, total: 1 << 40, device: None });
-        Observation::Host(HostAnswer::Service(Box::new(ServiceState { data_disk, ..ServiceState::default() })))
+        Observation::Host(HostResponse::Service(Box::new(ServiceState { data_disk, ..ServiceState::default() })))
     }
 
     /// The verdict about etcd-1 and etcd-2, whose databases have 60 MiB.
@@ -97,12 +97,12 @@ mod tests {
         for member in &mut members {
             (member.db_size, member.db_size_in_use) = (Some(60 << 20), in_use);
         }
-        let answers: Vec<Observation> = cluster_observations(members).into_iter().chain(units).collect();
+        let responses: Vec<Observation> = cluster_observations(members).into_iter().chain(units).collect();
         let room = DefragRoom { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()] };
         let mut verdict = None;
         with_context(|context| {
-            assert_eq!(room.asks(context).len(), answers.len());
-            verdict = Some(room.judged(context, &answers));
+            assert_eq!(room.asks(context).len(), responses.len());
+            verdict = Some(room.judged(context, &responses));
         });
         verdict.unwrap()
     }

@@ -85,9 +85,9 @@ mod tests {
     use crate::host::settings::quota::SETTING;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
-    use crate::op::host::HostAnswer;
+    use crate::op::host::HostResponse;
     use crate::step::condition::Unmet;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::{cluster_observations, member, with_context};
 
     #[test]
@@ -118,10 +118,10 @@ mod tests {
             let setting = Setting { value: (8_u64 << 30).to_string(), from: SettingFrom::Flag };
             let settings = [(SETTING.to_owned(), setting)].into();
             let unit = ServiceState { exists, settings, ..ServiceState::default() };
-            let mut answers = cluster_observations(vec![member]);
-            answers.push(Observation::Host(HostAnswer::Service(Box::new(unit))));
+            let mut responses = cluster_observations(vec![member]);
+            responses.push(Observation::Host(HostResponse::Service(Box::new(unit))));
             let mut verdict = None;
-            with_context(|context| verdict = Some(Room { more: 1 << 30 }.judged(context, &answers)));
+            with_context(|context| verdict = Some(Room { more: 1 << 30 }.judged(context, &responses)));
             verdict.unwrap()
         };
         assert!(judged(true).is_ok());

@@ -100,8 +100,8 @@ mod tests {
     use crate::host::settings::Setting;
     use crate::host::settings::SettingFrom;
     use crate::op::Observation;
-    use crate::op::host::HostAnswer;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::op::host::HostResponse;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
     #[test]
@@ -115,7 +115,7 @@ mod tests {
                 process_unread: Some("cannot be read".to_owned()),
                 ..ServiceState::default()
             };
-            let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+            let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
             let condition = LogLevelRevertible { of: vec!["etcd-1".to_owned()] };
             let mut verdict = None;
             with_context(|context| verdict = Some(condition.judged(context, &observations)));
@@ -137,7 +137,7 @@ mod tests {
                 exec_start: vec!["/opt/etcd/run.sh".to_owned()],
                 ..ServiceState::default()
             };
-            let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+            let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
             let condition = LogLevelRevertible { of: vec!["etcd-1".to_owned()] };
             let mut verdict = None;
             with_context(|context| verdict = Some(condition.judged(context, &observations)));
@@ -152,7 +152,7 @@ mod tests {
         let judged = |active: &str| {
             let version = Some(Version::new(3, 5, 30));
             let service = ServiceState { active: active.to_owned(), version, ..ServiceState::default() };
-            let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+            let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
             let mut verdict = None;
             with_context(|context| {
                 verdict = Some(LogLevelRevertible { of: vec!["etcd-1".to_owned()] }.judged(context, &observations))

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberState, Observed, Standing};
-use crate::op::{Call, EtcdAnswer, EtcdOp, Observations, Reply, To};
+use crate::op::{Call, EtcdOp, EtcdResponse, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Probe, Risk, StepContext, membership, not_yet, observation};
 
 /// Disarms an alarm on each member that raised it.
@@ -119,7 +119,7 @@ impl Action for AlarmDisarm {
     /// etcd responds only after the change is committed, so success verifies it even on versions whose Status omits
     /// alarms.
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
-        matches!(reply, Reply::Etcd(EtcdAnswer::Done)).then(|| json!({}))
+        matches!(reply, Reply::Etcd(EtcdResponse::Done)).then(|| json!({}))
     }
 
     fn repeatable(&self) -> bool {
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
     use crate::op::Observation;
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, with_context};
+    use crate::step::membership::tests::{ActionTestExt, with_context};
 
     fn no_members() -> Observation {
         Observation::Cluster(Box::default())

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::etcd_defragment::{largest, rewrite_timeout};
 use crate::cluster::observed::Observed;
 use crate::findings::Change;
-use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
+use crate::op::{Call, CallError, EtcdOp, EtcdResponse, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Probe, StepContext, membership, not_yet, observation};
 
 /// Compacts the key history up to the current revision, and waits until its pages are free.
@@ -59,7 +59,7 @@ impl Action for EtcdCompact {
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
-        matches!(reply, Reply::Etcd(EtcdAnswer::Done)).then(|| json!({}))
+        matches!(reply, Reply::Etcd(EtcdResponse::Done)).then(|| json!({}))
     }
 
     fn repeatable(&self) -> bool {
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
     use crate::cluster::observed::MemberState;
     use crate::op::Observation;
-    use crate::step::membership::tests::{WithAnswers, member, observed, with_context};
+    use crate::step::membership::tests::{ActionTestExt, member, observed, with_context};
 
     fn at_revision_300(number: u64) -> MemberState {
         MemberState { revision: Some(300), ..member(number, &format!("etcd-{number}"), false) }

@@ -12,7 +12,7 @@ use crate::base::size::bytes;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::findings::Change;
 use crate::host::service::ServiceState;
-use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Observations, Reply, To};
+use crate::op::{Call, CallError, EtcdOp, EtcdResponse, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, membership, not_yet, observation};
 
 /// Defragments a member's database. The member serves no requests meanwhile.
@@ -73,7 +73,7 @@ impl Action for EtcdDefragment {
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
-        let Reply::Etcd(EtcdAnswer::Defragmented { before, after }) = reply else {
+        let Reply::Etcd(EtcdResponse::Defragmented { before, after }) = reply else {
             return None;
         };
         Some(json!({ SUMMARY_KEY: format!("{} -> {}", bytes(*before), bytes(*after)) }))
@@ -162,10 +162,10 @@ mod tests {
     use super::*;
     use crate::cluster::member::{Id, Member};
     use crate::host::service::ServiceState;
-    use crate::op::host::HostAnswer;
+    use crate::op::host::HostResponse;
     use crate::op::{Fault, Observation, Query};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, answering, with_context};
+    use crate::step::membership::tests::{ActionTestExt, answering, with_context};
 
     /// Skips members that would gain less than this percentage.
     fn action(min_gain: u64) -> EtcdDefragment {
@@ -184,7 +184,7 @@ mod tests {
             }),
             db_size: Some(size),
             db_size_in_use: in_use,
-            ..MemberState::without_answer("http://etcd-1:2379")
+            ..MemberState::unreachable("http://etcd-1:2379")
         };
         Observation::Cluster(Box::new(Observed { members: vec![member], ..Observed::default() }))
     }
@@ -215,26 +215,26 @@ mod tests {
             ..CallError::new(Fault::Refused, "defragment", "", format!("write {path}: no space left on device"))
         };
         let left = [(path.to_owned(), 62 << 20)].into();
-        let unit = Observation::Host(HostAnswer::Service(Box::new(ServiceState {
+        let unit = Observation::Host(HostResponse::Service(Box::new(ServiceState {
             defrag_left: left,
             ..ServiceState::default()
         })));
-        let answers = [cluster_observation(1000, Some(1)), unit];
+        let responses = [cluster_observation(1000, Some(1)), unit];
         let known = EtcdDefragment { host: Some("etcd-2".to_owned()), ..action(0) };
         with_context(|context| {
             assert_eq!(known.asks(context), [Query::Cluster], "nothing is left before the call");
             let after = StepContext { attempts: 1, ..*context };
             assert_eq!(known.asks(&after), [Query::Cluster, Query::service("etcd-2")]);
-            let hint = known.left_behind(&after, &error(false), &answering(known.asks(&after), &answers)).unwrap();
+            let hint = known.left_behind(&after, &error(false), &answering(known.asks(&after), &responses)).unwrap();
             assert!(hint.contains("62 MiB") && hint.contains("on etcd-2, while no"), "{hint}");
             assert!(hint.ends_with(&format!(": rm {path}")), "{hint}");
             // Without its host, etcd's response names the file.
             let hint = action(0)
-                .left_behind(&after, &error(false), &answering(action(0).asks(&after), &answers[..1]))
+                .left_behind(&after, &error(false), &answering(action(0).asks(&after), &responses[..1]))
                 .unwrap();
             assert!(hint.contains("on http://etcd-1:2379, ") && hint.ends_with(&format!(": rm {path}")), "{hint}");
             assert_eq!(
-                known.left_behind(&after, &error(true), &answering(known.asks(&after), &answers)),
+                known.left_behind(&after, &error(true), &answering(known.asks(&after), &responses)),
                 None,
                 "it may still run"
             );

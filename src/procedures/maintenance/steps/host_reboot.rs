@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::op::host::{BOOT_ID, DetachedState, Tag};
-use crate::op::{self, Answered, Call, CallError, Observations};
+use crate::op::{self, Call, CallError, Observations, QueryResult};
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, not_yet, observation};
 
 /// Reboots the host and waits for a new boot ID. The step fails if the host is not back by `within`, and can then be
@@ -34,7 +34,7 @@ fn boot<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Result
 }
 
 /// The state of this step's last reboot request on the host. `None`: the step has made no request.
-fn request<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Option<Answered<'s, DetachedState>> {
+fn request<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Option<QueryResult<'s, DetachedState>> {
     let tag = Tag::of(context.run, context.step, Some(context.host_name()), context.last_attempt);
     (context.attempts > 0).then(|| observations.ask(context.host_name(), op::Detached { tag }))
 }
@@ -122,13 +122,13 @@ impl Action for HostReboot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::op::host::{HostAnswer, PathState, RunOutput};
+    use crate::op::host::{HostResponse, PathState, RunOutput};
     use crate::op::{Fault, Observation};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, with_context};
+    use crate::step::membership::tests::{ActionTestExt, with_context};
 
     fn boot_observation(boot: &str) -> Observation {
-        Observation::Host(HostAnswer::Stat(PathState { content: Some(format!("{boot}\n")), ..PathState::default() }))
+        Observation::Host(HostResponse::Stat(PathState { content: Some(format!("{boot}\n")), ..PathState::default() }))
     }
 
     #[test]
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn the_request_is_repeated_only_if_the_host_has_not_accepted_it() {
-        let state = |state| Observation::Host(HostAnswer::Detached(state));
+        let state = |state| Observation::Host(HostResponse::Detached(state));
         let exited =
             |code| state(DetachedState::Ended(RunOutput { code, stdout: String::new(), stderr: String::new() }));
         let failed = |fault| Observation::Failed(CallError::new(fault, "look", "etcd-1", "failed"));
@@ -170,9 +170,9 @@ mod tests {
                 (exited(1), false),
                 (failed(Fault::Sudo), false),
             ] {
-                let answers: Observations =
+                let responses: Observations =
                     reboot.asks(&context).into_iter().zip([boot_observation("a"), request.clone()]).collect();
-                assert_eq!(reboot.is_in_progress(&context, &answers), waits, "{request:?}");
+                assert_eq!(reboot.is_in_progress(&context, &responses), waits, "{request:?}");
             }
         });
     }

@@ -137,7 +137,7 @@ mod tests {
     use super::*;
     use crate::op::Observation;
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, member, with_context};
+    use crate::step::membership::tests::{ActionTestExt, member, with_context};
 
     fn member_state(id: u64, role: Role) -> MemberState {
         MemberState { role: Some(role), ..member(id, &format!("etcd-{id}"), role == Role::Learner) }

@@ -87,8 +87,8 @@ mod tests {
     use crate::host::service::ServiceState;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
-    use crate::op::host::HostAnswer;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::op::host::HostResponse;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership;
     use crate::step::membership::tests::{member, three, with_context};
 
@@ -122,7 +122,7 @@ mod tests {
     fn lost_data_is_refused_except_for_new_members() {
         let judged = |second: ServiceState, members: Vec<MemberState>| {
             let condition = Bootstrap { none_on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()] };
-            let see = |service| Observation::Host(HostAnswer::Service(Box::new(service)));
+            let see = |service| Observation::Host(HostResponse::Service(Box::new(service)));
             let mut observations = vec![see(service(false, true, "new")), see(second)];
             observations.extend(membership::tests::cluster_observations(members));
             let mut verdict = None;

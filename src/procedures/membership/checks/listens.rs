@@ -78,9 +78,9 @@ mod tests {
     use crate::cluster::host::Route;
     use crate::host::settings::{ConfigState, Setting, SettingFrom};
     use crate::op::Observation;
-    use crate::op::host::HostAnswer;
+    use crate::op::host::HostResponse;
     use crate::step::StepContext;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::condition::{Unmet, Verdict};
     use crate::step::membership::tests::with_context;
 
@@ -100,7 +100,7 @@ mod tests {
         with_context(|context| {
             let condition =
                 Listens { on: Some("etcd-1".to_owned()), at: at.to_owned(), clients_at: clients_at.map(str::to_owned) };
-            let observations = [Observation::Host(HostAnswer::Config(Box::new(config.clone())))];
+            let observations = [Observation::Host(HostResponse::Config(Box::new(config.clone())))];
             let mut cluster = context.cluster.clone();
             cluster.route = route;
             let context = StepContext { cluster: &cluster, ..*context };

@@ -101,8 +101,8 @@ impl Members {
 
 /// The first difference between what the responding members report.
 fn disagreement(observed: &Observed) -> Option<String> {
-    let answer = |state: &&MemberState| state.member.is_some() && state.raft_term.is_some();
-    let answering = || observed.members.iter().filter(answer);
+    let responds = |state: &&MemberState| state.member.is_some() && state.raft_term.is_some();
+    let answering = || observed.members.iter().filter(responds);
     let views: BTreeSet<_> = answering().map(|state| (state.leader, state.cluster_id)).collect();
     if views.len() > 1 {
         return Some("members report different leaders or clusters".to_owned());
@@ -169,16 +169,16 @@ mod tests {
     use super::Members;
     use crate::cluster::observed::{MemberState, OwnList};
     use crate::step::condition::Unmet;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::{cluster_observations, member, three, with_context};
 
     fn holds(text: &str, extra: Option<(u64, &str, bool)>) -> bool {
         let condition: Members = serde_json::from_str(text).unwrap();
         let mut members = three();
         members.extend(extra.map(|(number, name, learner)| member(number, name, learner)));
-        let mut answer = false;
-        with_context(|context| answer = condition.judged(context, &cluster_observations(members)).is_ok());
-        answer
+        let mut responds = false;
+        with_context(|context| responds = condition.judged(context, &cluster_observations(members)).is_ok());
+        responds
     }
 
     #[test]

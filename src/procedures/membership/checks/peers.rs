@@ -302,14 +302,14 @@ impl PeerPath<'_> {
 mod tests {
     use super::{LinkFault, Peers};
     use crate::op::Observation;
-    use crate::op::host::{HostAnswer, PeerProof, PeerState};
+    use crate::op::host::{HostResponse, PeerProof, PeerState};
     use crate::step::StepContext;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::condition::{Unmet, Verdict};
     use crate::step::membership::tests::with_context;
 
     fn peer_observation(proof: PeerProof, fault: Option<LinkFault>) -> Observation {
-        Observation::Host(HostAnswer::Peer(PeerState { proof, fault, trouble: None }))
+        Observation::Host(HostResponse::Peer(PeerState { proof, fault, trouble: None }))
     }
 
     fn judged(observations: &[Observation; 3]) -> Verdict {
@@ -341,7 +341,8 @@ mod tests {
         let fault = LinkFault::SourceAddress("10.0.0.114".parse().ok());
         let closed = PeerState { proof: PeerProof::Tls, fault: Some(fault), ..PeerState::default() };
         let good = || peer_observation(PeerProof::Tls, None);
-        let Err(Unmet::No { saw, .. }) = judged(&[good(), Observation::Host(HostAnswer::Peer(closed)), good()]) else {
+        let Err(Unmet::No { saw, .. }) = judged(&[good(), Observation::Host(HostResponse::Peer(closed)), good()])
+        else {
             panic!("the new member could not fetch the member list");
         };
         assert!(saw.contains("certificate of etcd-4 does not cover the source address 10.0.0.114"), "{saw}");
@@ -394,7 +395,7 @@ mod tests {
         };
         assert!(hint.unwrap().contains("points to another member"));
         let trouble = Some("its peer certificate /x does not exist".to_owned());
-        let missing = Observation::Host(HostAnswer::Peer(PeerState { trouble, ..PeerState::default() }));
+        let missing = Observation::Host(HostResponse::Peer(PeerState { trouble, ..PeerState::default() }));
         let Err(Unmet::No { saw, .. }) = judged(&[missing, good(), refused()]) else {
             panic!("no certificate");
         };

@@ -70,11 +70,11 @@ impl Condition for Spares {
 mod tests {
     use super::Spares;
     use crate::step::condition::Unmet;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
     #[test]
-    fn a_learner_that_does_not_answer_is_refused_only_where_a_voter_is_missing() {
+    fn unreachable_learner_is_refused_only_if_a_voter_is_missing() {
         let judged = |needed| {
             let condition = Spares {
                 free: vec!["etcd-5".to_owned()],

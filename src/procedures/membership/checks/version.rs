@@ -115,8 +115,8 @@ impl Condition for VersionIs {
 mod tests {
     use super::*;
     use crate::host::service::ServiceState;
-    use crate::op::{HostAnswer, Observation};
-    use crate::step::condition::tests::WithAnswers;
+    use crate::op::{HostResponse, Observation};
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::{cluster_observations, three, with_context};
 
     /// The message about a joining member with this etcd among voters with these.
@@ -130,11 +130,11 @@ mod tests {
             version: joiner.map(|version| version.parse().unwrap()),
             ..ServiceState::default()
         };
-        let mut answers = cluster_observations(members);
-        answers.insert(0, Observation::Host(HostAnswer::Service(Box::new(service))));
+        let mut responses = cluster_observations(members);
+        responses.insert(0, Observation::Host(HostResponse::Service(Box::new(service))));
         let condition = VersionIs { of: Some("etcd-4".to_owned()), may_join: true, at_least: None, below: None };
         let mut message = None;
-        with_context(|context| message = Some(condition.judged(context, &answers)));
+        with_context(|context| message = Some(condition.judged(context, &responses)));
         message.unwrap()
     }
 

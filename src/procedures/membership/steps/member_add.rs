@@ -217,7 +217,7 @@ mod tests {
     use serde_json::json;
 
     use super::MemberAdd;
-    use crate::step::membership::tests::{WithAnswers, cluster_observations, member, three, with_context};
+    use crate::step::membership::tests::{ActionTestExt, cluster_observations, member, three, with_context};
     use crate::step::{Action, Undone};
 
     fn add(learner: bool) -> MemberAdd {

@@ -119,7 +119,7 @@ impl Action for MemberPromote {
 #[cfg(test)]
 mod tests {
     use super::MemberPromote;
-    use crate::step::membership::tests::{WithAnswers, cluster_observations, member, observed, three, with_context};
+    use crate::step::membership::tests::{ActionTestExt, cluster_observations, member, observed, three, with_context};
     use crate::step::{Action, Deferred, Undone};
 
     #[test]

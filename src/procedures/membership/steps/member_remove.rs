@@ -137,7 +137,7 @@ mod tests {
     use serde_json::json;
 
     use super::MemberRemove;
-    use crate::step::membership::tests::{WithAnswers, cluster_observations, member, observed, three, with_context};
+    use crate::step::membership::tests::{ActionTestExt, cluster_observations, member, observed, three, with_context};
     use crate::step::{Action, Undone};
 
     fn remove(word: &str) -> MemberRemove {

@@ -115,7 +115,7 @@ impl Action for MemberUpdate {
 #[cfg(test)]
 mod tests {
     use super::MemberUpdate;
-    use crate::step::membership::tests::{WithAnswers, cluster_observations, member, observed, three, with_context};
+    use crate::step::membership::tests::{ActionTestExt, cluster_observations, member, observed, three, with_context};
     use crate::step::{Action, Undone};
 
     fn update(word: &str) -> MemberUpdate {

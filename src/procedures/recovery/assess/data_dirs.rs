@@ -6,7 +6,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::model;
 use crate::op::data_dir::{DataDirState, MemberRole};
-use crate::op::{Answered, CallError};
+use crate::op::{CallError, QueryResult};
 
 /// The data directory on each host, or the reason why it was not read.
 #[derive(Clone, Debug, Default)]
@@ -90,10 +90,10 @@ impl Absent {
 }
 
 impl<'a> DataDirs<'a> {
-    pub(super) fn of(answers: impl Iterator<Item = (&'a str, Answered<'a, DataDirState>)>) -> Self {
+    pub(super) fn of(responses: impl Iterator<Item = (&'a str, QueryResult<'a, DataDirState>)>) -> Self {
         let mut found = Self::default();
-        for (host, answer) in answers {
-            match answer {
+        for (host, response) in responses {
+            match response {
                 Ok(data_dir) => found.read.push((host, data_dir)),
                 Err(error) => found.blind.push((host, error)),
             }

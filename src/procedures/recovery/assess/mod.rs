@@ -39,7 +39,7 @@ pub use crate::op::data_dir::LEAST_BUMP;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::op::data_dir::DataDirState;
-use crate::op::{self, Answered, CallError, Observations, Query};
+use crate::op::{self, CallError, Observations, Query, QueryResult};
 
 /// The remaining data of a cluster, from which the outcome of each recovery method is derived.
 #[derive(Debug)]
@@ -59,7 +59,7 @@ impl<'a> Assessment<'a> {
     /// `data_dirs` has the data directory, or the read error, of each host that is not declared dead.
     pub fn of(
         cluster: &'a ClusterConfig,
-        data_dirs: impl IntoIterator<Item = (&'a str, Answered<'a, DataDirState>)>,
+        data_dirs: impl IntoIterator<Item = (&'a str, QueryResult<'a, DataDirState>)>,
         history: History,
     ) -> Self {
         let mut hosts: Vec<_> = data_dirs.into_iter().map(|(host, data_dir)| (host, data_dir.cloned())).collect();
@@ -185,7 +185,7 @@ impl<'a> Assessment<'a> {
 }
 
 /// Returns the state of a host's data directory, preferring the result of `VerifyDataDir` if there is one.
-pub fn read_data_dir<'a>(observations: &'a Observations, host: &str) -> Answered<'a, DataDirState> {
+pub fn read_data_dir<'a>(observations: &'a Observations, host: &str) -> QueryResult<'a, DataDirState> {
     observations
         .peek(&Query::on_host(host, op::VerifyDataDir))
         .map_or_else(|| observations.ask(host, op::ReadDataDir), Ok)

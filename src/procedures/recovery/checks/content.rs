@@ -119,7 +119,7 @@ impl Condition for Content {
 mod tests {
     use super::Content;
     use crate::op::{Observation, StoreState};
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::condition::{Unmet, Verdict};
     use crate::step::membership::tests::with_context;
 

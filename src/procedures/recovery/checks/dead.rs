@@ -10,7 +10,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::op::host::Command;
 use crate::op::http::HttpRequest;
-use crate::op::{self, Answered, CallError, Fault, Observations};
+use crate::op::{self, CallError, Fault, Observations, QueryResult};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
@@ -78,12 +78,12 @@ impl Dead {
         host: &Host,
     ) -> Vec<String> {
         let mut signs = Vec::new();
-        if has_answered(observations.service(&host.name)) {
+        if has_responded(observations.service(&host.name)) {
             signs.push("its shell".to_owned());
         }
         let urls = self.urls(context, host);
         let answering =
-            urls.iter().filter(|(url, _)| has_answered(observations.http(HttpRequest::get(url, "/version"))));
+            urls.iter().filter(|(url, _)| has_responded(observations.http(HttpRequest::get(url, "/version"))));
         signs.extend(answering.map(|(_, what)| (*what).to_owned()));
         for (address, port, what) in ports(host, &urls) {
             for (other, ran) in observations.ask_each(&self.asked_from, &connect(&address, port)) {
@@ -151,8 +151,8 @@ fn ports(host: &Host, urls: &[(String, &'static str)]) -> Vec<(String, u16, &'st
     found
 }
 
-fn has_answered<T>(answer: Answered<'_, T>) -> bool {
-    answer.err().is_none_or(comes_from_host)
+fn has_responded<T>(response: QueryResult<'_, T>) -> bool {
+    response.err().is_none_or(comes_from_host)
 }
 
 /// An error that only a running host can cause: ssh or etcd has responded.

@@ -10,7 +10,7 @@ use crate::base::size;
 use crate::cluster::host::Host;
 use crate::host::service::DiskState;
 use crate::op::host::OldDataState;
-use crate::op::{self, Answered, BackupStoreOp, CallError, Observations, Query};
+use crate::op::{self, BackupStoreOp, CallError, Observations, Query, QueryResult};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 
@@ -82,7 +82,7 @@ struct Need {
 type Leaving<'a> = BTreeMap<&'a str, &'a OldDataState>;
 
 /// The paths of one host, each with its disk.
-type Disks<'a> = Vec<(SpaceWanted, Answered<'a, DiskState>)>;
+type Disks<'a> = Vec<(SpaceWanted, QueryResult<'a, DiskState>)>;
 
 impl DiskSpace {
     /// All hosts to check. The host that keeps old data and the helper come last, unless they are among the named ones.

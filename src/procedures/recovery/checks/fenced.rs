@@ -76,13 +76,13 @@ mod tests {
     use super::Fenced;
     use crate::host::service::ServiceState;
     use crate::op::Observation;
-    use crate::op::host::HostAnswer;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::op::host::HostResponse;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::condition::{Condition, Unmet};
     use crate::step::membership::tests::with_context;
 
     fn service(fenced: bool, active: &str) -> Observation {
-        Observation::Host(HostAnswer::Service(Box::new(ServiceState {
+        Observation::Host(HostResponse::Service(Box::new(ServiceState {
             exists: true,
             fenced,
             active: active.to_owned(),

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::size::bytes;
 use crate::op::host::{OldDataState, PathState};
-use crate::op::{self, Answered, Observations};
+use crate::op::{self, Observations, QueryResult};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 
@@ -35,7 +35,7 @@ pub(super) fn ask<'s>(
     observations: &'s Observations,
     found: &[HostPaths],
     host: &str,
-) -> Option<Answered<'s, OldDataState>> {
+) -> Option<QueryResult<'s, OldDataState>> {
     let (data_dir, wal_dir) = places(context, found, host);
     Some(observations.ask(host, op::OldData { data_dir: data_dir?, wal_dir }))
 }
@@ -150,20 +150,20 @@ pub struct HostPaths {
 mod tests {
     use super::*;
     use crate::op::Observation;
-    use crate::op::host::HostAnswer;
+    use crate::op::host::HostResponse;
     use crate::step::condition::Unmet;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
     fn stat(kind: &str) -> Observation {
-        Observation::Host(HostAnswer::Stat(PathState {
+        Observation::Host(HostResponse::Stat(PathState {
             kind: Some(kind.to_owned()).filter(|kind| !kind.is_empty()),
             ..PathState::default()
         }))
     }
 
     fn holds(refused: Option<&str>) -> Observation {
-        Observation::Host(HostAnswer::OldData(OldDataState {
+        Observation::Host(HostResponse::OldData(OldDataState {
             holds: true,
             packed: 10_240,
             refused: refused.map(str::to_owned),
@@ -195,7 +195,7 @@ mod tests {
             let linked = [stat("dir"), holds(Some("/var/lib/etcd is a symbolic link")), holds(None)];
             let dead = ["etcd-4".to_owned()];
             let without = &StepContext { dead: &dead, ..*context };
-            for (context, condition, answers, fragment) in [
+            for (context, condition, responses, fragment) in [
                 (context, &condition, &[stat("")][..], "etcd-4:/srv/old does not exist"),
                 (context, &condition, &[stat("file")][..], "is not a directory"),
                 (context, &condition, &[stat("link")][..], "is a symbolic link"),
@@ -205,7 +205,7 @@ mod tests {
                 (context, &at("/srv/../var"), &good, "not an absolute path"),
                 (context, &at("/var/lib/etcd/old"), &good, "etcd's own directory"),
             ] {
-                let Err(Unmet::No { saw, .. }) = condition.judged(context, answers) else {
+                let Err(Unmet::No { saw, .. }) = condition.judged(context, responses) else {
                     panic!("{fragment}: it passed");
                 };
                 assert!(saw.contains(fragment), "{saw}");

@@ -71,9 +71,9 @@ mod tests {
     use super::*;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
-    use crate::op::host::HostAnswer;
+    use crate::op::host::HostResponse;
     use crate::step::condition::Unmet;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
     fn service_with(set: Option<&str>) -> ServiceState {
@@ -85,7 +85,7 @@ mod tests {
     }
 
     fn judged(set: Option<&str>, above: u64) -> Verdict {
-        let observation = Observation::Host(HostAnswer::Service(Box::new(service_with(set))));
+        let observation = Observation::Host(HostResponse::Service(Box::new(service_with(set))));
         let quota = Quota { of: vec!["etcd-1".to_owned()], above, planned: None };
         let mut verdict = None;
         with_context(|context| verdict = Some(quota.judged(context, std::slice::from_ref(&observation))));

@@ -182,10 +182,10 @@ impl Condition for Restorable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::op::host::HostAnswer;
+    use crate::op::host::HostResponse;
     use crate::op::{BackupStoreResponse, Observation};
     use crate::step::condition::Unmet;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
     fn observation(tools: &[(&str, &str)], etcd: &str) -> Observation {
@@ -196,7 +196,7 @@ mod tests {
             tools: tools.iter().map(|(name, version)| ((*name).to_owned(), version.parse().unwrap())).collect(),
             ..ServiceState::default()
         };
-        Observation::Host(HostAnswer::Service(Box::new(service)))
+        Observation::Host(HostResponse::Service(Box::new(service)))
     }
 
     fn judged(observations: &[Observation], condition: &Restorable) -> Verdict {

@@ -70,10 +70,10 @@ mod tests {
     use crate::etcd_files::manifest::tests::sample;
     use crate::etcd_files::{Forced, Form};
     use crate::op::data_dir::DataDirState;
-    use crate::op::host::HostAnswer;
+    use crate::op::host::HostResponse;
     use crate::op::{BackupStoreResponse, Observation};
     use crate::step::condition::Unmet;
-    use crate::step::condition::tests::WithAnswers;
+    use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
     #[test]
@@ -81,7 +81,7 @@ mod tests {
         let condition = V2Data { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()], backup: "b".to_owned() };
         let copy = |v2_data| {
             let data_dir = DataDirState { v2_data, ..DataDirState::default() };
-            Observation::Host(HostAnswer::DataDir(Box::new(data_dir)))
+            Observation::Host(HostResponse::DataDir(Box::new(data_dir)))
         };
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
         let judged = |kept: &crate::etcd_files::StoredBackup, second: bool| {

@@ -209,14 +209,14 @@ impl Findings {
         let unusable = data_dirs.unread().into_iter().find(|unread| match unread.error.fault {
             // The host can be stopped and fenced like the others, wherever its data is.
             Fault::Missing => restored(&unread.host),
-            Fault::Masked => restored(&unread.host) || self.answers(&unread.host),
-            _ => !unread.is_silent() || self.answers(&unread.host),
+            Fault::Masked => restored(&unread.host) || self.etcd_responds(&unread.host),
+            _ => !unread.is_silent() || self.etcd_responds(&unread.host),
         });
         unusable.map(Obstacle::HostUnusable).or(data_dirs.read.is_empty().then_some(Obstacle::NoHostReachable))
     }
 
     /// Whether etcd on this host has responded.
-    fn answers(&self, host: &str) -> bool {
+    fn etcd_responds(&self, host: &str) -> bool {
         let state = self.evidence.observed.on_host(host);
         state.is_some_and(|state| state.version.is_some() || state.raft_term.is_some())
     }

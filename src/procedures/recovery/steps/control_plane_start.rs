@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::counted::and_list;
 use crate::base::duration::Span;
 use crate::op::host::inspect_control_plane::{ControlPlaneState, Readiness};
-use crate::op::{self, Answered, Call, Observations};
+use crate::op::{self, Call, Observations, QueryResult};
 use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation};
 
 /// The timeout of a start or stop, which waits for kubelet and for the processes.
@@ -28,7 +28,7 @@ impl ControlPlaneStart {
         &self,
         context: &StepContext<'_>,
         observations: &'s Observations,
-    ) -> Answered<'s, ControlPlaneState> {
+    ) -> QueryResult<'s, ControlPlaneState> {
         observations.ask(context.host_name(), op::InspectControlPlane { readyz: self.ready })
     }
 

@@ -140,16 +140,16 @@ mod tests {
     use super::*;
     use crate::host::service::ServiceState;
     use crate::op::Observation;
-    use crate::op::host::{HostAnswer, OldDataState};
+    use crate::op::host::{HostResponse, OldDataState};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, with_context};
+    use crate::step::membership::tests::{ActionTestExt, with_context};
 
     fn host_observations(holds: bool, service: ServiceState, stat: PathState) -> Vec<Observation> {
         let left = OldDataState { holds, ..OldDataState::default() };
         vec![
-            Observation::Host(HostAnswer::OldData(left)),
-            Observation::Host(HostAnswer::Service(Box::new(service))),
-            Observation::Host(HostAnswer::Stat(stat)),
+            Observation::Host(HostResponse::OldData(left)),
+            Observation::Host(HostResponse::Service(Box::new(service))),
+            Observation::Host(HostResponse::Stat(stat)),
         ]
     }
 

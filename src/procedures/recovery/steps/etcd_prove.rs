@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::op::{Call, CallError, EtcdAnswer, EtcdOp, Fault, Observations, Reply, To};
+use crate::op::{Call, CallError, EtcdOp, EtcdResponse, Fault, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Probe, StepContext, not_yet, unknown};
 
 /// Verifies writes and reads through the host's member, with an empty transaction and a linearizable read.
@@ -36,7 +36,7 @@ impl Action for EtcdProve {
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
-        matches!(reply, Reply::Etcd(EtcdAnswer::Done)).then(|| json!({}))
+        matches!(reply, Reply::Etcd(EtcdResponse::Done)).then(|| json!({}))
     }
 
     fn repeatable(&self) -> bool {

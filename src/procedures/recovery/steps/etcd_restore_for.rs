@@ -124,10 +124,10 @@ impl Action for EtcdRestoreFor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::op::host::{HostAnswer, PathState};
+    use crate::op::host::{HostResponse, PathState};
     use crate::op::{HostOp, Observation, To};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, with_context, with_host_context};
+    use crate::step::membership::tests::{ActionTestExt, with_context, with_host_context};
 
     fn for_two() -> EtcdRestoreFor {
         EtcdRestoreFor {
@@ -146,10 +146,10 @@ mod tests {
             ..ServiceState::default()
         };
         vec![
-            Observation::Host(HostAnswer::Service(Box::new(service))),
-            Observation::Host(HostAnswer::Stat(made)),
-            Observation::Host(HostAnswer::Stat(proof)),
-            Observation::Host(HostAnswer::Stat(old_proof)),
+            Observation::Host(HostResponse::Service(Box::new(service))),
+            Observation::Host(HostResponse::Stat(made)),
+            Observation::Host(HostResponse::Stat(proof)),
+            Observation::Host(HostResponse::Stat(old_proof)),
         ]
     }
 

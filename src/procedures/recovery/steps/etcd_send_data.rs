@@ -131,12 +131,12 @@ impl Action for EtcdSendData {
 mod tests {
     use super::*;
     use crate::op::Observation;
-    use crate::op::host::{HostAnswer, PathState};
+    use crate::op::host::{HostResponse, PathState};
     use crate::step::Undone;
-    use crate::step::membership::tests::{WithAnswers, with_host_context};
+    use crate::step::membership::tests::{ActionTestExt, with_host_context};
 
     fn host_observations(stat: PathState, service: ServiceState) -> Vec<Observation> {
-        vec![Observation::Host(HostAnswer::Stat(stat)), Observation::Host(HostAnswer::Service(Box::new(service)))]
+        vec![Observation::Host(HostResponse::Stat(stat)), Observation::Host(HostResponse::Service(Box::new(service)))]
     }
 
     #[test]

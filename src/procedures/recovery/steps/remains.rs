@@ -7,7 +7,7 @@ use crate::cluster::observed::Remembered;
 use crate::etcd_files::summary::WriteDigest;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::host::service::ServiceState;
-use crate::op::{Answered, BackupStoreOp, DataDirState, Observations, Query};
+use crate::op::{BackupStoreOp, DataDirState, Observations, Query, QueryResult};
 use crate::procedures::recovery::assess::{
     Assessment, BackupCandidate, BackupRevision, History, Loss, RestoredBackup, read_data_dir,
 };
@@ -29,7 +29,7 @@ pub(super) struct HostRemains<'a> {
     /// `None`: the host did not respond.
     pub(super) service: Option<&'a ServiceState>,
     /// Its data directory, or the reason why it could not be read.
-    pub(super) data_dir: Answered<'a, DataDirState>,
+    pub(super) data_dir: QueryResult<'a, DataDirState>,
 }
 
 impl HostRemains<'_> {

@@ -41,9 +41,9 @@ impl Condition for ClusterVersion {
     ) -> Verdict {
         let mut message = Vec::new();
         let urls = self.hosts(context).filter_map(|host| host.client_url.as_deref());
-        let answers: Vec<_> = urls.map(|url| observations.http(HttpRequest::get(url, "/version"))).collect();
-        for answer in answers {
-            let body: Value = serde_json::from_str(&answer?.body).unwrap_or_default();
+        let responses: Vec<_> = urls.map(|url| observations.http(HttpRequest::get(url, "/version"))).collect();
+        for response in responses {
+            let body: Value = serde_json::from_str(&response?.body).unwrap_or_default();
             let version = body.get("etcdcluster").and_then(Value::as_str).unwrap_or("not known");
             message.push(version.to_owned());
         }

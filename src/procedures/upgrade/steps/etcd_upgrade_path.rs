@@ -17,7 +17,7 @@ use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
 use crate::op::host::{Command, RunOutput};
 use crate::op::http::HttpRequest;
-use crate::op::{self, Answered, DataDirState, Observations};
+use crate::op::{self, DataDirState, Observations, QueryResult};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, Undone, membership, observation};
 
 /// Computes the intermediate versions of an upgrade, and checks that etcd can start with each. Read-only.
@@ -76,7 +76,7 @@ fn programs_in(dir: &str, observations: &Observations) -> Result<Vec<room::Local
 
 impl UpgradePath {
     /// Queries the installable versions, either on this machine or on the hosts.
-    fn offers<'s>(&self, context: &StepContext<'_>, observations: &'s Observations) -> Vec<Answered<'s, RunOutput>> {
+    fn offers<'s>(&self, context: &StepContext<'_>, observations: &'s Observations) -> Vec<QueryResult<'s, RunOutput>> {
         match install(self.from.as_ref(), context) {
             Ok(Install::Binaries(dir)) => vec![observations.bastion(room::list_command(dir), false)],
             Ok(Install::Package(name)) => {
@@ -209,9 +209,9 @@ impl UpgradePath {
 /// Whether there are keys of the v2 API, according to the members that serve it. `None`: no member does. The data on disk can then
 /// only show that there are none.
 fn has_v2_keys<'u>(client_urls: impl Iterator<Item = &'u str>, observations: &Observations) -> Option<bool> {
-    let answers = client_urls.filter_map(|url| observations.http(HttpRequest::get(url, "/v2/keys/")).ok());
-    let served = answers.filter(|answer| answer.status == 200);
-    let has_keys = served.map(|answer| answer.body.contains("\"nodes\":["));
+    let responses = client_urls.filter_map(|url| observations.http(HttpRequest::get(url, "/v2/keys/")).ok());
+    let served = responses.filter(|response| response.status == 200);
+    let has_keys = served.map(|response| response.body.contains("\"nodes\":["));
     has_keys.reduce(|one, other| one || other)
 }
 
@@ -260,23 +260,23 @@ impl Action for UpgradePath {
 #[cfg(test)]
 mod tests {
     use super::{has_v2_keys, member_versions, versions_of_apt};
-    use crate::op::http::HttpAnswer;
+    use crate::op::http::HttpResponse;
     use crate::op::{Observation, Observations};
     use crate::step::membership::tests::{answering, member, observed};
 
     #[test]
     fn keys_of_the_v2_api_are_those_that_a_member_serves() {
-        let answer = |status, body: &str| {
+        let response = |status, body: &str| {
             let body = body.to_owned();
-            Observation::Http(HttpAnswer { status, body })
+            Observation::Http(HttpResponse { status, body })
         };
-        let empty = answer(200, r#"{"action":"get","node":{"dir":true}}"#);
-        let one = answer(200, r#"{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","value":"x"}]}}"#);
-        let off = answer(404, "404 page not found");
-        let served = |answers: &[Observation]| {
-            let urls = || ["http://a:2379", "http://b:2379", "http://c:2379"].into_iter().take(answers.len());
+        let empty = response(200, r#"{"action":"get","node":{"dir":true}}"#);
+        let one = response(200, r#"{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","value":"x"}]}}"#);
+        let off = response(404, "404 page not found");
+        let served = |responses: &[Observation]| {
+            let urls = || ["http://a:2379", "http://b:2379", "http://c:2379"].into_iter().take(responses.len());
             let queries = Observations::wanted(|observations| has_v2_keys(urls(), observations));
-            has_v2_keys(urls(), &answering(queries, answers))
+            has_v2_keys(urls(), &answering(queries, responses))
         };
         assert_eq!(served(std::slice::from_ref(&off)), None);
         assert_eq!(served(&[off.clone(), empty.clone()]), Some(false));

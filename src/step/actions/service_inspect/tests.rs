@@ -2,9 +2,9 @@ use super::*;
 use crate::cluster::host::Host;
 use crate::host::settings::{self, Setting, SettingFrom};
 use crate::op::Observation;
-use crate::op::host::{HostAnswer, LogState};
+use crate::op::host::{HostResponse, LogState};
 use crate::step::Undone;
-use crate::step::membership::tests::{WithAnswers, with_context};
+use crate::step::membership::tests::{ActionTestExt, with_context};
 
 fn set((key, value): &(&str, &str)) -> (String, Setting) {
     let setting = Setting { value: (*value).to_owned(), from: SettingFrom::Process };
@@ -77,7 +77,7 @@ fn failed_revert_is_not_reported_as_pending() {
 }
 
 #[test]
-fn a_process_that_cannot_be_read_has_no_known_level_and_answers_no_question_about_it() {
+fn unreadable_process_has_an_unknown_log_level() {
     let service = ServiceState {
         active: "active".to_owned(),
         main_pid: Some(41),
@@ -87,7 +87,7 @@ fn a_process_that_cannot_be_read_has_no_known_level_and_answers_no_question_abou
     assert!(!debug_until_restart(&service));
     let inspect = |process| ServiceInspect { log_level: true, process, ..ServiceInspect::default() };
     assert!(level(&service, None).starts_with("not known"));
-    let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+    let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
     with_context(|context| {
         let Err(Undone::Unknown(why)) = inspect(true).probed(context, None, &observations) else {
             panic!("what is decided by it must wait");
@@ -103,7 +103,7 @@ fn what_runs_beside_its_unit_could_not_be_stopped() {
         let service =
             ServiceState { exists, active: active.to_owned(), ports_open: ports.to_vec(), ..ServiceState::default() };
         let inspect = ServiceInspect { by_unit: true, ..ServiceInspect::default() };
-        let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+        let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
         let mut found = None;
         with_context(|context| found = Some(inspect.probed(context, None, &observations)));
         found.unwrap()
@@ -129,7 +129,7 @@ fn masked_unit_conflicts_only_while_running() {
     let inspect = ServiceInspect { by_unit: true, ..ServiceInspect::default() };
     with_context(|context| {
         let probe = |service: &ServiceState| {
-            let observations = [Observation::Host(HostAnswer::Service(Box::new(service.clone())))];
+            let observations = [Observation::Host(HostResponse::Service(Box::new(service.clone())))];
             inspect.probed(context, None, &observations)
         };
         let Err(Undone::Conflict(why)) = probe(&service) else {

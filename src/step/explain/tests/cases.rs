@@ -42,7 +42,7 @@ impl Scene {
             member: Some(member(number)),
             host: Some(format!("etcd-{number}")),
             standing: if number == 3 { Standing::Unhealthy } else { Standing::Healthy },
-            ..MemberState::without_answer(&format!("http://etcd-{number}:2379"))
+            ..MemberState::unreachable(&format!("http://etcd-{number}:2379"))
         };
         let members = (1..=3).map(row).collect();
         Self {

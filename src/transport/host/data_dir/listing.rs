@@ -83,8 +83,8 @@ mod tests {
 
     #[test]
     fn files_are_distinguished_by_their_names() {
-        let answer = "data_files:114\n20480 db\n9000 0000000000000002-00000000000186a1.snap\n12345 00000000000186a1.snap.db\n7 0000000000000000.snap.broken\nx\n\n\nlog_files:78\n64000000 0000000000000000-0000000000000000.wal\n64000000 0.tmp\n64000000 1.tmp  \n\nend N 0\n";
-        let frame = Frame::parse(fixed(answer).as_bytes(), "N").unwrap();
+        let response = "data_files:114\n20480 db\n9000 0000000000000002-00000000000186a1.snap\n12345 00000000000186a1.snap.db\n7 0000000000000000.snap.broken\nx\n\n\nlog_files:78\n64000000 0000000000000000-0000000000000000.wal\n64000000 0.tmp\n64000000 1.tmp  \n\nend N 0\n";
+        let frame = Frame::parse(fixed(response).as_bytes(), "N").unwrap();
         let found = Listing::read(&frame);
         assert_eq!((found.segments.len(), found.snaps.len()), (1, 1));
         assert_eq!(found.database, Some(20480));

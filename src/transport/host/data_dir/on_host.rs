@@ -65,8 +65,8 @@ impl HostCall<'_> {
         let judge =
             Script::new(&[read_data_dir::FUNCTIONS], "eval \"op_judge $words\"").with("words", join(task.to_argv()));
         let frame = self.run(self.scripts().step(&judge, Feed::Bytes(reader.to_vec()))).await?;
-        let answer = frame.text("judged").unwrap_or_default();
-        let Ok(found) = serde_json::from_str::<Judged>(&answer) else {
+        let response = frame.text("judged").unwrap_or_default();
+        let Ok(found) = serde_json::from_str::<Judged>(&response) else {
             lock(&self.state.judged).unable = true;
             return Ok(None);
         };

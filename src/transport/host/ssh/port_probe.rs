@@ -21,7 +21,7 @@ pub(super) enum SshPort {
 }
 
 /// Whether the port responds within this time. Also true if it cannot be probed.
-pub(super) async fn is_answered(ssh_port: &SshPort, within: Duration) -> bool {
+pub(super) async fn responds(ssh_port: &SshPort, within: Duration) -> bool {
     let SshPort::Direct(name, port) = ssh_port else {
         return true;
     };
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn open_and_refused_ports_count_as_answers() {
+    async fn open_and_refused_ports_respond() {
         let within = Duration::from_secs(10);
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let target = SshTarget {
@@ -89,14 +89,14 @@ mod tests {
         };
         let ssh_port = ssh_port(SshSettings::of(&target.arguments()).await.as_ref());
         assert_eq!(ssh_port, SshPort::Direct("127.0.0.1".to_owned(), listener.local_addr().unwrap().port()));
-        assert!(is_answered(&ssh_port, within).await);
+        assert!(responds(&ssh_port, within).await);
         drop(listener);
-        assert!(is_answered(&ssh_port, within).await);
-        assert!(is_answered(&SshPort::Indirect, Duration::ZERO).await);
+        assert!(responds(&ssh_port, within).await);
+        assert!(responds(&SshPort::Indirect, Duration::ZERO).await);
     }
 
     #[tokio::test]
-    async fn a_port_that_drops_all_packets_does_not_answer() {
+    async fn filtered_port_does_not_respond() {
         // A listener whose queue is full: further packets are dropped.
         let socket = socket_with_a_queue_of_one();
         let address = socket.local_addr().unwrap();
@@ -104,7 +104,7 @@ mod tests {
         let queued = futures_util::future::join_all(queued.into_iter().map(|one| timeout(BETWEEN, one))).await;
         assert!(queued.iter().any(Result::is_err), "the queue is full");
         let ssh_port = SshPort::Direct("127.0.0.1".to_owned(), address.port());
-        assert!(!is_answered(&ssh_port, BETWEEN * 2).await);
+        assert!(!responds(&ssh_port, BETWEEN * 2).await);
     }
 
     fn socket_with_a_queue_of_one() -> std::net::TcpListener {

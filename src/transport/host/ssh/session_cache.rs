@@ -47,7 +47,7 @@ pub(super) struct Availability {
 enum PortState {
     #[default]
     NotYet,
-    Answered,
+    Reachable,
     Unanswered(Instant),
 }
 
@@ -75,12 +75,12 @@ impl Availability {
         match self.probe {
             PortState::NotYet => Some(PROBE),
             PortState::Unanswered(_) => Some(PROBE_AGAIN),
-            PortState::Answered => None,
+            PortState::Reachable => None,
         }
     }
 
     pub(super) fn probed(&mut self, answered: bool) {
-        self.probe = if answered { PortState::Answered } else { PortState::Unanswered(Instant::now()) };
+        self.probe = if answered { PortState::Reachable } else { PortState::Unanswered(Instant::now()) };
     }
 
     /// A connection is being made.
@@ -88,7 +88,7 @@ impl Availability {
         self.silence.attempt_started(Instant::now());
     }
 
-    pub(super) fn answered(&mut self) {
+    pub(super) fn record_response(&mut self) {
         *self = Self::default();
     }
 
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_is_unreachable_when_neither_etcd_nor_ssh_answers() {
+    fn host_is_unreachable_without_etcd_and_ssh() {
         let mut availability = Availability::default();
         assert_eq!(availability.probe_time(Duration::ZERO), None, "a caller that waits for a slow login is left alone");
         assert_eq!(availability.probe_time(PROBE_AFTER), Some(PROBE));

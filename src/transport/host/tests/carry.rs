@@ -38,7 +38,7 @@ async fn a_file_from_another_host_arrives_completely_or_not_at_all() {
 
     for _ in 0..2 {
         // The second call finds the change done under its tag, and reads no file.
-        assert_eq!(world.change(carry(&file, &path, &sha256), "right").await.unwrap(), HostAnswer::Done);
+        assert_eq!(world.change(carry(&file, &path, &sha256), "right").await.unwrap(), HostResponse::Done);
         assert!(fs::read(&path).unwrap() == content);
         assert_eq!(mode(&path), 0o600);
         let _ = fs::remove_file(&file);

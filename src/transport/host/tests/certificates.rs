@@ -16,7 +16,7 @@ fn pem(years: std::ops::Range<i32>) -> (String, String) {
 
 async fn query_certificates(world: &World) -> CertificatesState {
     match world.ask(op::Certificates.into()).await.unwrap() {
-        HostAnswer::Certificates(state) => state,
+        HostResponse::Certificates(state) => state,
         other => panic!("{other:?}"),
     }
 }

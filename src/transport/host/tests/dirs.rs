@@ -15,7 +15,7 @@ use crate::op;
 async fn inspect_service(world: &World, flags: &[String]) -> ServiceState {
     write(world.path("argv"), format!("sleep\n{}\n", flags.join("\n")));
     match world.ask(op::InspectService.into()).await.unwrap() {
-        HostAnswer::Service(service) => *service,
+        HostResponse::Service(service) => *service,
         other => panic!("{other:?}"),
     }
 }
@@ -129,7 +129,7 @@ async fn the_log_is_searched_only_for_a_start_or_an_upgrade() {
         fs::create_dir_all(format!("{data}/member/wal")).unwrap();
         write(format!("{data}/member/wal/0-0.wal"), request);
         write(world.path("argv"), format!("{etcd}\n--data-dir={data}\n"));
-        let HostAnswer::Service(service) = world.ask(query).await.unwrap() else { panic!("no service") };
+        let HostResponse::Service(service) = world.ask(query).await.unwrap() else { panic!("no service") };
         assert_eq!([service.ground.v2_request, service.ground.v2_before_upgrade], expected, "{version}");
     }
 }

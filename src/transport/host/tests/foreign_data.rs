@@ -149,14 +149,14 @@ async fn a_directory_of_another_user_is_neither_offered_nor_cleaned() {
     }
     write(world.path("argv"), format!("etcd\n--data-dir={data}\n"));
 
-    let HostAnswer::OldDataDirs(state) = world.ask(op::ListOldDataDirs { whole: false }.into()).await.unwrap() else {
+    let HostResponse::OldDataDirs(state) = world.ask(op::ListOldDataDirs { whole: false }.into()).await.unwrap() else {
         panic!("unexpected answer");
     };
     assert_eq!(state.entries.iter().map(|data_dir| &data_dir.path).collect::<Vec<_>>(), [&own]);
     world.ask(op::RemoveOldDataDirs { paths: vec![planted.clone()] }.into()).await.unwrap();
     assert!(fs::exists(&planted).unwrap());
 
-    let HostAnswer::DataDir(data_dir) = world.ask(op::ReadDataDir.into()).await.unwrap() else {
+    let HostResponse::DataDir(data_dir) = world.ask(op::ReadDataDir.into()).await.unwrap() else {
         panic!("unexpected answer");
     };
     let note = format!("Ignored {planted}: it contains data owned by UID {STRANGER}, not by root or etcd's account.");

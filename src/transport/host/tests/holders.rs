@@ -51,7 +51,7 @@ impl Reader {
 
     /// A change is refused only for a holder, and the refusal names it.
     #[track_caller]
-    fn assert_outcome(self, outcome: Result<HostAnswer, CallError>) {
+    fn assert_outcome(self, outcome: Result<HostResponse, CallError>) {
         match outcome {
             Ok(_) => assert!(!self.is_holder, "{self:?}"),
             Err(error) => assert!(self.is_holder && error.message.contains("(digest) has"), "{self:?}: {error}"),
@@ -73,8 +73,8 @@ async fn a_query_is_not_taken_for_a_running_etcd() {
     for reader in READERS {
         let world = fenced();
         let inspect = Box::pin(world.ask(op::InspectService.into()));
-        let answer = reader.during(&world, &world.path("data/member/snap/db"), inspect).await;
-        let Ok(HostAnswer::Service(service)) = answer else { panic!("{answer:?}") };
+        let response = reader.during(&world, &world.path("data/member/snap/db"), inspect).await;
+        let Ok(HostResponse::Service(service)) = response else { panic!("{response:?}") };
         assert_eq!(service.holders.len(), usize::from(reader.is_holder), "{reader:?}: {:?}", service.holders);
     }
 }

@@ -11,7 +11,7 @@ const READER: &str = "p=$$; while :; do case $(tr '\\0' ' ' </proc/$p/cmdline) i
 async fn reader(world: &World) -> String {
     let query = op::RunQuery { command: Command::Script(READER.to_owned()), become_root: false };
     match world.ask(query.into()).await.unwrap() {
-        HostAnswer::Ran(RunOutput { code: 0, stdout, .. }) => stdout.trim().to_owned(),
+        HostResponse::Ran(RunOutput { code: 0, stdout, .. }) => stdout.trim().to_owned(),
         other => panic!("{other:?}"),
     }
 }

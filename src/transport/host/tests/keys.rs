@@ -14,7 +14,7 @@ async fn a_key_is_matched_with_its_certificate_and_is_not_sent() {
     write(&empty, "");
     let flags = format!("--peer-cert-file={both}\n--peer-key-file={foreign}\n--peer-trusted-ca-file={empty}");
     write(world.path("argv"), format!("sleep\n{flags}\n"));
-    let HostAnswer::Service(service) = world.ask(op::InspectService.into()).await.unwrap() else {
+    let HostResponse::Service(service) = world.ask(op::InspectService.into()).await.unwrap() else {
         panic!("the reply is not a service");
     };
     let files = &service.ground.needs.pem;

@@ -17,7 +17,7 @@ async fn a_truncated_log_reports_where_it_begins() {
     let ask = async |lines: u32, contains: Option<&str>| -> LogState {
         let op = op::Log { since: None, lines, contains: contains.map(ToOwned::to_owned) };
         match world.ask(op.into()).await.unwrap() {
-            HostAnswer::Log(log) => log,
+            HostResponse::Log(log) => log,
             other => panic!("{other:?}"),
         }
     };
@@ -37,7 +37,7 @@ async fn long_lines_are_truncated_with_a_note() {
     let long = format!("2026-11-20 12:00:00.000001 I | {} end", "y".repeat(3_000_000));
     write(world.path("log"), format!("{long}\n{}\n", "z".repeat(65_536)));
     let op = op::Log { since: None, lines: 9, contains: None };
-    let HostAnswer::Log(state) = world.ask(op.into()).await.unwrap() else { panic!("a log was asked for") };
+    let HostResponse::Log(state) = world.ask(op.into()).await.unwrap() else { panic!("a log was asked for") };
     assert_eq!(state.lines.len(), 2);
     let told = format!("[cut: the line has {} bytes]", long.len());
     assert!(state.lines[0].ends_with(&told) && state.lines[0].len() < 70_000);

@@ -40,7 +40,7 @@ impl Old {
     async fn query_old_data(&self) -> OldDataState {
         let op = op::OldData { data_dir: self.data.clone(), wal_dir: Some(self.log.clone()) };
         match self.world.ask(op.into()).await.unwrap() {
-            HostAnswer::OldData(state) => state,
+            HostResponse::OldData(state) => state,
             other => panic!("{other:?}"),
         }
     }
@@ -49,7 +49,7 @@ impl Old {
         write(self.world.path("state/c.fenced"), "");
     }
 
-    async fn send(&self, key: &str) -> Result<HostAnswer, CallError> {
+    async fn send(&self, key: &str) -> Result<HostResponse, CallError> {
         let op = op::SendData {
             data_dir: format!("{}/", self.data),
             wal_dir: Some(self.log.clone()),
@@ -59,7 +59,7 @@ impl Old {
         self.world.change(op.into(), key).await
     }
 
-    async fn delete(&self, sha256: &str, key: &str) -> Result<HostAnswer, CallError> {
+    async fn delete(&self, sha256: &str, key: &str) -> Result<HostResponse, CallError> {
         let op = op::DeleteData {
             data_dir: self.data.clone(),
             wal_dir: Some(self.log.clone()),
@@ -90,7 +90,7 @@ impl Old {
 }
 
 #[track_caller]
-fn refused(ended: Result<HostAnswer, CallError>, expected: &str) {
+fn refused(ended: Result<HostResponse, CallError>, expected: &str) {
     let error = ended.expect_err(expected);
     assert!(error.message.contains(expected), "{expected}: {error}");
 }
@@ -114,7 +114,7 @@ async fn old_data_is_complete_on_the_other_host_before_it_is_deleted() {
     drop(open);
     assert_eq!(fs::read_dir(&goal).unwrap().count(), 0, "nothing has a name before it is whole");
 
-    assert_eq!(old.send("whole").await.unwrap(), HostAnswer::Done);
+    assert_eq!(old.send("whole").await.unwrap(), HostResponse::Done);
     let archive = fs::read(&old.kept).unwrap();
     assert_eq!(archive.len() as u64, state.packed);
     assert_eq!(fs::metadata(&old.kept).unwrap().permissions().mode() & 0o777, 0o600);
@@ -239,7 +239,7 @@ async fn a_directory_that_may_not_be_etcds_is_left_alone() {
         (world.path("real"), Some(world.path("foreign")), "not etcd's"),
     ] {
         let query = op::OldData { data_dir: data_dir.clone(), wal_dir: wal_dir.clone() };
-        let HostAnswer::OldData(state) = world.ask(query.into()).await.unwrap() else {
+        let HostResponse::OldData(state) = world.ask(query.into()).await.unwrap() else {
             panic!("another answer");
         };
         assert!(state.refused.as_ref().is_some_and(|why| why.contains(expected)), "{expected}: {state:?}");

@@ -10,7 +10,7 @@ const RUN: &str = "2026-11-20-1304-k3f9";
 
 async fn list_old_data_dirs(world: &World) -> OldDataDirList {
     match world.ask(op::ListOldDataDirs { whole: true }.into()).await.unwrap() {
-        HostAnswer::OldDataDirs(state) => state,
+        HostResponse::OldDataDirs(state) => state,
         other => panic!("{other:?}"),
     }
 }

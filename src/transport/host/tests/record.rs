@@ -15,13 +15,13 @@ async fn exactly_one_of_two_operators_gets_the_marker() {
     let refused = if one.is_ok() { two } else { one }.unwrap_err();
     assert!(refused.fault == Fault::Refused && refused.message.contains(winner.run.as_str()), "{refused}");
     let clear = |run: &Marker| op::ClearMarker { run: run.run.clone(), attempt: None };
-    assert_eq!(world.ask(clear(loser).into()).await.unwrap(), HostAnswer::Done);
+    assert_eq!(world.ask(clear(loser).into()).await.unwrap(), HostResponse::Done);
     let observed = world.ask(op::ReadMarker.into()).await.unwrap();
-    assert_eq!(observed, HostAnswer::Marker(Some(winner.clone())), "only its own run clears it");
-    assert_eq!(world.ask(write_marker(winner, true)).await.unwrap(), HostAnswer::Done);
-    assert_eq!(world.ask(clear(winner).into()).await.unwrap(), HostAnswer::Done);
-    assert_eq!(world.ask(clear(winner).into()).await.unwrap(), HostAnswer::Done);
-    assert_eq!(world.ask(op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(None));
+    assert_eq!(observed, HostResponse::Marker(Some(winner.clone())), "only its own run clears it");
+    assert_eq!(world.ask(write_marker(winner, true)).await.unwrap(), HostResponse::Done);
+    assert_eq!(world.ask(clear(winner).into()).await.unwrap(), HostResponse::Done);
+    assert_eq!(world.ask(clear(winner).into()).await.unwrap(), HostResponse::Done);
+    assert_eq!(world.ask(op::ReadMarker.into()).await.unwrap(), HostResponse::Marker(None));
 }
 
 #[tokio::test]
@@ -60,9 +60,9 @@ async fn a_process_whose_run_was_taken_over_changes_neither_marker_nor_journal()
     assert!(refused.message.contains(&second.who), "{refused}");
     let clear = |by: &Marker| op::ClearMarker { run: by.run.clone(), attempt: Some(by.attempt()) };
     world.ask(clear(&first).into()).await.unwrap();
-    assert_eq!(world.ask(op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(Some(second.clone())));
+    assert_eq!(world.ask(op::ReadMarker.into()).await.unwrap(), HostResponse::Marker(Some(second.clone())));
     world.ask(clear(&second).into()).await.unwrap();
-    assert_eq!(world.ask(op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(None));
+    assert_eq!(world.ask(op::ReadMarker.into()).await.unwrap(), HostResponse::Marker(None));
     let refused = world.ask(append(&second, 2).into()).await.unwrap_err();
     assert_eq!(refused.fault, Fault::Refused, "no change without the marker");
     world.ask(append(&second, 3).into()).await.expect("the end is recorded when the marker is gone");
@@ -88,7 +88,7 @@ async fn the_copy_of_the_journal_has_each_record_once() {
     let mode = std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(&path).unwrap().permissions());
     assert_eq!(mode & 0o777, 0o600);
     let expected = "{\"seq\":1}\n{\"seq\":2}\n{\"seq\":3}\n{\"seq\":4}\n".to_owned();
-    assert_eq!(world.ask(op::ReadJournal { run }.into()).await.unwrap(), HostAnswer::Journal(Some(expected)));
+    assert_eq!(world.ask(op::ReadJournal { run }.into()).await.unwrap(), HostResponse::Journal(Some(expected)));
 }
 
 #[tokio::test]
@@ -96,17 +96,17 @@ async fn freeze_disk_clock_and_leftovers_are_reported() {
     let world = World::new();
     // The commands in this inventory do not quote the directory's name, so they fail and report it.
     assert!(world.change(op::Freeze { at_most: None }.into(), "f").await.is_err());
-    assert_eq!(world.ask(op::FreezeCheck.into()).await.unwrap(), HostAnswer::Frozen(false));
-    let HostAnswer::Disk(DiskState { free, total, device }) =
+    assert_eq!(world.ask(op::FreezeCheck.into()).await.unwrap(), HostResponse::Frozen(false));
+    let HostResponse::Disk(DiskState { free, total, device }) =
         world.ask(op::Disk { path: world.path("no/such") }.into()).await.unwrap()
     else {
         panic!("no disk");
     };
     assert!(0 < free && free <= total && device.is_some());
-    let HostAnswer::Clock(clock) = world.ask(op::Clock.into()).await.unwrap() else { panic!("no clock") };
+    let HostResponse::Clock(clock) = world.ask(op::Clock.into()).await.unwrap() else { panic!("no clock") };
     assert!(clock.round_trip_ms > 0.0 && clock.offset_ms.abs() < 1000.0, "{clock:?}");
     let left = world.ask(op::Leftovers { any_freeze: true }.into()).await.unwrap();
-    let HostAnswer::Leftovers(left) = left else { panic!("no leftovers") };
+    let HostResponse::Leftovers(left) = left else { panic!("no leftovers") };
     assert_eq!((left.fenced, left.frozen, left.marker), (false, Some(false), None));
 }
 
@@ -133,6 +133,6 @@ async fn the_last_summary_of_each_run_is_read_back_and_one_of_another_format_is_
         world.ask(append.into()).await.unwrap();
     }
     let left = world.ask(op::Leftovers { any_freeze: false }.into()).await.unwrap();
-    let HostAnswer::Leftovers(left) = left else { panic!("no leftovers") };
+    let HostResponse::Leftovers(left) = left else { panic!("no leftovers") };
     assert_eq!((left.runs, left.unreadable_runs), (vec![last], 1));
 }

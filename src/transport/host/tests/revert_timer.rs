@@ -70,7 +70,7 @@ async fn simultaneous_revert_timers_restart_members_in_turn() {
     let shown = format!("cat {}", quote(&clock));
     let passes = format!("now=$({shown}); echo $((now + $1)) >{}", quote(&clock));
     // One of the two members is unhealthy until then. The other one also responds at the address that both advertise first.
-    let answers = format!(
+    let responses = format!(
         r#"for url; do :; done
 id=1
 case $url in
@@ -82,7 +82,7 @@ esac
 printf 'etcd_server_id{{server_id="%s"}} 1\netcd_server_has_leader 1\n' $id
 printf 'etcd_server_proposals_%s_total 7\n' committed applied"#
     );
-    programs(&world, &[("date", &shown), ("sleep", &passes), ("curl", &answers)]);
+    programs(&world, &[("date", &shown), ("sleep", &passes), ("curl", &responses)]);
     for (began, turn, ahead) in [(700, 0, 0), (730, 15, 0), (711, 0, 15), (722, 15, 0)] {
         let script = revert_script(&world, Version::new(3, 5, 30), turn);
         let note = format!("\n  date +%s >{}\n", quote(&restarted));
@@ -120,7 +120,7 @@ async fn revert_is_abandoned_after_six_hours() {
     write(world.path("state/debug-log.lease"), "2026-11-20T13:30:00Z\n");
 
     let left = async || match world.ask(op::Leftovers { any_freeze: true }.into()).await.unwrap() {
-        HostAnswer::Leftovers(left) => left,
+        HostResponse::Leftovers(left) => left,
         other => panic!("{other:?}"),
     };
     let before = left().await;

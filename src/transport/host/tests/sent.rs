@@ -37,15 +37,15 @@ async fn nothing_is_written_if_the_input_breaks_off() {
         assert_eq!(world.stat(&path).await.content.as_deref(), Some("ETCD_NAME=h\n"));
     }
     let query = op::Detached { tag };
-    assert_eq!(world.ask(query.into()).await.unwrap(), HostAnswer::Detached(DetachedState::Absent));
+    assert_eq!(world.ask(query.into()).await.unwrap(), HostResponse::Detached(DetachedState::Absent));
     // The next call with the same tag succeeds.
-    assert_eq!(world.change(op, "cut").await.unwrap(), HostAnswer::Done);
+    assert_eq!(world.change(op, "cut").await.unwrap(), HostResponse::Done);
 
     let op = write_marker(&marker("2026-11-20-1304-aaaa"), false);
     let message = cut_off(scripts.direct(&op, &values).unwrap()).await;
     assert!(message.contains("\nlost\n"), "{message}");
     let read = world.ask(op::ReadMarker.into()).await.unwrap();
-    assert_eq!(read, HostAnswer::Marker(None));
+    assert_eq!(read, HostResponse::Marker(None));
 }
 
 /// Prints the command lines of the script and the processes above it, up to the one that reads the input, which says hello.

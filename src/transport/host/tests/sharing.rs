@@ -36,7 +36,7 @@ async fn clusters_on_one_host_have_their_own_marker_and_fence() {
     // The clusters release theirs one by one; those of the others stay.
     for gone in 0..=all.len() {
         for (place, (name, hosts, run)) in all.iter().enumerate() {
-            let HostAnswer::Leftovers(left) = ask(hosts, op::Leftovers { any_freeze: true }.into()).await else {
+            let HostResponse::Leftovers(left) = ask(hosts, op::Leftovers { any_freeze: true }.into()).await else {
                 panic!("no leftovers");
             };
             let stands = place >= gone;
@@ -95,11 +95,11 @@ async fn runs_exclude_each_other_if_inventories_name_one_cluster_differently() {
 
     let refused = ask(&two, write_marker(&second, false)).await.unwrap_err();
     assert!(refused.fault == Fault::Refused && refused.message.contains(first.run.as_str()), "{refused}");
-    assert_eq!(ask(&two, op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(Some(first.clone())));
+    assert_eq!(ask(&two, op::ReadMarker.into()).await.unwrap(), HostResponse::Marker(Some(first.clone())));
     // The other operator may also give the run up.
     let clear = op::ClearMarker { run: first.run.clone(), attempt: None };
     ask(&two, clear.into()).await.unwrap();
-    assert_eq!(ask(&one, op::ReadMarker.into()).await.unwrap(), HostAnswer::Marker(None));
+    assert_eq!(ask(&one, op::ReadMarker.into()).await.unwrap(), HostResponse::Marker(None));
     ask(&two, write_marker(&second, false)).await.unwrap();
 }
 
@@ -123,7 +123,7 @@ async fn a_fence_holds_under_every_name_of_the_cluster() {
         let script = crate::base::quote::quote(&format!("{values}\n{script}\n{stubs}\n{call}\n"));
         let query = op::RunQuery { command: Command::Script(format!("sh -c {script}")), become_root: true };
         match world.ask(query.into()).await.unwrap() {
-            HostAnswer::Ran(RunOutput { stdout, .. }) => stdout,
+            HostResponse::Ran(RunOutput { stdout, .. }) => stdout,
             other => panic!("{other:?}"),
         }
     };
@@ -163,7 +163,7 @@ async fn a_freeze_that_two_clusters_share_ends_with_the_last_of_them() {
     let change = async |who: usize, op: HostOp, key: &str| {
         let tag = tag(key);
         let done = clusters[who].perform("h", &op, Some(&tag), TIMEOUT, &Unwatched).await;
-        assert_eq!(done.unwrap(), HostAnswer::Done, "{key}");
+        assert_eq!(done.unwrap(), HostResponse::Done, "{key}");
     };
     let counts = async |who: usize| {
         clusters[who].perform("h", &op::FreezeCheck.into(), None, TIMEOUT, &Unwatched).await.unwrap()
@@ -171,21 +171,21 @@ async fn a_freeze_that_two_clusters_share_ends_with_the_last_of_them() {
     let freeze = || op::Freeze { at_most: None };
 
     change(0, freeze().into(), "a-1").await;
-    assert_eq!(counts(0).await, HostAnswer::Frozen(true));
-    assert_eq!(counts(1).await, HostAnswer::Frozen(false), "not on b's account yet");
+    assert_eq!(counts(0).await, HostResponse::Frozen(true));
+    assert_eq!(counts(1).await, HostResponse::Frozen(false), "not on b's account yet");
     change(1, freeze().into(), "b-1").await;
-    assert_eq!(counts(1).await, HostAnswer::Frozen(true));
+    assert_eq!(counts(1).await, HostResponse::Frozen(true));
     change(0, op::Thaw.into(), "a-2").await;
     assert!(is_frozen(), "b still works");
-    assert_eq!(counts(0).await, HostAnswer::Frozen(false), "a has let go of it");
-    assert_eq!(counts(1).await, HostAnswer::Frozen(true));
+    assert_eq!(counts(0).await, HostResponse::Frozen(false), "a has let go of it");
+    assert_eq!(counts(1).await, HostResponse::Frozen(true));
 
     // After a thaw by hand the next freeze of b takes effect again.
     std::fs::remove_file(dir.path().join("frozen")).unwrap();
-    assert_eq!(counts(1).await, HostAnswer::Frozen(false));
+    assert_eq!(counts(1).await, HostResponse::Frozen(false));
     change(1, freeze().into(), "b-2").await;
     assert!(is_frozen());
     change(1, op::Thaw.into(), "b-3").await;
     assert!(!is_frozen(), "the last one thaws");
-    assert_eq!(counts(1).await, HostAnswer::Frozen(false));
+    assert_eq!(counts(1).await, HostResponse::Frozen(false));
 }

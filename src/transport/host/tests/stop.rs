@@ -26,7 +26,7 @@ async fn the_last_member_runs_while_another_one_is_connected() {
     let start = op::Start { enable: false, unfence: true };
     ask(start.into()).await;
     let runs = async || match ask(op::InspectService.into()).await {
-        HostAnswer::Service(service) => service.main_pid.is_some(),
+        HostResponse::Service(service) => service.main_pid.is_some(),
         other => panic!("{other:?}"),
     };
 
@@ -48,7 +48,7 @@ async fn a_temporary_stop_ends_with_a_start_unless_a_permanent_one_follows() {
     let world = World::new();
     write(world.path("argv"), "sleep\n60\n");
     let service = async || match world.ask(op::InspectService.into()).await.unwrap() {
-        HostAnswer::Service(service) => service,
+        HostResponse::Service(service) => service,
         other => panic!("{other:?}"),
     };
     let start = op::Start { enable: false, unfence: false };

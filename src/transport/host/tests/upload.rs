@@ -43,7 +43,7 @@ async fn an_upload_that_breaks_off_leaves_nothing_of_that_name_and_the_next_one_
         assert_eq!(world.stat(&path).await.kind, None, "{what}");
         let query = op::Detached { tag: tag(what) };
         let begun = world.ask(query.into()).await.unwrap();
-        assert_eq!(begun, HostAnswer::Detached(DetachedState::Absent), "{what}");
+        assert_eq!(begun, HostResponse::Detached(DetachedState::Absent), "{what}");
         let _ = fs::remove_file(&part);
     };
 
@@ -76,7 +76,7 @@ async fn an_upload_that_breaks_off_leaves_nothing_of_that_name_and_the_next_one_
     // The remains of an earlier upload are not mistaken for the file.
     write(&part, &content[..content.len() / 2]);
     let done = world.change(put(&local, &path, &sha256), "whole").await.unwrap();
-    assert_eq!(done, HostAnswer::Done);
+    assert_eq!(done, HostResponse::Done);
     assert!(fs::read(&path).unwrap() == content, "it is not what was sent");
     assert!(!Path::new(&part).exists());
 }

@@ -25,12 +25,12 @@ impl Outflow {
         to: &mpsc::Sender<Portion>,
     ) -> Result<(), ExchangeError> {
         if !self.begun {
-            let answer = &output[start..];
-            let Some(end) = answer.iter().take(LONGEST_LINE).position(|byte| *byte == b'\n') else {
+            let response = &output[start..];
+            let Some(end) = response.iter().take(LONGEST_LINE).position(|byte| *byte == b'\n') else {
                 return Ok(());
             };
             self.begun = true;
-            let Some(number) = answer[..end].strip_prefix(STREAM) else {
+            let Some(number) = response[..end].strip_prefix(STREAM) else {
                 return Ok(());
             };
             let number = std::str::from_utf8(number).ok().and_then(|text| text.parse().ok());

@@ -47,8 +47,8 @@ pub(super) async fn v2_keys(dir: &Path) -> Option<u64> {
         u64::from(node["dir"].as_bool() != Some(true)) + inner.map(count).sum::<u64>()
     }
     let (status, text) = get((dir, CLIENT), "/v2/keys?recursive=true", "", HASH_TIMEOUT).await?;
-    let answer: Value = serde_json::from_str(&text).ok().filter(|_| status == 200)?;
-    answer.get("node").map(count)
+    let response: Value = serde_json::from_str(&text).ok().filter(|_| status == 200)?;
+    response.get("node").map(count)
 }
 
 /// etcd's hash at this revision. `None`: versions before 3.4 have none, and entries that only the log has may have compacted the
@@ -56,7 +56,7 @@ pub(super) async fn v2_keys(dir: &Path) -> Option<u64> {
 pub(super) async fn hashed(dir: &Path, revision: u64) -> Result<Option<Hashed>, String> {
     let why = match hashed_at(dir, revision).await {
         Err(why) => why,
-        answer => return answer,
+        response => return response,
     };
     // 3.4 does not say that a revision is compacted, but its hash of the latest revision shows it.
     match hashed_at(dir, 0).await {
@@ -75,7 +75,7 @@ async fn hashed_at(dir: &Path, revision: u64) -> Result<Option<Hashed>, String> 
         revision: u64,
     }
     #[derive(Deserialize)]
-    struct GatewayAnswer {
+    struct GatewayResponse {
         header: Header,
         #[serde(default)]
         hash: u32,
@@ -83,19 +83,19 @@ async fn hashed_at(dir: &Path, revision: u64) -> Result<Option<Hashed>, String> 
         compact_revision: i64,
     }
     let body = format!("{{\"revision\":{revision}}}");
-    let answer = get((dir, PEER), "/members/hashkv", &body, HASH_TIMEOUT).await;
-    let (status, text) = answer.ok_or("no response")?;
+    let response = get((dir, PEER), "/members/hashkv", &body, HASH_TIMEOUT).await;
+    let (status, text) = response.ok_or("no response")?;
     if status == 404 {
         return Ok(None);
     }
     if status != 200 {
         return Err(text.trim().to_owned());
     }
-    let answer: GatewayAnswer = serde_json::from_str(&text).map_err(|error| format!("no hash: {error}"))?;
+    let response: GatewayResponse = serde_json::from_str(&text).map_err(|error| format!("no hash: {error}"))?;
     Ok(Some(Hashed {
-        revision: answer.header.revision,
-        hash: answer.hash,
-        compacted: u64::try_from(answer.compact_revision).ok().filter(|at| *at > 0),
+        revision: response.header.revision,
+        hash: response.hash,
+        compacted: u64::try_from(response.compact_revision).ok().filter(|at| *at > 0),
     }))
 }
 
@@ -108,8 +108,8 @@ async fn get((dir, socket): (&Path, &str), path: &str, body: &str, timeout: Dura
     install_provider();
     let client = reqwest::Client::builder().unix_socket(short).tls_backend_preconfigured(no_tls()).timeout(timeout);
     let request = client.build().ok()?.get(format!("http://etcd{path}")).body(body.to_owned());
-    let answer = request.send().await.ok()?;
-    Some((answer.status().as_u16(), answer.text().await.ok()?))
+    let response = request.send().await.ok()?;
+    Some((response.status().as_u16(), response.text().await.ok()?))
 }
 
 fn parse(text: &str) -> Option<ServedContent> {

@@ -11,7 +11,7 @@ fn a_downgrade_that_was_stopped_is_finished_or_taken_back() {
 }
 
 #[test]
-fn a_member_that_runs_and_does_not_answer_here_is_not_to_be_started() {
+fn running_but_unreachable_member_gets_no_start_hint() {
     for (state, part) in [(showing(Symptom::Silent, silent(3)), "etcdops restart h3"), (silent(3), "firewalls")] {
         let mut evidence = evidence(true, vec![row(1), row(2), state]);
         assert!(hints(&judge(&evidence)).contains("etcdops start h3"));

@@ -325,7 +325,7 @@ fn of_lost_data_the_backup_from_before_is_named() {
 }
 
 #[test]
-fn a_client_url_at_which_a_member_does_not_answer_is_reported_with_the_right_one() {
+fn wrong_client_url_is_reported_with_the_working_one() {
     let seen = |number: u64, endpoint: &str, advertised: &[&str]| {
         let mut state = MemberState { endpoint: endpoint.to_owned(), ..row(number) };
         let urls = advertised.iter().map(ToString::to_string).collect();

@@ -3,10 +3,10 @@
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::findings::problem::Severity;
-use crate::observe::answers::{Answers, Counted, EndpointAnswers};
+use crate::observe::responses::{Counted, EndpointResponses, Responses};
 use crate::observe::rows::evidence;
 use crate::observe::sample::{self, assert_contains};
-use crate::op::etcd::StatusAnswer;
+use crate::op::etcd::EndpointStatus;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 
 fn url(host: u64) -> String {
@@ -31,33 +31,33 @@ fn member(id: u64, host: u64) -> Member {
 }
 
 /// The response of member `id` of a cluster on a host, with this number of keys.
-fn answering(host: u64, (cluster_id, id): (u64, u64), members: &[Member], keys: u64) -> EndpointAnswers {
-    let status = StatusAnswer {
+fn answering(host: u64, (cluster_id, id): (u64, u64), members: &[Member], keys: u64) -> EndpointResponses {
+    let status = EndpointStatus {
         member_id: id,
         cluster_id,
         leader: Some(members[0].id),
         revision: keys + 1,
         errors: Some(Vec::new()),
         version: "3.5.35".parse().ok(),
-        ..StatusAnswer::default()
+        ..EndpointStatus::default()
     };
-    EndpointAnswers {
+    EndpointResponses {
         status: Some(Ok((status, 1.0))),
         members: Some(Ok((Id(cluster_id), members.to_vec().into()))),
-        read: Some(Ok(crate::op::EtcdAnswer::Read {
+        read: Some(Ok(crate::op::EtcdResponse::Read {
             cluster_id: Id(cluster_id),
             revision: keys + 1,
             auth_disabled: false,
         })),
         keys: Some(Counted { keys, revision: keys + 1 }),
-        ..EndpointAnswers::new(&url(host), true, None)
+        ..EndpointResponses::new(&url(host), true, None)
     }
 }
 
-fn judged(cluster: &ClusterConfig, endpoints: Vec<EndpointAnswers>) -> Health {
-    let answers = Answers { endpoints, ..Answers::default() };
+fn judged(cluster: &ClusterConfig, endpoints: Vec<EndpointResponses>) -> Health {
+    let responses = Responses { endpoints, ..Responses::default() };
     let around = Circumstances { now: "2026-11-20T12:00:00Z".parse().unwrap(), inventory: true, voters: None };
-    verdict(&evidence(cluster, answers), cluster, around)
+    verdict(&evidence(cluster, responses), cluster, around)
 }
 
 fn only(health: &Health) -> (&str, Vec<String>) {
@@ -89,7 +89,7 @@ fn a_member_that_was_restored_alone_is_one_line_with_its_cure() {
 fn an_empty_cluster_started_by_a_package_on_a_spare_host_is_a_warning() {
     let members = three();
     let ours = |host| answering(host, (7, host), &members, 20);
-    let spare = EndpointAnswers { configured: false, ..answering(4, (9, 40), &[member(40, 4)], 0) };
+    let spare = EndpointResponses { configured: false, ..answering(4, (9, 40), &[member(40, 4)], 0) };
     let health = judged(&cluster(4), vec![ours(1), ours(2), ours(3), spare]);
     let (text, hint) = only(&health);
     assert!(text.contains("etcd-4 runs a separate cluster (0 keys"), "{text}");
@@ -120,7 +120,7 @@ fn member_with_two_endpoints_counts_once() {
     let mut cluster = cluster(1);
     cluster.hosts[0].client_url = Some(url(1));
     let started =
-        |host, started| EndpointAnswers { started: Some(started), ..answering(host, (7, 1), &[member(1, 1)], 5) };
+        |host, started| EndpointResponses { started: Some(started), ..answering(host, (7, 1), &[member(1, 1)], 5) };
     let balanced = judged(&cluster, vec![started(1, 1000.0), started(2, 1000.01)]);
     assert_ne!(balanced.state(), "split into 2 clusters of one");
     // The same name and URLs, as installed by a package, and yet another process.

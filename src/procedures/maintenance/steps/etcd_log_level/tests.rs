@@ -2,8 +2,8 @@ use super::*;
 use crate::cluster::host::Host;
 use crate::host::settings::{Setting, SettingFrom};
 use crate::op::Observation;
-use crate::op::host::{HostAnswer, LogState};
-use crate::step::membership::tests::{WithAnswers, with_context};
+use crate::op::host::{HostResponse, LogState};
+use crate::step::membership::tests::{ActionTestExt, with_context};
 
 #[test]
 fn the_level_is_set_on_the_member_of_the_host_and_not_on_one_of_this_machine() {
@@ -40,7 +40,7 @@ fn levels_have_the_names_that_the_old_logger_knows() {
             ..ServiceState::default()
         };
         let action = EtcdLogLevel { level: level.to_owned(), lasts: None };
-        let observations = [Observation::Host(HostAnswer::Service(Box::new(service)))];
+        let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
         let mut body = None;
         with_context(|context| {
             let now = StepContext { attempts, ..*context };

@@ -1,13 +1,13 @@
 //! The free space, the needed space, and the data that leaves first.
 
 use super::*;
-use crate::op::host::HostAnswer;
+use crate::op::host::HostResponse;
 use crate::op::{self, BackupStoreOp, BackupStoreResponse, HostOp, Observation, Query};
-use crate::step::condition::tests::WithAnswers;
+use crate::step::condition::tests::ConditionTestExt;
 use crate::step::membership::tests::with_context;
 
 fn has(free: u64, device: Option<&str>) -> Observation {
-    Observation::Host(HostAnswer::Disk(DiskState { free, total: 1 << 40, device: device.map(str::to_owned) }))
+    Observation::Host(HostResponse::Disk(DiskState { free, total: 1 << 40, device: device.map(str::to_owned) }))
 }
 
 fn needs(free: f64) -> DiskSpace {
@@ -148,7 +148,7 @@ fn the_helper_needs_additional_room() {
 #[test]
 fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
     let old = |packed: u64, data_used: u64| {
-        Observation::Host(HostAnswer::OldData(OldDataState {
+        Observation::Host(HostResponse::OldData(OldDataState {
             holds: true,
             packed,
             data_used,
@@ -171,8 +171,8 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
     with_context(|context| {
         assert_eq!(disk.asks(context).len(), 5, "what leaves, their disks, and that of the keeper");
         let judge = |disk: &DiskSpace, one: u64, room: u64| {
-            let answers = [old(700, 600), old(700, 600), has(one, None), has(400, None), has(room, None)];
-            disk.judged(context, &answers)
+            let responses = [old(700, 600), old(700, 600), has(one, None), has(400, None), has(room, None)];
+            disk.judged(context, &responses)
         };
         assert!(judge(&disk, 400, 1400).is_ok());
         for (one, room, fragment) in
@@ -190,8 +190,8 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
             found: vec![found("etcd-1"), found("etcd-3")],
             ..disk.clone()
         };
-        let answers = |room| [old(700, 600), has(400, None), has(room, Some("1")), has(room, Some("1"))];
-        assert!(both.judged(context, &answers(1700)).is_ok());
-        assert!(matches!(both.judged(context, &answers(1699)), Err(Unmet::No { .. })));
+        let responses = |room| [old(700, 600), has(400, None), has(room, Some("1")), has(room, Some("1"))];
+        assert!(both.judged(context, &responses(1700)).is_ok());
+        assert!(matches!(both.judged(context, &responses(1699)), Err(Unmet::No { .. })));
     });
 }

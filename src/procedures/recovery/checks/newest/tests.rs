@@ -7,13 +7,13 @@ use super::Newest;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::op::data_dir::{DataDirState, MemberRole, SetAsideData};
-use crate::op::host::{HostAnswer, RunOutput};
-use crate::op::{CallError, Fault, HttpAnswer, Observation, Query};
+use crate::op::host::{HostResponse, RunOutput};
+use crate::op::{CallError, Fault, HttpResponse, Observation, Query};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::checks::dead::Dead;
 use crate::procedures::recovery::checks::startable::Startable;
 use crate::step::StepContext;
-use crate::step::condition::tests::WithAnswers;
+use crate::step::condition::tests::ConditionTestExt;
 use crate::step::condition::{Unmet, Verdict};
 use crate::step::membership::tests::{observed, three, with_context};
 
@@ -57,11 +57,11 @@ fn old(number: u64) -> SetAsideData {
 }
 
 fn read(data_dir: DataDirState) -> Observation {
-    Observation::Host(HostAnswer::DataDir(Box::new(data_dir)))
+    Observation::Host(HostResponse::DataDir(Box::new(data_dir)))
 }
 
 fn ran(code: i32) -> Observation {
-    Observation::Host(HostAnswer::Ran(RunOutput { code, stdout: String::new(), stderr: String::new() }))
+    Observation::Host(HostResponse::Ran(RunOutput { code, stdout: String::new(), stderr: String::new() }))
 }
 
 fn gone(fault: Fault) -> Observation {
@@ -269,7 +269,7 @@ fn a_forced_start_may_be_finished() {
 }
 
 #[test]
-fn a_host_that_answers_any_other_host_is_not_dead() {
+fn host_reachable_from_any_peer_is_not_dead() {
     on_five(|context| {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
         let queries = condition.asks(context);
@@ -284,12 +284,12 @@ fn a_host_that_answers_any_other_host_is_not_dead() {
         let http = place(&|query| matches!(query, Query::Http(request) if request.url == "http://etcd-3:2380/version"));
         let from_survivor = queries.len() - 1;
         refused(
-            with(shell, Observation::Host(HostAnswer::Service(Box::default()))),
+            with(shell, Observation::Host(HostResponse::Service(Box::default()))),
             "etcd-2 is not dead: its shell responds",
         );
         refused(with(shell, gone(Fault::HostKey)), "etcd-2 is not dead");
-        let answer = HttpAnswer { status: 200, body: "{}".to_owned() };
-        refused(with(http, Observation::Http(answer)), "etcd-3 is not dead: its peer port");
+        let response = HttpResponse { status: 200, body: "{}".to_owned() };
+        refused(with(http, Observation::Http(response)), "etcd-3 is not dead: its peer port");
         refused(with(http, gone(Fault::Tls)), "etcd-3 is not dead");
         refused(with(from_survivor, ran(0)), "asked from etcd-1");
         assert!(with(from_survivor, ran(124)).is_ok());

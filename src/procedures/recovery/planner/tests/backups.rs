@@ -11,7 +11,7 @@ fn from_backup(found: &Findings, backups: &[BackupFound]) -> Vec<Choice> {
 }
 
 #[test]
-fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer() {
+fn restore_skips_only_hosts_that_are_gone() {
     let gone = found(&[Some(empty()), None, None]);
     let choice = from_backup(&gone, &[backup(1)]).remove(0);
     assert_eq!(choice.refused, None);
@@ -51,7 +51,7 @@ fn a_backup_goes_without_hosts_that_are_gone_and_not_without_those_that_answer()
 
     // No ssh, and yet its etcd responds: it is not dead.
     let mut serving = found(&[Some(DataDirState::default()), None, None]);
-    let mut row = crate::cluster::observed::MemberState::without_answer("http://etcd-2:2379");
+    let mut row = crate::cluster::observed::MemberState::unreachable("http://etcd-2:2379");
     row.host = Some("etcd-2".to_owned());
     row.version = "3.5.35".parse().ok();
     serving.evidence.observed.members.push(row);
@@ -171,7 +171,7 @@ fn the_backup_from_before_a_cluster_began_again_is_offered() {
         member: Some(member(1)),
         revision: Some(2),
         raft_index: Some(9),
-        ..MemberState::without_answer("http://etcd-1:2379")
+        ..MemberState::unreachable("http://etcd-1:2379")
     };
     serving.evidence.observed =
         Observed { quorum_proved: true, leader: Some(Id(1)), members: vec![leader], ..Observed::default() };

@@ -223,7 +223,7 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
         standing: Standing::Healthy,
         revision: Some(1),
         raft_index: Some(7),
-        ..MemberState::without_answer(&format!("http://etcd-{number}:2379"))
+        ..MemberState::unreachable(&format!("http://etcd-{number}:2379"))
     };
     let begun_again = |old: Option<DataDirState>| {
         let live = |number| {
@@ -275,7 +275,7 @@ fn followers_that_serve_the_old_data_are_offered_as_sources() {
             revision: Some(revision),
             raft_index: Some(29),
             member: Some(member(number)),
-            ..MemberState::without_answer(&format!("http://etcd-{number}:2379"))
+            ..MemberState::unreachable(&format!("http://etcd-{number}:2379"))
         };
         let mut all = found(&members().map(running).collect::<Vec<_>>());
         all.evidence.observed.cluster_id = Some(Id(9));

@@ -7,13 +7,13 @@ use super::backup_store::{BackupStoreResponse, LocalTool};
 use super::comparison::Comparison;
 use super::data_dir::DataDirState;
 use super::error::{CallError, Fault};
-use super::etcd::EtcdAnswer;
+use super::etcd::EtcdResponse;
 use super::host::inspect_control_plane::ControlPlaneState;
 use super::host::{
     CaState, CertificatesState, ClockState, DetachedState, FilePart, LeftoversState, LogState, Marker, OldDataDirList,
     OldDataState, PathState, PeerState, RecentLog, RunOutput, ServedCertificate,
 };
-use super::http::HttpAnswer;
+use super::http::HttpResponse;
 use super::keys::KeysCompared;
 use super::query::{Observation, StoreStates};
 use crate::cluster::observed::Observed;
@@ -27,7 +27,7 @@ use crate::host::settings::ConfigState;
 use crate::op::THIS_MACHINE;
 
 /// A type that a query can return.
-pub trait Answer {
+pub trait Response {
     /// Returns `None` if the observation holds another type.
     fn of(observation: &Observation) -> Option<&Self>;
 }
@@ -38,7 +38,7 @@ static WRONG_TYPE: LazyLock<CallError> =
 
 impl Observation {
     /// Returns the typed response, or the query's error.
-    pub fn read<T: Answer>(&self) -> Result<&T, &CallError> {
+    pub fn read<T: Response>(&self) -> Result<&T, &CallError> {
         match self {
             Self::Failed(error) => Err(error),
             other => T::of(other).ok_or(&WRONG_TYPE),
@@ -49,52 +49,52 @@ impl Observation {
 impl From<Result<Reply, CallError>> for Observation {
     fn from(reply: Result<Reply, CallError>) -> Self {
         match reply {
-            Ok(Reply::Host(answer)) => Self::Host(answer),
-            Ok(Reply::Http(answer)) => Self::Http(answer),
-            Ok(Reply::BackupStore(answer)) => Self::BackupStore(answer),
+            Ok(Reply::Host(response)) => Self::Host(response),
+            Ok(Reply::Http(response)) => Self::Http(response),
+            Ok(Reply::BackupStore(response)) => Self::BackupStore(response),
             Ok(Reply::Ran(ran)) => Self::Ran(ran),
-            Ok(Reply::Etcd(answer)) => Self::Etcd(Box::new(answer)),
+            Ok(Reply::Etcd(response)) => Self::Etcd(Box::new(response)),
             Err(error) => Self::Failed(error),
         }
     }
 }
 
 /// Extracts a response of type `T` from a reply.
-pub fn answer_in<T: Answer + Clone>(reply: Result<Reply, CallError>) -> Result<T, CallError> {
+pub fn extract_response<T: Response + Clone>(reply: Result<Reply, CallError>) -> Result<T, CallError> {
     Observation::from(reply).read().cloned().map_err(Clone::clone)
 }
 
 /// Defines `HostResponse` and its conversions. `in Box<T>` stores a large variant in a box.
-macro_rules! host_answers {
-    ($($variant:ident($answer:ty $(, in $boxed:ty)?),)*) => {
+macro_rules! host_responses {
+    ($($variant:ident($response:ty $(, in $boxed:ty)?),)*) => {
         /// A host's response to any operation.
         #[derive(Clone, Debug, PartialEq)]
-        pub enum HostAnswer {
-            $($variant(host_answers!(@held $answer $(, $boxed)?)),)*
+        pub enum HostResponse {
+            $($variant(host_responses!(@held $response $(, $boxed)?)),)*
             /// The output of a command.
             Ran(RunOutput),
             /// A change has completed.
             Done,
         }
 
-        $(impl From<$answer> for HostAnswer {
-            fn from(answer: $answer) -> Self {
-                Self::$variant(answer.into())
+        $(impl From<$response> for HostResponse {
+            fn from(response: $response) -> Self {
+                Self::$variant(response.into())
             }
         })*
 
-        answers! { $($answer: Observation::Host(HostAnswer::$variant(seen)) => seen,)* }
+        responses! { $($response: Observation::Host(HostResponse::$variant(value)) => value,)* }
     };
-    (@held $answer:ty) => { $answer };
-    (@held $answer:ty, $boxed:ty) => { $boxed };
+    (@held $response:ty) => { $response };
+    (@held $response:ty, $boxed:ty) => { $boxed };
 }
 
-macro_rules! answers {
-    ($($answer:ty: $place:pat => $seen:ident,)*) => {
-        $(impl Answer for $answer {
-            fn of(seen: &Observation) -> Option<&Self> {
-                match seen {
-                    $place => Some($seen),
+macro_rules! responses {
+    ($($response:ty: $place:pat => $value:ident,)*) => {
+        $(impl Response for $response {
+            fn of(value: &Observation) -> Option<&Self> {
+                match value {
+                    $place => Some($value),
                     _ => None,
                 }
             }
@@ -102,26 +102,26 @@ macro_rules! answers {
     };
 }
 
-answers! {
-    Observed: Observation::Cluster(observed) => observed,
-    RunOutput: Observation::Host(HostAnswer::Ran(observed)) | Observation::Ran(observed) => observed,
-    EtcdAnswer: Observation::Etcd(observed) => observed,
-    HttpAnswer: Observation::Http(observed) => observed,
-    StoreStates: Observation::Hashes(state) => state,
-    Comparison: Observation::Comparison(observed) => observed,
-    Report: Observation::Health(observed) => observed,
-    BackupList: Observation::BackupStore(BackupStoreResponse::BackupList(observed)) => observed,
-    Sent: Observation::BackupStore(BackupStoreResponse::Sent(observed)) => observed,
-    Vec<OffSiteCopies>: Observation::BackupStore(BackupStoreResponse::OffSiteCopies(observed)) => observed,
-    Option<Box<StoredBackup>>: Observation::BackupStore(BackupStoreResponse::Found(observed)) => observed,
-    Option<LocalTool>: Observation::BackupStore(BackupStoreResponse::Tool(observed)) => observed,
-    KeysCompared: Observation::BackupStore(BackupStoreResponse::KeysCompared(observed)) => observed,
-    Leased: Observation::BackupStore(BackupStoreResponse::Leased(observed)) => observed,
-    Vec<WriteDigest>: Observation::BackupStore(BackupStoreResponse::RecentWrites(observed)) => observed,
-    u64: Observation::BackupStore(BackupStoreResponse::Room(observed)) => observed,
+responses! {
+    Observed: Observation::Cluster(value) => value,
+    RunOutput: Observation::Host(HostResponse::Ran(value)) | Observation::Ran(value) => value,
+    EtcdResponse: Observation::Etcd(value) => value,
+    HttpResponse: Observation::Http(value) => value,
+    StoreStates: Observation::Hashes(value) => value,
+    Comparison: Observation::Comparison(value) => value,
+    Report: Observation::Health(value) => value,
+    BackupList: Observation::BackupStore(BackupStoreResponse::BackupList(value)) => value,
+    Sent: Observation::BackupStore(BackupStoreResponse::Sent(value)) => value,
+    Vec<OffSiteCopies>: Observation::BackupStore(BackupStoreResponse::OffSiteCopies(value)) => value,
+    Option<Box<StoredBackup>>: Observation::BackupStore(BackupStoreResponse::Found(value)) => value,
+    Option<LocalTool>: Observation::BackupStore(BackupStoreResponse::Tool(value)) => value,
+    KeysCompared: Observation::BackupStore(BackupStoreResponse::KeysCompared(value)) => value,
+    Leased: Observation::BackupStore(BackupStoreResponse::Leased(value)) => value,
+    Vec<WriteDigest>: Observation::BackupStore(BackupStoreResponse::RecentWrites(value)) => value,
+    u64: Observation::BackupStore(BackupStoreResponse::Room(value)) => value,
 }
 
-host_answers! {
+host_responses! {
     Authority(CaState),
     Certificates(CertificatesState),
     Clock(ClockState),
@@ -148,7 +148,7 @@ host_answers! {
     UpgradeBackups(Vec<super::host::upgrade_backups::UpgradeBackup>),
 }
 
-impl From<RunOutput> for HostAnswer {
+impl From<RunOutput> for HostResponse {
     fn from(ran: RunOutput) -> Self {
         Self::Ran(ran)
     }

@@ -6,9 +6,9 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::metrics::Metrics;
 use crate::cluster::proxy::is_proxy_list;
 use crate::host::service::ServiceState;
-use crate::op::etcd::{LeasedCount, MemberList, StatusAnswer};
+use crate::op::etcd::{EndpointStatus, LeasedCount, MemberList};
 use crate::op::host::RecentLog;
-use crate::op::{CallError, EtcdAnswer, HttpAnswer};
+use crate::op::{CallError, EtcdResponse, HttpResponse};
 
 /// A query to an endpoint or to its host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -47,21 +47,21 @@ pub enum EndpointQuestion {
 
 /// All responses from one client URL.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct EndpointAnswers {
+pub struct EndpointResponses {
     pub url: String,
     /// The operator named it; otherwise it comes from the member list or a host's `client_url`.
     pub configured: bool,
     /// The member that has this URL, according to the member list.
     pub expected: Option<Id>,
     /// With the response time in milliseconds.
-    pub status: Option<Result<(StatusAnswer, f64), CallError>>,
+    pub status: Option<Result<(EndpointStatus, f64), CallError>>,
     pub members: Option<Result<(Id, MemberList), CallError>>,
-    pub read: Option<Result<EtcdAnswer, CallError>>,
-    pub version: Option<Result<HttpAnswer, CallError>>,
-    pub ready: Option<Result<HttpAnswer, CallError>>,
-    pub peer_version: Option<Result<HttpAnswer, CallError>>,
-    pub peer_members: Option<Result<HttpAnswer, CallError>>,
-    pub metrics: Option<Result<HttpAnswer, CallError>>,
+    pub read: Option<Result<EtcdResponse, CallError>>,
+    pub version: Option<Result<HttpResponse, CallError>>,
+    pub ready: Option<Result<HttpResponse, CallError>>,
+    pub peer_version: Option<Result<HttpResponse, CallError>>,
+    pub peer_members: Option<Result<HttpResponse, CallError>>,
+    pub metrics: Option<Result<HttpResponse, CallError>>,
     /// In bytes, from the metrics.
     pub quota: Option<u64>,
     /// Its metrics count writes that were refused for lack of space.
@@ -70,7 +70,7 @@ pub struct EndpointAnswers {
     pub started: Option<f64>,
     /// All metrics, if the survey reads them.
     pub all_metrics: Option<Metrics>,
-    pub old_keys: Option<Result<HttpAnswer, CallError>>,
+    pub old_keys: Option<Result<HttpResponse, CallError>>,
     pub keys: Option<Counted>,
     pub leased: Option<LeasedCount>,
 }
@@ -83,12 +83,12 @@ pub struct Counted {
     pub revision: u64,
 }
 
-impl EndpointAnswers {
+impl EndpointResponses {
     pub fn new(url: &str, configured: bool, expected: Option<Id>) -> Self {
         Self { url: url.to_owned(), configured, expected, ..Self::default() }
     }
 
-    pub fn status_ok(&self) -> Option<&StatusAnswer> {
+    pub fn status_ok(&self) -> Option<&EndpointStatus> {
         Some(&self.status.as_ref()?.as_ref().ok()?.0)
     }
 
@@ -108,15 +108,15 @@ impl EndpointAnswers {
 
     /// Whether a linearizable read reached quorum.
     pub fn proves_quorum(&self) -> bool {
-        matches!(self.read, Some(Ok(EtcdAnswer::Read { .. } | EtcdAnswer::ReadDenied)))
-            || matches!(&self.ready, Some(Ok(answer)) if answer.status == 200)
+        matches!(self.read, Some(Ok(EtcdResponse::Read { .. } | EtcdResponse::ReadDenied)))
+            || matches!(&self.ready, Some(Ok(response)) if response.status == 200)
     }
 }
 
 /// Everything that a survey collected.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Answers {
-    pub endpoints: Vec<EndpointAnswers>,
+pub struct Responses {
+    pub endpoints: Vec<EndpointResponses>,
     pub services: BTreeMap<String, Result<ServiceState, CallError>>,
     pub logs: BTreeMap<String, RecentLog>,
 }
