@@ -34,7 +34,7 @@ fn damaged(file: &str, path: &Path, why: &str) -> PemError {
 #[derive(Debug)]
 pub struct TlsMaterial {
     /// The CAs that are trusted; none: those of this machine.
-    pub authorities: Vec<CertificateDer<'static>>,
+    pub cas: Vec<CertificateDer<'static>>,
     /// Our own certificate with its chain, and the key.
     pub identity: Option<Identity>,
     /// Notes for the operator.
@@ -44,7 +44,7 @@ pub struct TlsMaterial {
 impl TlsMaterial {
     /// The first CA to expire on the chain of the client certificate.
     pub fn own_limiting_ca(&self) -> Option<Certificate> {
-        super::certificate::find_limiting_ca(&self.identity.as_ref()?.chain, &self.authorities)
+        super::certificate::find_limiting_ca(&self.identity.as_ref()?.chain, &self.cas)
     }
 
     /// The certificate with which we identify ourselves.
@@ -67,7 +67,7 @@ impl std::fmt::Debug for Identity {
 
 /// Reads the files and checks that the key belongs to the certificate.
 pub fn read(files: &TlsFiles) -> Result<TlsMaterial, PemError> {
-    let authorities = match &files.ca {
+    let cas = match &files.ca {
         Some(path) => certificates("CA bundle", path)?,
         None => Vec::new(),
     };
@@ -78,7 +78,7 @@ pub fn read(files: &TlsFiles) -> Result<TlsMaterial, PemError> {
         (None, Some(given)) => return Err(half(given, "certificate")),
     };
     let warnings = files.key.as_deref().and_then(warn_if_world_readable).into_iter().collect();
-    Ok(TlsMaterial { authorities, identity, warnings })
+    Ok(TlsMaterial { cas, identity, warnings })
 }
 
 /// Checks that the file contains a certificate, before its key is known.

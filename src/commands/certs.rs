@@ -12,7 +12,7 @@ use super::logs::select_hosts;
 use crate::base::duration::Span;
 use crate::base::files::{LONGEST_TEXT, read_limited};
 use crate::base::quote::quote;
-use crate::cluster::certificate::{Authority, Certificate, all};
+use crate::cluster::certificate::{Certificate, CertificateAuthority, all};
 use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::observe::see;
 use crate::op::host::{CertificateState, CertificatesState};
@@ -202,7 +202,7 @@ async fn replace(context: &Context, args: &ReplaceCaArgs) -> Result<Exit, Failur
     let [new] = found.as_slice() else {
         return Err(Failure::usage(format!("cannot use {name}: it contains {} certificates, expected 1", found.len())));
     };
-    if !new.authority {
+    if !new.is_ca {
         return Err(Failure::usage(format!("cannot use {name}: {} is not a CA", new.subject)));
     }
     let ca_key = key_location(&args.ca_key)?;
@@ -223,7 +223,7 @@ fn require_key(key: &str, new: &str, file: &Path) -> Result<(), Failure> {
     }
     let read = read_limited(Path::new(key), LONGEST_TEXT)
         .map_err(|error| Failure::usage(format!("cannot read the CA key {key}: {error}")))?;
-    let found = Authority::of(&read, &all(new));
+    let found = CertificateAuthority::of(&read, &all(new));
     found.map(drop).map_err(|why| {
         Failure::refused(format!("{key} cannot sign for {}: {why}", file.display())).cause("nothing was changed")
     })
@@ -263,12 +263,12 @@ mod tests {
     use super::*;
     use crate::base::clock::now;
     use crate::base::files::write_private;
-    use crate::cluster::certificate::new_authority;
+    use crate::cluster::certificate::new_ca;
 
     #[test]
-    fn the_key_of_another_authority_is_refused() {
+    fn the_key_of_another_ca_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let [old, new] = ["old", "new"].map(|name| new_authority(name, now()).unwrap());
+        let [old, new] = ["old", "new"].map(|name| new_ca(name, now()).unwrap());
         let judged = |key: &str| {
             let place = dir.path().join("ca.key");
             write_private(&place, key.as_bytes()).unwrap();
@@ -284,7 +284,7 @@ mod tests {
     fn retiring_a_ca_counts_every_client_certificate_and_records_no_key() {
         let dir = tempfile::tempdir().unwrap();
         let [(general, first), (special, second)] = ["general", "special"].map(|name| {
-            let (path, made) = (dir.path().join(name), new_authority(name, now()).unwrap());
+            let (path, made) = (dir.path().join(name), new_ca(name, now()).unwrap());
             write_private(&path, format!("{}{}", made.certificate, made.key).as_bytes()).unwrap();
             (TlsFiles { cert: Some(path), ..TlsFiles::default() }, made.certificate)
         });

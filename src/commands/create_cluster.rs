@@ -1,7 +1,7 @@
 //! `create-cluster`: runs the runbook of that name. Before that it checks the DNS records from this machine, and makes a certificate authority
 //! if there is none.
 
-mod authority;
+mod ca;
 
 use std::time::Duration;
 
@@ -52,14 +52,14 @@ pub async fn run(context: &Context, args: &CreateClusterArgs) -> Result<Exit, Fa
         check_records(context, &settings, &args.hosts, &discovery).await?;
     }
     if args.tls {
-        let authority = authority::prepare(context, &settings, args).await?;
-        if !authority.written {
+        let ca = ca::prepare(context, &settings, args).await?;
+        if !ca.written {
             // There is nothing yet that these files could reach.
             settings.cluster.tls = TlsFiles::default();
             settings.cluster.hosts.iter_mut().for_each(|host| host.tls = None);
         }
-        parameters.insert("ca".to_owned(), json!(authority.certificate));
-        parameters.insert("ca_key".to_owned(), json!(authority.key));
+        parameters.insert("ca".to_owned(), json!(ca.certificate));
+        parameters.insert("ca_key".to_owned(), json!(ca.key));
         parameters.insert("valid_for".to_owned(), json!(args.valid_for));
     }
     if let Some(ca) = settings.cluster.tls.ca.as_ref().filter(|ca| !ca.exists()) {

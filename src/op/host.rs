@@ -18,7 +18,7 @@ pub mod discard;
 pub mod disk;
 pub mod drop_override;
 pub mod fence;
-pub mod find_authority;
+pub mod find_ca;
 pub mod freeze;
 pub mod freeze_check;
 pub mod inspect_control_plane;
@@ -94,7 +94,7 @@ pub use certificates::{CertificateState, CertificatesState};
 pub use clock::ClockState;
 pub use command::{Command, RunOutput};
 pub use detached::DetachedState;
-pub use find_authority::{AuthorityKey, CaState};
+pub use find_ca::{CaKey, CaState};
 pub use log::LogState;
 pub use old_data::OldDataState;
 pub use old_data_dirs::{OldDataDir, OldDataDirList};
@@ -243,7 +243,7 @@ operations! {
         clock::Clock,
         detached::Detached,
         disk::Disk,
-        find_authority::FindAuthority,
+        find_ca::FindCa,
         freeze_check::FreezeCheck,
         inspect_control_plane::InspectControlPlane,
         inspect_for_upgrade::InspectForUpgrade,

@@ -122,7 +122,7 @@ responses! {
 }
 
 host_responses! {
-    Authority(CaState),
+    Ca(CaState),
     Certificates(CertificatesState),
     Clock(ClockState),
     Config(ConfigState, in Box<ConfigState>),

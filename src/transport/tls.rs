@@ -26,7 +26,7 @@ pub enum TlsError {
     #[error(transparent)]
     Files(#[from] tls::PemError),
     #[error("cannot use the CA bundle {}: none of its certificates is supported", path.display())]
-    Authority { path: PathBuf },
+    Ca { path: PathBuf },
     #[error("no CA certificates are installed on this machine (use --cacert)")]
     NoRoots,
 }
@@ -87,10 +87,9 @@ impl Tls {
     pub fn load(files: &TlsFiles) -> Result<Self, TlsError> {
         install_provider();
         let material = tls::read(files)?;
-        let own =
-            material.identity.as_ref().and_then(|own| OwnCertificate::of(own, &material.authorities)).map(Arc::new);
+        let own = material.identity.as_ref().and_then(|own| OwnCertificate::of(own, &material.cas)).map(Arc::new);
         let verifier = match &files.ca {
-            Some(path) => OnceLock::from(Some(trusted(material.authorities, path)?)),
+            Some(path) => OnceLock::from(Some(trusted(material.cas, path)?)),
             None => OnceLock::new(),
         };
         Ok(Self {
@@ -169,8 +168,8 @@ impl Tls {
     }
 }
 
-fn trusted(authorities: Vec<CertificateDer<'static>>, path: &Path) -> Result<Verifier, TlsError> {
-    Verifier::trusting(authorities).ok_or_else(|| TlsError::Authority { path: path.to_owned() })
+fn trusted(cas: Vec<CertificateDer<'static>>, path: &Path) -> Result<Verifier, TlsError> {
+    Verifier::trusting(cas).ok_or_else(|| TlsError::Ca { path: path.to_owned() })
 }
 
 /// Which check failed, and what to do about it. `own`: the certificate that was sent.

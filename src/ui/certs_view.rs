@@ -57,7 +57,7 @@ pub fn json(cluster: &str, overview: &Overview, now: Timestamp) -> Value {
             "not_before": rfc3339(certificate.not_before),
             "not_after": rfc3339(certificate.not_after),
             "days_left": certificate.not_after.duration_since(now).as_hours().div_euclid(24),
-            "authority": certificate.authority,
+            "authority": certificate.is_ca,
             "fingerprint": certificate.fingerprint,
             "uses": found.uses,
             "places": found.places.iter().map(|(path, hosts)| json!({ "path": path, "hosts": hosts })).collect::<Vec<_>>(),

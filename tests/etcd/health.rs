@@ -39,9 +39,9 @@ pub fn configured(endpoints: Vec<String>, tls: TlsFiles) -> ClusterConfig {
 }
 
 pub fn cluster_of(etcds: &Etcds) -> ClusterConfig {
-    let tls = etcds.authority.as_ref().map_or_else(TlsFiles::default, |authority| {
-        let (cert, key) = authority.client();
-        TlsFiles { ca: Some(authority.certificate.clone()), cert: Some(cert), key: Some(key) }
+    let tls = etcds.ca.as_ref().map_or_else(TlsFiles::default, |ca| {
+        let (cert, key) = ca.client();
+        TlsFiles { ca: Some(ca.certificate.clone()), cert: Some(cert), key: Some(key) }
     });
     configured(etcds.urls(), tls)
 }
@@ -230,10 +230,10 @@ async fn the_commands_print_documents_and_their_exit_codes() {
     until(&cluster, "healthy", all_healthy).await;
     let cli = Cli::new();
     let endpoints = etcds.urls().join(",");
-    let authority = etcds.authority.as_ref().unwrap();
-    let (cert, key) = authority.client();
+    let ca = etcds.ca.as_ref().unwrap();
+    let (cert, key) = ca.client();
     let path = |path: &std::path::Path| path.to_string_lossy().into_owned();
-    let files = [path(&authority.certificate), path(&cert), path(&key)];
+    let files = [path(&ca.certificate), path(&cert), path(&key)];
     let run = |arguments: &[&str]| {
         let all = [
             "--endpoints",

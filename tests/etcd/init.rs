@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 
-use crate::support::certificates::Authority;
+use crate::support::certificates::CertificateAuthority;
 use crate::support::cli::{Cli, program_path};
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::terminal::{Terminal, keys};
@@ -37,7 +37,7 @@ fn terminal(cli: &Cli, words: &str) -> Terminal {
 #[test]
 fn init_asks_for_everything_that_is_missing() {
     let (etcds, cli) = cluster(2);
-    Authority::new(&cli.work(), "another CA");
+    CertificateAuthority::new(&cli.work(), "another CA");
     let address = etcds.url(0).replace("https://", "");
     let mut init = terminal(&cli, "init");
     for (explanation, question, response) in [

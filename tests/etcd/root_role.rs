@@ -31,7 +31,7 @@ fn with_users(version: &str, members: usize) -> Etcds {
 
 /// Runs a command with a client certificate that has this common name.
 fn run_as(etcds: &Etcds, common_name: &str, command: &str) -> Ran {
-    etcds.authority.as_ref().unwrap().issue_as(etcds.root.path(), "user", &[], common_name);
+    etcds.ca.as_ref().unwrap().issue_as(etcds.root.path(), "user", &[], common_name);
     let mut cli = Cli::new();
     if command.contains("--user") {
         cli.set("ETCDOPS_PASSWORD", "secret");

@@ -151,9 +151,9 @@ fn without_hosts() -> Cli {
 }
 
 fn tls_flags(etcds: &Etcds) -> Vec<String> {
-    let authority = etcds.authority.as_ref().unwrap();
-    let (cert, key) = authority.client();
-    let files = [("cacert", &authority.certificate), ("cert", &cert), ("key", &key)];
+    let ca = etcds.ca.as_ref().unwrap();
+    let (cert, key) = ca.client();
+    let files = [("cacert", &ca.certificate), ("cert", &cert), ("key", &key)];
     files.map(|(flag, path)| format!("--{flag}={}", path.display())).into()
 }
 

@@ -121,14 +121,14 @@ fn client_under_an_intermediate(lab: &Lab) {
 
 #[test]
 fn the_authority_is_replaced_while_clients_write() {
-    another_authority("3.6.16", |lab, words| {
+    another_ca("3.6.16", |lab, words| {
         lab.etcdops(words).good();
     });
 }
 
 #[test]
 fn the_authority_is_replaced_also_after_kills_and_lost_hosts() {
-    another_authority("3.4.23", interrupted);
+    another_ca("3.4.23", interrupted);
 }
 
 /// A host loses its power in the middle, and etcdops is killed.
@@ -141,7 +141,7 @@ fn interrupted(lab: &Lab, words: &[&str]) {
     assert_eq!(resumed.code, Some(0), "{words:?}: {resumed:#?}");
 }
 
-fn another_authority(version: &str, carry_out: fn(&Lab, &[&str])) {
+fn another_ca(version: &str, carry_out: fn(&Lab, &[&str])) {
     let with = ["--members", "3", "--spare", "1", "--etcd", version, "--tls", "--client-cert-auth"];
     let lab = Lab::up(&with);
     let pki = lab.dir().join("pki");

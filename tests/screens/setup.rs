@@ -14,7 +14,7 @@ use etcdops::ui::screen::Screen;
 use etcdops::ui::{OutputOptions, Ui, backups_view, certs_view, clean_view};
 use jiff::{SignedDuration, Timestamp};
 
-use crate::support::certificates::Authority;
+use crate::support::certificates::CertificateAuthority;
 use crate::support::cli::{Cli, program_path};
 use crate::support::terminal::{MENU, Terminal, screen};
 
@@ -135,7 +135,7 @@ fn backups() {
 #[test]
 fn certificates() {
     let directory = tempfile::tempdir().unwrap();
-    let ca = Authority::new(directory.path(), "prod-ca");
+    let ca = CertificateAuthority::new(directory.path(), "prod-ca");
     let states = [("etcd-1", (2027, 1, 8)), ("etcd-2", (2027, 11, 1))].map(|(host, until)| {
         ca.issue_until(directory.path(), host, &[host], host, until);
         let file = CertificateState {

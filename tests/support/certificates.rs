@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair, SanType};
 
 /// Signs certificates into a directory.
-pub struct Authority {
+pub struct CertificateAuthority {
     issuer: CertifiedIssuer<'static, KeyPair>,
     dir: PathBuf,
     /// The CA's own certificate.
     pub certificate: PathBuf,
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// The CA's certificate is `ca.pem`; a client certificate for `root` is next to it.
     pub fn new(dir: &Path, name: &str) -> Self {
         let mut params = CertificateParams::default();
@@ -22,9 +22,9 @@ impl Authority {
         let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
         let certificate = dir.join("ca.pem");
         write(&certificate, &issuer.pem());
-        let authority = Self { issuer, dir: dir.to_owned(), certificate };
-        authority.issue_as(dir, "client", &[], "root");
-        authority
+        let ca = Self { issuer, dir: dir.to_owned(), certificate };
+        ca.issue_as(dir, "client", &[], "root");
+        ca
     }
 
     /// The client certificate and its key.

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use super::certificates::Authority;
+use super::certificates::CertificateAuthority;
 
 /// The version that most tests use.
 pub const USUAL: &str = "3.5.35";
@@ -86,7 +86,7 @@ pub struct Etcds {
     pub root: TempDir,
     pub version: String,
     pub nodes: Vec<Node>,
-    pub authority: Option<Authority>,
+    pub ca: Option<CertificateAuthority>,
     flags: Vec<String>,
 }
 
@@ -94,12 +94,12 @@ impl Etcds {
     /// `count` members of `version` with these additional flags, started; nothing is waited for.
     pub fn start(version: &str, count: usize, secure: bool, flags: &[&str]) -> Self {
         let root = tempfile::Builder::new().prefix("etcdops-etcd-").tempdir().unwrap();
-        let authority = secure.then(|| Authority::new(root.path(), "etcdops test authority"));
+        let ca = secure.then(|| CertificateAuthority::new(root.path(), "etcdops test authority"));
         let mut cluster = Self {
             version: version.to_owned(),
             nodes: Vec::new(),
             flags: flags.iter().map(ToString::to_string).collect(),
-            authority,
+            ca,
             root,
         };
         for index in 0..count {
@@ -116,8 +116,8 @@ impl Etcds {
     pub fn prepare(&mut self, name: &str) -> usize {
         let dir = self.root.path().join(name);
         std::fs::create_dir(&dir).unwrap();
-        if let Some(authority) = &self.authority {
-            authority.issue(&dir, "server", &["localhost", "127.0.0.1"]);
+        if let Some(ca) = &self.ca {
+            ca.issue(&dir, "server", &["localhost", "127.0.0.1"]);
         }
         self.nodes.push(Node {
             name: name.to_owned(),
@@ -137,7 +137,7 @@ impl Etcds {
     }
 
     fn scheme(&self) -> &'static str {
-        if self.authority.is_some() { "https" } else { "http" }
+        if self.ca.is_some() { "https" } else { "http" }
     }
 
     pub fn url(&self, index: usize) -> String {
@@ -174,9 +174,9 @@ impl Etcds {
         ] {
             command.arg(format!("--{flag}={value}"));
         }
-        if let Some(authority) = &self.authority {
+        if let Some(issuer) = &self.ca {
             let file = |name: &str| node.dir.join(name).to_string_lossy().into_owned();
-            let ca = authority.certificate.to_string_lossy().into_owned();
+            let ca = issuer.certificate.to_string_lossy().into_owned();
             for part in ["", "peer-"] {
                 command.arg(format!("--{part}cert-file={}", file("server.pem")));
                 command.arg(format!("--{part}key-file={}", file("server.key")));
@@ -228,9 +228,9 @@ impl Etcds {
         let mut command = Command::new(programs(&self.version).join("etcdctl"));
         command.env_clear().env("ETCDCTL_API", "3");
         command.args(["--endpoints", &self.url(index)]);
-        if let Some(authority) = &self.authority {
-            let (cert, key) = authority.client();
-            command.arg("--cacert").arg(&authority.certificate);
+        if let Some(ca) = &self.ca {
+            let (cert, key) = ca.client();
+            command.arg("--cacert").arg(&ca.certificate);
             command.arg("--cert").arg(cert).arg("--key").arg(key);
         }
         command.args(arguments).output().unwrap()

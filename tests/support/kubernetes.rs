@@ -12,7 +12,7 @@ use base64::Engine as _;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::certificates::Authority;
+use super::certificates::CertificateAuthority;
 use super::etcd::{Etcds, Port};
 use super::lab::Finished;
 use super::wait_until;
@@ -78,9 +78,9 @@ impl Kubernetes {
     /// `keys` names the aescbc keys for Secrets, as in [`Self::restart_api_server`].
     pub fn start(etcds: &Etcds, keys: &[&str]) -> Self {
         let mut flags = vec![format!("--etcd-servers={}", etcds.urls().join(","))];
-        if let Some(authority) = &etcds.authority {
-            let (certificate, key) = authority.client();
-            flags.push(format!("--etcd-cafile={}", authority.certificate.display()));
+        if let Some(ca) = &etcds.ca {
+            let (certificate, key) = ca.client();
+            flags.push(format!("--etcd-cafile={}", ca.certificate.display()));
             flags.push(format!("--etcd-certfile={}", certificate.display()));
             flags.push(format!("--etcd-keyfile={}", key.display()));
         }
@@ -103,7 +103,7 @@ impl Kubernetes {
 
     fn write_credentials(&self) {
         let directory = self.directory.path();
-        Authority::new(directory, "kubernetes").issue(directory, "server", &["localhost", "127.0.0.1"]);
+        CertificateAuthority::new(directory, "kubernetes").issue(directory, "server", &["localhost", "127.0.0.1"]);
         let signer = rcgen::KeyPair::generate().unwrap();
         self.write("accounts.key", &signer.serialize_pem());
         self.write("accounts.pub", &signer.public_key_pem());

@@ -7,8 +7,8 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 
 use super::World;
 use super::state::{SimHost, State, time_at};
-use etcdops::cluster::certificate::{Authority, Certificate, Terms, all, pem};
-use etcdops::op::host::{AuthorityKey, CaState, CertificateState, Issuer, ServedCertificate};
+use etcdops::cluster::certificate::{Certificate, CertificateAuthority, Terms, all, pem};
+use etcdops::op::host::{CaKey, CaState, CertificateState, Issuer, ServedCertificate};
 use etcdops::op::{self, Fault};
 
 /// etcd's own certificate, for clients and for peers.
@@ -25,7 +25,7 @@ struct Known {
 }
 
 /// Two CAs: one that everybody trusts, and one that may follow it.
-static AUTHORITIES: LazyLock<[Known; 2]> = LazyLock::new(|| ["first", "second"].map(known));
+static CAS: LazyLock<[Known; 2]> = LazyLock::new(|| ["first", "second"].map(known));
 
 fn known(name: &'static str) -> Known {
     let mut params = CertificateParams::default();
@@ -37,8 +37,8 @@ fn known(name: &'static str) -> Known {
 }
 
 impl Known {
-    fn authority(&self) -> Result<Authority, String> {
-        Authority::of(self.key.as_bytes(), &all(&self.pem))
+    fn ca(&self) -> Result<CertificateAuthority, String> {
+        CertificateAuthority::of(self.key.as_bytes(), &all(&self.pem))
     }
 }
 
@@ -84,9 +84,9 @@ impl SimHost {
 }
 
 /// The CA whose key is at this place.
-pub(super) fn find_authority(wanted: &AuthorityKey) -> Result<CaState, (Fault, String)> {
+pub(super) fn find_ca(wanted: &CaKey) -> Result<CaState, (Fault, String)> {
     let key = wanted.key.as_deref().unwrap_or(FIRST_KEY);
-    let known = AUTHORITIES.iter().find(|known| key == format!("{}.key", known.name));
+    let known = CAS.iter().find(|known| key == format!("{}.key", known.name));
     let known = known.ok_or_else(|| (Fault::Missing, format!("{key}: No such file or directory")))?;
     if wanted.certificate.as_ref().is_some_and(|wanted| all(wanted) != all(&known.pem)) {
         return Err((Fault::Refused, format!("{key}: it is not the key of the wanted authority")));
@@ -102,12 +102,12 @@ impl State {
     ) -> Result<(), (Fault, String)> {
         let wrong = |why: String| (Fault::Refused, why);
         let found = match &renewal.by {
-            Issuer::Authority(key) => find_authority(key)?.pem,
+            Issuer::Ca(key) => find_ca(key)?.pem,
             // Whatever the command is, it uses the first CA.
-            Issuer::Command(_) => AUTHORITIES[0].pem.clone(),
+            Issuer::Command(_) => CAS[0].pem.clone(),
         };
-        let known = AUTHORITIES.iter().find(|known| known.pem == found);
-        let authority = known.ok_or_else(|| wrong("no such authority".to_owned()))?.authority().map_err(wrong)?;
+        let known = CAS.iter().find(|known| known.pem == found);
+        let ca = known.ok_or_else(|| wrong("no such authority".to_owned()))?.ca().map_err(wrong)?;
         let now = self.host_time(host);
         let target = &mut self.hosts[host];
         target.space_for(OWN)?;
@@ -119,7 +119,7 @@ impl State {
                 continue;
             }
             let terms = Terms { names: &file.names, now, valid_for: renewal.valid_for };
-            let new = authority.renew(old, terms).map_err(wrong)?;
+            let new = ca.renew(old, terms).map_err(wrong)?;
             target.certificates_written(&file.path, &pem(&[new]));
         }
         self.watch_trust();
@@ -132,18 +132,18 @@ impl State {
         host: usize,
         making: &op::MakeCertificates,
     ) -> Result<(), (Fault, String)> {
-        let known = AUTHORITIES.iter().find(|known| making.ca_key == format!("{}.key", known.name));
+        let known = CAS.iter().find(|known| making.ca_key == format!("{}.key", known.name));
         let known = known.ok_or_else(|| (Fault::Missing, format!("{}: No such file or directory", making.ca_key)))?;
         let terms = Terms { names: &making.names, now: self.host_time(host), valid_for: making.valid_for };
         let target = &mut self.hosts[host];
         target.space_for(op::MakeCertificates::KEY)?;
-        let made = known.authority().and_then(|authority| authority.issue(&target.name, terms));
+        let made = known.ca().and_then(|ca| ca.issue(&target.name, terms));
         let made = made.map_err(|why| (Fault::Refused, why))?;
         target.certificates = ["peer-cert-file", "peer-trusted-ca-file", "cert-file", "trusted-ca-file"]
             .map(|setting| CertificateState {
                 setting: setting.to_owned(),
                 path: if setting.ends_with("ca-file") {
-                    op::MakeCertificates::AUTHORITY
+                    op::MakeCertificates::CA
                 } else {
                     op::MakeCertificates::CERTIFICATE
                 }
@@ -152,7 +152,7 @@ impl State {
             })
             .into();
         target.certificates_written(op::MakeCertificates::CERTIFICATE, &made.certificate);
-        target.certificates_written(op::MakeCertificates::AUTHORITY, &making.ca);
+        target.certificates_written(op::MakeCertificates::CA, &making.ca);
         Ok(())
     }
 
@@ -180,7 +180,7 @@ impl World {
     /// All hosts speak TLS, with certificates of one CA that end after so many days.
     pub fn secure(&self, days: i64) {
         let mut state = self.state();
-        let authority = AUTHORITIES[0].authority().expect("an authority for simulated worlds");
+        let ca = CAS[0].ca().expect("an authority for simulated worlds");
         let made = |name: &str, until: i64| {
             let params = CertificateParams::new([name.to_owned()]);
             let old = params.and_then(|params| params.self_signed(&KeyPair::generate()?));
@@ -190,7 +190,7 @@ impl World {
                 valid_for: etcdops::base::duration::Span::seconds(until.unsigned_abs() * 86400),
             };
             let old = old.expect("a certificate for simulated worlds");
-            pem(&[authority.renew(old.der(), terms).expect("a certificate for simulated worlds")])
+            pem(&[ca.renew(old.der(), terms).expect("a certificate for simulated worlds")])
         };
         for host in &mut state.hosts {
             let file = |setting: &str, path: &str| CertificateState {
@@ -206,8 +206,8 @@ impl World {
             ];
             let text = made(&host.name, days);
             host.certificates_written(OWN, &text);
-            host.certificates_written(TRUSTED, &AUTHORITIES[0].pem);
-            for (path, content) in [(OWN, &text), (TRUSTED, &AUTHORITIES[0].pem)] {
+            host.certificates_written(TRUSTED, &CAS[0].pem);
+            for (path, content) in [(OWN, &text), (TRUSTED, &CAS[0].pem)] {
                 let entry = super::state::FileEntry::file(content, "etcd:etcd");
                 host.files.insert(path.to_owned(), entry);
             }
@@ -230,10 +230,10 @@ impl World {
     }
 
     /// All hosts trust the second CA too, and etcd has been restarted since.
-    pub fn trust_next_authority(&self) {
+    pub fn trust_next_ca(&self) {
         let mut state = self.state();
         for host in &mut state.hosts {
-            let both = AUTHORITIES.iter().map(|known| known.pem.as_str()).collect::<String>();
+            let both = CAS.iter().map(|known| known.pem.as_str()).collect::<String>();
             host.certificates_written(TRUSTED, &both);
             let entry = super::state::FileEntry::file(&both, "etcd:etcd");
             host.files.insert(TRUSTED.to_owned(), entry);
@@ -242,13 +242,13 @@ impl World {
     }
 
     /// The certificate of the CA that everybody trusts, as PEM. Its key is `first.key`.
-    pub fn first_authority() -> String {
-        AUTHORITIES[0].pem.clone()
+    pub fn first_ca() -> String {
+        CAS[0].pem.clone()
     }
 
     /// The certificate of the CA that may follow the first one, as PEM.
-    pub fn next_authority() -> String {
-        AUTHORITIES[1].pem.clone()
+    pub fn next_ca() -> String {
+        CAS[1].pem.clone()
     }
 
     /// For each host: who issued its certificate, until when it is valid, and which CAs are trusted there.

@@ -1,6 +1,6 @@
 //! The requests to a host's shell.
 
-use super::certificates::find_authority;
+use super::certificates::find_ca;
 use super::machine::refused;
 use super::state::{Job, Later, State};
 use etcdops::host::service::LinkFault;
@@ -140,7 +140,7 @@ impl State {
                 ..CertificatesState::default()
             }),
             HostOp::ShownCertificates(_) => HostResponse::ShownCertificates(target.shown_certificates()),
-            HostOp::FindAuthority(op::FindAuthority(key)) => HostResponse::Authority(find_authority(key)?),
+            HostOp::FindCa(op::FindCa(key)) => HostResponse::Ca(find_ca(key)?),
             HostOp::ServiceRecords(_) => {
                 HostResponse::ServiceRecords(self.hosts.iter().map(|host| format!("{}:2380", host.name)).collect())
             }

@@ -5,7 +5,7 @@ use rcgen::{
     KeyUsagePurpose,
 };
 
-use super::{Authority, Terms, pem};
+use super::{CertificateAuthority, Terms, pem};
 
 /// The number of years for which a new CA is valid.
 const VALID_YEARS: i32 = 10;
@@ -24,7 +24,7 @@ fn params_for(names: &[String], common: &str) -> Result<CertificateParams, rcgen
 }
 
 /// A new certificate authority.
-pub fn new_authority(name: &str, now: jiff::Timestamp) -> Result<Issued, String> {
+pub fn new_ca(name: &str, now: jiff::Timestamp) -> Result<Issued, String> {
     let make = || {
         let mut params = params_for(&[], name)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -40,7 +40,7 @@ pub fn new_authority(name: &str, now: jiff::Timestamp) -> Result<Issued, String>
     make().map_err(|error: rcgen::Error| error.to_string())
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// A certificate for a new key, for both servers and clients.
     pub fn issue(&self, name: &str, terms: Terms<'_>) -> Result<Issued, String> {
         let draft = || {

@@ -19,8 +19,8 @@ use x509_parser::extensions::GeneralName;
 use crate::base::clock::rfc3339;
 use crate::base::hash::sha256_hex;
 
-pub use issue::{Issued, new_authority};
-pub use renew::{Authority, Terms};
+pub use issue::{Issued, new_ca};
+pub use renew::{CertificateAuthority, Terms};
 
 /// The fields of a certificate that determine whether a peer accepts it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +34,8 @@ pub struct Certificate {
     pub not_before: Timestamp,
     pub not_after: Timestamp,
     /// Whether this is a CA certificate.
-    pub authority: bool,
+    #[serde(rename = "authority")]
+    pub is_ca: bool,
     /// SHA-256 of the certificate, 64 hex digits.
     pub fingerprint: String,
 }
@@ -50,7 +51,7 @@ impl Certificate {
             names: names(&parsed),
             not_before: moment(parsed.validity().not_before.timestamp())?,
             not_after: moment(parsed.validity().not_after.timestamp())?,
-            authority: parsed.is_ca(),
+            is_ca: parsed.is_ca(),
             fingerprint: sha256_hex(der),
         })
     }
@@ -91,31 +92,31 @@ pub fn pem(certificates: &[CertificateDer<'_>]) -> String {
 }
 
 /// Whether this CA signed the first certificate in `pem`.
-pub fn is_issued_by(pem: &str, authority: &CertificateDer<'_>) -> bool {
+pub fn is_issued_by(pem: &str, ca: &CertificateDer<'_>) -> bool {
     let first = all(pem).into_iter().next();
-    first.is_some_and(|certificate| is_signed_by(&certificate, authority))
+    first.is_some_and(|certificate| is_signed_by(&certificate, ca))
 }
 
 /// Whether the first certificate of a PEM text leads to this CA, directly or through intermediate CAs.
 ///
 /// The intermediates may follow it in the text, or be among `known`.
-pub fn chains_to(pem: &str, authority: &CertificateDer<'_>, known: &[CertificateDer<'static>]) -> bool {
+pub fn chains_to(pem: &str, ca: &CertificateDer<'_>, known: &[CertificateDer<'static>]) -> bool {
     let mut candidates = all(pem);
     let Some(first) = candidates.first().cloned() else { return false };
     candidates.extend_from_slice(known);
-    chain(&first, &candidates).iter().any(|certificate| is_signed_by(certificate, authority))
+    chain(&first, &candidates).iter().any(|certificate| is_signed_by(certificate, ca))
 }
 
 /// Returns `first`, followed by its direct and indirect issuers among `candidates`, nearest first.
 pub fn chain(first: &CertificateDer<'static>, candidates: &[CertificateDer<'static>]) -> Vec<CertificateDer<'static>> {
-    let is_ca = |der: &&CertificateDer<'static>| Certificate::read(der).is_some_and(|read| read.authority);
-    let authorities: Vec<_> = candidates.iter().filter(is_ca).collect();
+    let is_ca = |der: &&CertificateDer<'static>| Certificate::read(der).is_some_and(|read| read.is_ca);
+    let cas: Vec<_> = candidates.iter().filter(is_ca).collect();
     let mut found = vec![first.clone()];
     let mut next = 0;
     while let Some(certificate) = found.get(next).cloned() {
-        for &authority in &authorities {
-            if !found.contains(authority) && is_signed_by(&certificate, authority) {
-                found.push(authority.clone());
+        for &ca in &cas {
+            if !found.contains(ca) && is_signed_by(&certificate, ca) {
+                found.push(ca.clone());
             }
         }
         next += 1;
@@ -153,15 +154,15 @@ pub fn is_self_signed(certificate: &CertificateDer<'_>) -> bool {
     is_signed_by(certificate, certificate)
 }
 
-fn is_signed_by(certificate: &[u8], authority: &[u8]) -> bool {
+fn is_signed_by(certificate: &[u8], ca: &[u8]) -> bool {
     let parsed = x509_parser::parse_x509_certificate(certificate);
-    let (Ok((_, certificate)), Ok((_, authority))) = (parsed, x509_parser::parse_x509_certificate(authority)) else {
+    let (Ok((_, certificate)), Ok((_, ca))) = (parsed, x509_parser::parse_x509_certificate(ca)) else {
         return false;
     };
     // Only x509-parser verifies SHA-1, with which old roots are signed.
-    certificate.issuer().as_raw() == authority.subject().as_raw()
-        && (path::check_signature(&certificate, &authority).is_ok()
-            || certificate.verify_signature(Some(authority.public_key())).is_ok())
+    certificate.issuer().as_raw() == ca.subject().as_raw()
+        && (path::check_signature(&certificate, &ca).is_ok()
+            || certificate.verify_signature(Some(ca.public_key())).is_ok())
 }
 
 fn name(name: &x509_parser::x509::X509Name<'_>) -> String {

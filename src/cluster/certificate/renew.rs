@@ -22,7 +22,7 @@ const SUBJECT_NAMES: &[u8] = b"\x55\x1d\x11";
 const AUTHORITY_KEY: &[u8] = b"\x55\x1d\x23";
 
 /// A certificate authority with its private key.
-pub struct Authority {
+pub struct CertificateAuthority {
     /// Its own certificate.
     pub certificate: CertificateDer<'static>,
     key: KeyPair,
@@ -37,7 +37,7 @@ pub struct Terms<'a> {
     pub valid_for: Span,
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// The CA among these certificates to which the key belongs. Errors never contain anything of the key.
     pub fn of(key: &[u8], among: &[CertificateDer<'static>]) -> Result<Self, String> {
         let key = key_pair(key)?;
@@ -122,7 +122,7 @@ fn fields(certificate: &[u8]) -> Option<Vec<Element<'_>>> {
 }
 
 /// The old extensions with the additional names, and with the identifier of the CA's key.
-fn renewed_extensions(old: &[Element<'_>], missing: &[&String], authority: &X509Certificate<'_>) -> Option<Vec<u8>> {
+fn renewed_extensions(old: &[Element<'_>], missing: &[&String], ca: &X509Certificate<'_>) -> Option<Vec<u8>> {
     let mut made = Vec::new();
     let mut has_names = false;
     for extension in old {
@@ -140,7 +140,7 @@ fn renewed_extensions(old: &[Element<'_>], missing: &[&String], authority: &X509
     if !has_names && !missing.is_empty() {
         made.extend(subject_names(&[], missing, &[]));
     }
-    let key = authority.extensions().iter().find_map(|extension| match extension.parsed_extension() {
+    let key = ca.extensions().iter().find_map(|extension| match extension.parsed_extension() {
         ParsedExtension::SubjectKeyIdentifier(key) => Some(key.0),
         _ => None,
     });
@@ -163,15 +163,15 @@ fn subject_names(old: &[u8], missing: &[&String], critical: &[u8]) -> Vec<u8> {
 }
 
 /// Limited to the validity of the CA: nothing accepts the certificate outside of it.
-fn validity(authority: &X509Certificate<'_>, terms: Terms<'_>) -> Result<Vec<u8>, String> {
+fn validity(ca: &X509Certificate<'_>, terms: Terms<'_>) -> Result<Vec<u8>, String> {
     let moment = |seconds| Timestamp::from_second(seconds).map_err(|error| error.to_string());
     let length = SignedDuration::try_from(terms.valid_for.0).map_err(|error| error.to_string())?;
     let (from, until) = (terms.now.saturating_sub(BACKDATED), terms.now.saturating_add(length));
     let (Ok(from), Ok(until)) = (from, until) else {
         return Err("the time is out of range".to_owned());
     };
-    let from = from.max(moment(authority.validity().not_before.timestamp())?);
-    let until = until.min(moment(authority.validity().not_after.timestamp())?);
+    let from = from.max(moment(ca.validity().not_before.timestamp())?);
+    let until = until.min(moment(ca.validity().not_after.timestamp())?);
     if until <= terms.now {
         return Err("the CA has expired".to_owned());
     }

@@ -14,7 +14,7 @@ fn moment(text: &str) -> Timestamp {
     text.parse().unwrap()
 }
 
-fn authority(name: &str, until: i32) -> CertifiedIssuer<'static, KeyPair> {
+fn make_ca(name: &str, until: i32) -> CertifiedIssuer<'static, KeyPair> {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, name);
@@ -47,14 +47,14 @@ fn extensions(der: &[u8], but: &[&str]) -> Vec<(String, Vec<u8>)> {
 
 #[test]
 fn a_renewed_certificate_keeps_everything_and_gets_the_missing_names() {
-    let (old_issuer, new_issuer) = (authority("old", 2040), authority("new", 2040));
+    let (old_issuer, new_issuer) = (make_ca("old", 2040), make_ca("new", 2040));
     let text = server(&old_issuer);
     let old = all(&text).remove(0);
     let trusted = all(&(old_issuer.pem() + &new_issuer.pem()));
-    let authority = Authority::of(new_issuer.key().serialize_pem().as_bytes(), &trusted).unwrap();
-    assert_eq!(authority.certificate, *new_issuer.der());
+    let ca = CertificateAuthority::of(new_issuer.key().serialize_pem().as_bytes(), &trusted).unwrap();
+    assert_eq!(ca.certificate, *new_issuer.der());
     let names = ["etcd-1", "10.0.0.1", "2001:db8::1"].map(str::to_owned);
-    let new = authority.renew(&old, terms(&names)).unwrap();
+    let new = ca.renew(&old, terms(&names)).unwrap();
     let (before, after) = (Certificate::read(&old).unwrap(), Certificate::read(&new).unwrap());
     assert_eq!((after.subject, after.issuer), (before.subject, "new".to_owned()));
     assert_eq!(after.names, names);
@@ -73,15 +73,15 @@ fn a_renewed_certificate_keeps_everything_and_gets_the_missing_names() {
 }
 
 #[test]
-fn no_certificate_outlives_its_authority() {
-    let issuer = authority("ends soon", 2026);
+fn no_certificate_outlives_its_ca() {
+    let issuer = make_ca("ends soon", 2026);
     let key = issuer.key().serialize_pem();
     let old = all(&server(&issuer)).remove(0);
-    let authority = Authority::of(key.as_bytes(), &all(&issuer.pem())).unwrap();
-    let renewed = authority.renew(&old, terms(&[])).unwrap();
+    let ca = CertificateAuthority::of(key.as_bytes(), &all(&issuer.pem())).unwrap();
+    let renewed = ca.renew(&old, terms(&[])).unwrap();
     assert_eq!(Certificate::read(&renewed).unwrap().not_after, moment("2026-01-01T00:00:00Z"));
     let late = Terms { now: moment("2026-01-02T00:00:00Z"), ..terms(&[]) };
-    assert!(authority.renew(&old, late).unwrap_err().contains("expired"));
+    assert!(ca.renew(&old, late).unwrap_err().contains("expired"));
 }
 
 /// The tests' own `openssl` makes the forms that older programs wrote.
@@ -102,37 +102,37 @@ fn keys_are_read_in_the_three_forms_of_openssl() {
         let read = |ending: &str| std::fs::read_to_string(dir.path().join(format!("{name}.{ending}"))).unwrap();
         assert!(read("key").contains(form), "{name}");
         let trusted = all(&read("crt"));
-        let authority = Authority::of(read("key").as_bytes(), &trusted).unwrap();
-        let old = all(&server(&authority_of_tests())).remove(0);
-        let new = authority.renew(&old, Terms { now: crate::base::clock::now(), ..terms(&[]) }).unwrap();
+        let ca = CertificateAuthority::of(read("key").as_bytes(), &trusted).unwrap();
+        let old = all(&server(&test_ca())).remove(0);
+        let new = ca.renew(&old, Terms { now: crate::base::clock::now(), ..terms(&[]) }).unwrap();
         crate::base::files::write_public(&dir.path().join("new.crt"), pem(&[new]).as_bytes()).unwrap();
         run(&format!("verify -CAfile {name}.crt new.crt"));
     }
-    let [other, another] = ["other", "another"].map(|name| authority(name, 2040).pem());
+    let [other, another] = ["other", "another"].map(|name| make_ca(name, 2040).pem());
     let rsa = std::fs::read(dir.path().join("rsa.key")).unwrap();
-    let refused = |among: &str| Authority::of(&rsa, &all(among)).err().unwrap();
+    let refused = |among: &str| CertificateAuthority::of(&rsa, &all(among)).err().unwrap();
     assert_eq!(refused(&other), "it is not the key of other");
     assert!(refused(&format!("{other}{another}")).contains("none of the trusted CAs"));
     run("pkey -in rsa.key -aes128 -passout pass:secret -out closed.key");
     let closed = std::fs::read(dir.path().join("closed.key")).unwrap();
-    assert!(Authority::of(&closed, &[]).err().unwrap().contains("passphrase"));
+    assert!(CertificateAuthority::of(&closed, &[]).err().unwrap().contains("passphrase"));
 }
 
-fn authority_of_tests() -> CertifiedIssuer<'static, KeyPair> {
-    authority("first", 2040)
+fn test_ca() -> CertifiedIssuer<'static, KeyPair> {
+    make_ca("first", 2040)
 }
 
 #[test]
-fn a_new_authority_issues_certificates_that_it_can_renew() {
-    let made = new_authority("etcd of tools", moment("2025-12-20T10:00:00Z")).unwrap();
+fn a_new_ca_issues_certificates_that_it_can_renew() {
+    let made = new_ca("etcd of tools", moment("2025-12-20T10:00:00Z")).unwrap();
     let own = Certificate::first(&made.certificate).unwrap();
-    assert!(own.authority && own.not_after > moment("2035-01-01T00:00:00Z"), "{own:?}");
-    let authority = Authority::of(made.key.as_bytes(), &all(&made.certificate)).unwrap();
+    assert!(own.is_ca && own.not_after > moment("2035-01-01T00:00:00Z"), "{own:?}");
+    let ca = CertificateAuthority::of(made.key.as_bytes(), &all(&made.certificate)).unwrap();
     let names = ["etcd-1".to_owned(), "10.0.0.1".to_owned()];
-    let issued = authority.issue("etcd-1", terms(&names)).unwrap();
+    let issued = ca.issue("etcd-1", terms(&names)).unwrap();
     let observed = Certificate::first(&issued.certificate).unwrap();
     assert_eq!((observed.subject.as_str(), observed.issuer.as_str()), ("etcd-1", "etcd of tools"));
     assert_eq!(observed.names, names);
-    assert!(is_issued_by(&issued.certificate, &authority.certificate));
-    assert!(!observed.authority && issued.key.contains("PRIVATE KEY"));
+    assert!(is_issued_by(&issued.certificate, &ca.certificate));
+    assert!(!observed.is_ca && issued.key.contains("PRIVATE KEY"));
 }

@@ -61,7 +61,7 @@ fn good_files_are_read() {
     let both = format!("{}{}", fs::read_to_string(&cert).unwrap(), fs::read_to_string(&other).unwrap());
     let bundle = dir.write("bundle.pem", &both);
     let found = read(&files(Some(&bundle), Some((&cert, &key)))).unwrap();
-    assert_eq!(found.authorities.len(), 2);
+    assert_eq!(found.cas.len(), 2);
     assert_eq!(found.identity.as_ref().unwrap().chain.len(), 1);
     assert!(found.warnings.is_empty(), "{:?}", found.warnings);
     assert!(!format!("{found:?}").contains("Pkcs8"));

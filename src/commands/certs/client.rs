@@ -6,7 +6,7 @@ use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::files::{replace, write_public};
 use crate::cluster::certificate::Certificate;
-use crate::op::host::{AuthorityKey, CaState};
+use crate::op::host::{CaKey, CaState};
 use crate::op::{self};
 use crate::procedures::certs::expiry::Expiry;
 use crate::session::confirm::confirm_yes_no;
@@ -61,7 +61,7 @@ async fn issue(
     let mut failure = Failure::usage("the inventory names no hosts of this cluster").hint("etcdops config show");
     for host in &settings.cluster.hosts {
         let issue = op::IssueCertificate {
-            authority: AuthorityKey { key: key.clone(), certificate: None },
+            ca: CaKey { key: key.clone(), certificate: None },
             old: old.to_owned(),
             valid_for: args.valid_for,
         };

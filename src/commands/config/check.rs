@@ -60,11 +60,11 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
     sets.extend(cluster.hosts.iter().filter_map(|host| host.tls.as_ref()));
     for files in sets {
         match tls::read(files) {
-            Ok(material) if material.authorities.is_empty() && material.identity.is_none() => {}
+            Ok(material) if material.cas.is_empty() && material.identity.is_none() => {}
             Ok(material) => {
                 let identity = if material.identity.is_some() { ", client certificate and key" } else { "" };
-                let authorities = material.authorities.len() as u64;
-                let trusted = counted(authorities, "trusted CA", "trusted CAs");
+                let cas = material.cas.len() as u64;
+                let trusted = counted(cas, "trusted CA", "trusted CAs");
                 let own = material.own_certificate();
                 // One that is not valid yet needs the right time, not a renewal.
                 let has_expired = own.as_ref().is_some_and(|own| own.not_after < now);

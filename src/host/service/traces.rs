@@ -98,11 +98,11 @@ impl ServiceState {
         let own: Vec<(&str, &str)> = tls_files(&self.config).collect();
         let bundles = own.iter().filter(|(key, _)| key.ends_with("trusted-ca-file"));
         let bundles = bundles.filter_map(|(_, path)| self.ground.needs.pem.get(*path));
-        let authorities: Vec<_> = bundles.flat_map(|file| all(&file.certificates)).collect();
+        let cas: Vec<_> = bundles.flat_map(|file| all(&file.certificates)).collect();
         let others = self.traces.certificates.iter().filter(|(path, _)| own.iter().all(|(_, own)| own != path));
         let issued = others.filter_map(|(path, file)| {
-            let certificate = Certificate::first(&file.certificates).filter(|first| !first.authority)?;
-            let is_issued = authorities.iter().any(|authority| chains_to(&file.certificates, authority, &[]));
+            let certificate = Certificate::first(&file.certificates).filter(|first| !first.is_ca)?;
+            let is_issued = cas.iter().any(|ca| chains_to(&file.certificates, ca, &[]));
             let named = self.traces.api_server_certificate.as_ref();
             let is_of_api_server = named.map_or(path.ends_with("/apiserver-etcd-client.crt"), |named| named == path);
             is_issued.then_some(ClientCertificate { path, certificate, file, is_of_api_server })

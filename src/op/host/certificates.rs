@@ -195,9 +195,9 @@ pub fn read(named: &[NamedFile], settings: &BTreeMap<String, Setting>, frame: &F
 
 /// The validity period of the leaf certificate. A CA bundle may hold an expired CA next to its successor, so valid CAs
 /// are preferred, then the latest expiry.
-fn relevant_validity(text: &str, authorities: bool, now: Timestamp) -> Option<(Timestamp, Timestamp)> {
+fn relevant_validity(text: &str, cas: bool, now: Timestamp) -> Option<(Timestamp, Timestamp)> {
     let mut all = Certificate::all(text).into_iter().map(|one| (one.not_before, one.not_after));
-    if !authorities {
+    if !cas {
         return all.next();
     }
     all.max_by_key(|(from, until)| (*from <= now && now <= *until, *until))
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_certificate_of_a_server_and_a_valid_authority_count() {
+    fn validity_comes_from_the_leaf_or_a_valid_ca() {
         let now: Timestamp = "2026-06-01T00:00:00Z".parse().unwrap();
         let year = |year: i32| format!("{year}-01-01T00:00:00Z").parse::<Timestamp>().unwrap();
         let both = certificate(2020..2025) + &certificate(2024..2030) + &certificate(2027..2040);

@@ -1,11 +1,11 @@
 //! Reissues a certificate with a CA's key. Nothing changes on the host.
 
-use super::{AuthorityKey, CaState, HostQuery, Op};
+use super::{CaKey, CaState, HostQuery, Op};
 use crate::base::duration::Span;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IssueCertificate {
-    pub authority: AuthorityKey,
+    pub ca: CaKey,
     /// The old certificate, as PEM.
     pub old: String,
     pub valid_for: Span,

@@ -18,7 +18,7 @@ impl MakeCertificates {
     /// The paths of etcd's certificate, its private key and the CA certificate.
     pub const CERTIFICATE: &str = "/etc/etcd/pki/server.crt";
     pub const KEY: &str = "/etc/etcd/pki/server.key";
-    pub const AUTHORITY: &str = "/etc/etcd/pki/ca.crt";
+    pub const CA: &str = "/etc/etcd/pki/ca.crt";
 }
 
 impl Op for MakeCertificates {

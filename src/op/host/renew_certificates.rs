@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{AuthorityKey, Op};
+use super::{CaKey, Op};
 use crate::base::duration::Span;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub struct Renewed {
 /// How new certificates are issued.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Issuer {
-    Authority(AuthorityKey),
+    Ca(CaKey),
     /// A shell command on the host, which replaces the files.
     Command(String),
 }

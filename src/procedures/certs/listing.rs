@@ -22,7 +22,7 @@ pub struct FoundCertificate {
     /// `server`, `peer`, `client`, `CA of peers` …
     pub uses: Vec<&'static str>,
     /// Whether the certificate appears only in CA bundles, or as the issuer of another.
-    pub is_authority: bool,
+    pub is_ca: bool,
     /// etcd generated it (auto-TLS).
     pub is_automatic: bool,
     /// By path: the hosts that have it there.
@@ -122,14 +122,14 @@ impl Overview {
                 self.found.push(FoundCertificate {
                     certificate,
                     uses: Vec::new(),
-                    is_authority: true,
+                    is_ca: true,
                     is_automatic: setting.ends_with("auto-tls"),
                     places: BTreeMap::new(),
                 });
                 self.found.len() - 1
             });
             let found = &mut self.found[place];
-            found.is_authority &= is_bundle || is_issuer;
+            found.is_ca &= is_bundle || is_issuer;
             let usage = if is_issuer { "CA in a chain" } else { used_as(setting) };
             if !found.uses.contains(&usage) {
                 found.uses.push(usage);
@@ -185,8 +185,7 @@ impl Overview {
             let has_expired = first.certificate.not_after < now;
             Some(warning(if has_expired { Code::CertificateExpired } else { Code::CertificateExpiring }, text, hint))
         };
-        let own: Vec<&FoundCertificate> =
-            ending().filter(|found| !found.is_authority && found.is_on_a_host()).collect();
+        let own: Vec<&FoundCertificate> = ending().filter(|found| !found.is_ca && found.is_on_a_host()).collect();
         let mut hosts: Vec<&str> = own.iter().flat_map(|found| found.hosts()).map(String::as_str).collect();
         hosts.retain(|host| *host != HERE);
         hosts.sort_unstable();
@@ -196,13 +195,13 @@ impl Overview {
         if own.iter().all(|found| found.is_automatic) {
             renew = renew.arg("--ending-in").arg(format!("{}d", within.as_hours() / 24 + 1));
         }
-        let clients: Vec<&FoundCertificate> = ending().filter(|found| !found.is_authority && found.is_here()).collect();
-        let authorities: Vec<&FoundCertificate> = ending().filter(|found| found.is_authority).collect();
+        let clients: Vec<&FoundCertificate> = ending().filter(|found| !found.is_ca && found.is_here()).collect();
+        let cas: Vec<&FoundCertificate> = ending().filter(|found| found.is_ca).collect();
         let warnings = [
             early,
             ends(own, renew),
             ends(clients, etcdops("certs renew").arg("--client")),
-            ends(authorities, replace_ca_command()),
+            ends(cas, replace_ca_command()),
         ];
         warnings.into_iter().flatten().collect()
     }

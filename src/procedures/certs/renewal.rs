@@ -11,7 +11,7 @@ use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::{Certificate, Terms, pem};
 use crate::host::service::ServiceState;
 use crate::op::host::{
-    AuthorityKey, CaState, CertificatesState, Command, FileState, Issuer, PathState, Renewed, ServedCertificate,
+    CaKey, CaState, CertificatesState, Command, FileState, Issuer, PathState, Renewed, ServedCertificate,
     certificate_mismatch,
 };
 use crate::op::{self, CallError, Fault, HostOp, HostQuery, HostResponse, THIS_MACHINE, Tag};
@@ -28,11 +28,11 @@ impl HostAccess<'_> {
     pub(crate) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Option<Result<HostResponse, CallError>> {
         Some(match op {
             HostOp::ShownCertificates(_) => self.served_certificates().await.map(HostResponse::ShownCertificates),
-            HostOp::FindAuthority(op::FindAuthority(key)) => self.signer(key, "").await.map(|signer| {
-                let pem = pem(&[signer.authority.certificate]);
-                HostResponse::Authority(CaState { pem, key: signer.key_location })
+            HostOp::FindCa(op::FindCa(key)) => self.signer(key, "").await.map(|signer| {
+                let pem = pem(&[signer.ca.certificate]);
+                HostResponse::Ca(CaState { pem, key: signer.key_location })
             }),
-            HostOp::IssueCertificate(issue) => self.issued(issue).await.map(HostResponse::Authority),
+            HostOp::IssueCertificate(issue) => self.issued(issue).await.map(HostResponse::Ca),
             HostOp::RenewCertificates(renewal) => Box::pin(self.renew(renewal, tag)).await.map(|()| HostResponse::Done),
             HostOp::ServiceRecords(op::ServiceRecords { name }) => {
                 self.service_records(name).await.map(HostResponse::ServiceRecords)
@@ -83,7 +83,7 @@ impl HostAccess<'_> {
     }
 
     /// The CA that a key belongs to. `client` is the certificate file of a client, which may contain an intermediate CA.
-    async fn signer(&self, wanted: &AuthorityKey, client: &str) -> Result<Signer, CallError> {
+    async fn signer(&self, wanted: &CaKey, client: &str) -> Result<Signer, CallError> {
         let what = "read the CA key";
         let files = self.ask(op::Certificates).await?.files;
         let (trusted, own): (Vec<_>, Vec<_>) = files.iter().partition(|file| file.setting.ends_with("trusted-ca-file"));
@@ -109,7 +109,7 @@ impl HostAccess<'_> {
     }
 
     async fn issued(&self, issue: &op::IssueCertificate) -> Result<CaState, CallError> {
-        let signer = self.signer(&issue.authority, &issue.old).await?;
+        let signer = self.signer(&issue.ca, &issue.old).await?;
         let terms = Terms { names: &[], now: self.ask(op::Certificates).await?.now, valid_for: issue.valid_for };
         let pem = signer.renew_file(&issue.old, terms).map_err(|why| self.refused("issue a certificate", why))?;
         Ok(CaState { pem, key: signer.key_location })
@@ -133,7 +133,7 @@ impl HostAccess<'_> {
         let open: Vec<&Renewed> = renewal.files.iter().filter(|file| is_old(file, &state)).collect();
         match &renewal.by {
             _ if open.is_empty() => {}
-            Issuer::Authority(key) => {
+            Issuer::Ca(key) => {
                 let signer = self.signer(key, "").await?;
                 for (number, file) in open.into_iter().enumerate() {
                     let write = self.renewed(&signer, file, &state, renewal).await?;
@@ -276,7 +276,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_key_of_an_authority_is_searched_next_to_its_certificate() {
+    fn ca_key_is_searched_next_to_its_certificate() {
         let of = |certificates: &[&str]| key_candidates(certificates.iter().copied());
         // Settings for clients and for peers name the same file.
         assert_eq!(of(&["/pki/etcd/ca.crt", "/pki/etcd/ca.crt"]), ["/pki/etcd/ca.key", "/pki/etcd/ca-key.pem"]);

@@ -81,7 +81,7 @@ impl CopiedFile {
 pub(crate) struct Borrowed {
     /// The first host that provided a file. The directory is named after it.
     host: String,
-    authorities: Vec<CertificateDer<'static>>,
+    cas: Vec<CertificateDer<'static>>,
     /// A server certificate stands in for a CA that was not found.
     pins_server: bool,
     files: Vec<CopiedFile>,
@@ -108,15 +108,15 @@ impl Borrowed {
 
     /// Adds a host's CA to the draft's bundle. Members with self-signed certificates each add their own.
     pub(crate) fn add_ca(&mut self, draft: &mut ClusterDraft, host: &str, trust: Trust) {
-        let new: Vec<_> = trust.file.certificates.into_iter().filter(|one| !self.authorities.contains(one)).collect();
+        let new: Vec<_> = trust.file.certificates.into_iter().filter(|one| !self.cas.contains(one)).collect();
         if new.is_empty() {
             return;
         }
-        self.authorities.extend(new);
+        self.cas.extend(new);
         self.pins_server |= trust.is_server;
         let earlier = self.files.iter().filter(|file| file.name == CA).flat_map(|file| file.sources.clone());
         let sources = earlier.chain([format!("{host}:{}", trust.file.path)]).collect();
-        let bundle = CopiedFile::new(CA, sources, pem(&self.authorities).into_bytes());
+        let bundle = CopiedFile::new(CA, sources, pem(&self.cas).into_bytes());
         draft.tls.ca = Some(self.keep(host, bundle));
     }
 
@@ -194,7 +194,7 @@ fn free_directory(parent: &Path, name: &str, files: &[CopiedFile]) -> PathBuf {
 mod tests {
     use super::*;
     use crate::base::clock::now;
-    use crate::cluster::certificate::{all, new_authority};
+    use crate::cluster::certificate::{all, new_ca};
 
     #[test]
     fn the_certificates_of_another_cluster_are_not_overwritten() {
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn only_the_files_that_the_inventory_uses_are_kept() {
-        let [one, two] = ["one", "two"].map(|name| new_authority(name, now()).unwrap());
+        let [one, two] = ["one", "two"].map(|name| new_ca(name, now()).unwrap());
         let file = |text: &str| CertificateFile { path: "/tls/server.crt".to_owned(), certificates: all(text) };
         let (mut borrowed, mut draft) = (Borrowed::default(), ClusterDraft::default());
         for (host, own) in [("a", &one), ("b", &two), ("c", &two)] {
@@ -220,7 +220,7 @@ mod tests {
         let certificate = file(&one.certificate);
         assert!(!borrowed.set_client(&mut draft, "a", &certificate, ("/key", two.key.as_bytes().to_vec())));
         assert!(borrowed.set_client(&mut draft, "a", &certificate, ("/key", one.key.as_bytes().to_vec())));
-        assert_eq!(crate::cluster::tls::read(&draft.tls).unwrap().authorities.len(), 2);
+        assert_eq!(crate::cluster::tls::read(&draft.tls).unwrap().cas.len(), 2);
 
         (draft.tls.cert, draft.tls.key) = (Some("/own.crt".into()), Some("/own.key".into()));
         borrowed.settle(&mut draft, tempfile::tempdir().unwrap().path());

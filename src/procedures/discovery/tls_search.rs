@@ -211,9 +211,9 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
     }
 }
 
-fn is_trusted(file: &CertificateFile, authorities: &[CertificateDer<'static>]) -> bool {
+fn is_trusted(file: &CertificateFile, cas: &[CertificateDer<'static>]) -> bool {
     let chain = pem(&file.certificates);
-    authorities.iter().any(|ca| file.certificates.first() == Some(ca) || chains_to(&chain, ca, &[]))
+    cas.iter().any(|ca| file.certificates.first() == Some(ca) || chains_to(&chain, ca, &[]))
 }
 
 /// The path `name`, relative to the directory of `file` unless it is absolute.

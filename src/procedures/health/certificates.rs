@@ -173,14 +173,14 @@ impl Peer<'_> {
 
     /// Whether this member trusts the peer certificate of another. `None`: it verifies none, or a file is unknown.
     fn trusts(&self, other: &Peer<'_>) -> Option<bool> {
-        let authorities = all(self.peer_file("trusted-ca-file")?);
+        let cas = all(self.peer_file("trusted-ca-file")?);
         let Some(presented) = other.peer_file("cert-file") else {
             // No CA signs a certificate of auto-TLS.
             let is_automatic = other.peer_setting("cert-file").is_none() && other.peer_setting("auto-tls").is_some();
             return is_automatic.then_some(false);
         };
-        let is_listed = all(presented).first().is_some_and(|own| authorities.contains(own));
-        Some(is_listed || authorities.iter().any(|authority| chains_to(presented, authority, &[])))
+        let is_listed = all(presented).first().is_some_and(|own| cas.contains(own));
+        Some(is_listed || cas.iter().any(|ca| chains_to(presented, ca, &[])))
     }
 
     /// etcd reads its CA file only when it starts, so the member with the odd file is the one that must not restart.

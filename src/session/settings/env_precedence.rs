@@ -66,8 +66,8 @@ clusters:
     /// The selected cluster's name, endpoints and CA, and the notes.
     fn meant(variables: &[(&str, &str)], argv: &[&str]) -> (String, Vec<String>, Option<String>, Vec<String>) {
         let settings = World::new(INVENTORY).with(variables).resolve(argv).unwrap();
-        let authority = settings.cluster.tls.ca.map(|path| path.display().to_string());
-        (settings.cluster.name, settings.cluster.endpoints, authority, settings.notes)
+        let ca = settings.cluster.tls.ca.map(|path| path.display().to_string());
+        (settings.cluster.name, settings.cluster.endpoints, ca, settings.notes)
     }
 
     #[test]
@@ -80,9 +80,9 @@ clusters:
             (&by_name, &[], "$ETCDOPS_CLUSTER"),
             (&ours, &["--cluster", "staging"], "--cluster"),
         ] {
-            let (name, endpoints, authority, notes) = meant(variables, argv);
+            let (name, endpoints, ca, notes) = meant(variables, argv);
             assert_eq!((name.as_str(), endpoints), ("staging", vec!["https://s1:2379".to_owned()]));
-            assert_eq!(authority.as_deref(), Some("/staging-ca"));
+            assert_eq!(ca.as_deref(), Some("/staging-ca"));
             let (first, second) = (variables[0].0, variables[1].0);
             assert_eq!(
                 notes,
@@ -96,17 +96,17 @@ clusters:
     #[test]
     fn variables_of_the_named_cluster_apply() {
         let variables = [("ETCDCTL_ENDPOINTS", "https://p2:2379"), ("ETCDCTL_CACERT", "/prod-ca")];
-        let (name, endpoints, authority, notes) = meant(&variables, &["--cluster", "prod"]);
+        let (name, endpoints, ca, notes) = meant(&variables, &["--cluster", "prod"]);
         assert_eq!((name.as_str(), endpoints), ("prod", vec!["https://p2:2379".to_owned()]));
-        assert_eq!((authority.as_deref(), notes), (Some("/prod-ca"), Vec::new()));
+        assert_eq!((ca.as_deref(), notes), (Some("/prod-ca"), Vec::new()));
     }
 
     #[test]
     fn endpoints_in_a_flag_override_a_cluster_name_in_a_variable() {
         let named = [("ETCDOPS_CLUSTER", "staging")];
-        let (name, endpoints, authority, notes) = meant(&named, &["--endpoints", "https://p1:2379"]);
+        let (name, endpoints, ca, notes) = meant(&named, &["--endpoints", "https://p1:2379"]);
         assert_eq!((name.as_str(), endpoints), ("prod", vec!["https://p1:2379".to_owned()]));
-        assert_eq!(authority, None);
+        assert_eq!(ca, None);
         assert!(notes[0].contains("Ignoring $ETCDOPS_CLUSTER"), "{notes:?}");
     }
 

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn without_an_authority_only_known_keys_are_accepted() {
+    fn only_known_keys_are_accepted_without_a_ca() {
         let mut service = service_state(Version::new(3, 5, 0));
         let ca = service.settings.remove("trusted-ca-file").unwrap();
         assert_eq!(tls_flags(&service.settings, "", FLAGS), "", "no TLS at all");

@@ -6,7 +6,7 @@ use etcdops::cluster::observed::{CauseKind, Symptom};
 use etcdops::procedures::health::verdict::ClusterVerdict;
 
 use super::{all_healthy, cause, cluster_of, configured, judged, query, until};
-use crate::support::certificates::Authority;
+use crate::support::certificates::CertificateAuthority;
 use crate::support::etcd::{Etcds, Port, USUAL};
 use crate::support::fakes::Fake;
 
@@ -70,26 +70,26 @@ async fn what_is_no_etcd_has_a_cause() {
 #[tokio::test]
 async fn each_tls_check_that_fails_has_its_own_words() {
     let dir = tempfile::tempdir().unwrap();
-    let authority = Authority::new(dir.path(), "the right authority");
+    let ca = CertificateAuthority::new(dir.path(), "the right authority");
     let other = tempfile::tempdir().unwrap();
-    let stranger = Authority::new(other.path(), "another authority");
-    let trusting = |authority: &Authority| TlsFiles { ca: Some(authority.certificate.clone()), ..TlsFiles::default() };
-    authority.issue(dir.path(), "good", &["127.0.0.1"]);
-    authority.issue_as(dir.path(), "cn-only", &[], "127.0.0.1");
-    authority.issue(dir.path(), "elsewhere", &["elsewhere.example"]);
-    authority.issue_until(dir.path(), "old", &["127.0.0.1"], "old", (2021, 1, 1));
+    let stranger = CertificateAuthority::new(other.path(), "another authority");
+    let trusting = |ca: &CertificateAuthority| TlsFiles { ca: Some(ca.certificate.clone()), ..TlsFiles::default() };
+    ca.issue(dir.path(), "good", &["127.0.0.1"]);
+    ca.issue_as(dir.path(), "cn-only", &[], "127.0.0.1");
+    ca.issue(dir.path(), "elsewhere", &["elsewhere.example"]);
+    ca.issue_until(dir.path(), "old", &["127.0.0.1"], "old", (2021, 1, 1));
     let mut cases = Vec::new();
     for (file, tls, words, symptom) in [
         ("good", trusting(&stranger), "unknown authority", Some(Symptom::UnknownCa)),
-        ("cn-only", trusting(&authority), "not valid for any names", Some(Symptom::NameMismatch)),
-        ("elsewhere", trusting(&authority), "not valid for 127.0.0.1, only for", Some(Symptom::NameMismatch)),
-        ("old", trusting(&authority), "has expired (2021-01-01", Some(Symptom::CertificateExpired)),
+        ("cn-only", trusting(&ca), "not valid for any names", Some(Symptom::NameMismatch)),
+        ("elsewhere", trusting(&ca), "not valid for 127.0.0.1, only for", Some(Symptom::NameMismatch)),
+        ("old", trusting(&ca), "has expired (2021-01-01", Some(Symptom::CertificateExpired)),
     ] {
         let server = Fake::secure(dir.path(), file).await;
         cases.push((only_cause(server.url("https"), tls, symptom).await, words));
     }
     let plain = Fake::web().await;
-    cases.push((only_cause(plain.url("https"), trusting(&authority), None).await, "try http://"));
+    cases.push((only_cause(plain.url("https"), trusting(&ca), None).await, "try http://"));
     for ((kind, message), words) in cases {
         assert_eq!(kind, CauseKind::Tls, "{message}");
         assert!(message.contains(words), "no `{words}` in: {message}");

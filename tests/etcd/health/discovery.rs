@@ -18,11 +18,11 @@ async fn a_cluster_is_found_through_the_srv_records_of_its_domain() {
     cli.set("ETCDOPS_RESOLVER", &resolver.to_string());
     cli.set("COLUMNS", "200");
     let file = |path: &std::path::Path| path.to_string_lossy().into_owned();
-    let authority = etcds.authority.as_ref().unwrap();
-    let (cert, key) = authority.client();
+    let ca = etcds.ca.as_ref().unwrap();
+    let (cert, key) = ca.client();
     let inventory = format!(
         "clusters: {{lab: {{discovery_srv: {{domain: example.test, name: c1}}, tls: {{ca: '{}', cert: '{}', key: '{}'}}}}}}\n",
-        file(&authority.certificate),
+        file(&ca.certificate),
         file(&cert),
         file(&key),
     );

@@ -1,7 +1,7 @@
 //! Makes certificates for an etcd that has none.
 
 use super::sub_tag;
-use crate::cluster::certificate::{Authority, Terms, all};
+use crate::cluster::certificate::{CertificateAuthority, Terms, all};
 use crate::op::{self, CallError, Tag};
 use crate::transport::host_access::HostAccess;
 
@@ -10,11 +10,11 @@ impl HostAccess<'_> {
     pub(super) async fn make(&self, making: &op::MakeCertificates, tag: Option<&Tag>) -> Result<(), CallError> {
         let refused = |why: String| self.refused("make certificates for etcd", why);
         let key = self.key(&making.ca_key).await?;
-        let authority =
-            Authority::of(&key, &all(&making.ca)).map_err(|why| refused(format!("{}: {why}", making.ca_key)))?;
+        let ca = CertificateAuthority::of(&key, &all(&making.ca))
+            .map_err(|why| refused(format!("{}: {why}", making.ca_key)))?;
         let terms =
             Terms { names: &making.names, now: self.ask(op::Certificates).await?.now, valid_for: making.valid_for };
-        let made = authority.issue(self.host, terms).map_err(refused)?;
+        let made = ca.issue(self.host, terms).map_err(refused)?;
         let service = self.ask(op::InspectService).await?;
         let write = |path: &str, content: String, mode: &str| op::WriteFile {
             path: path.to_owned(),
@@ -23,7 +23,7 @@ impl HostAccess<'_> {
             owner: service.user.clone(),
             was: None,
         };
-        let trusted = write(op::MakeCertificates::AUTHORITY, making.ca.clone(), "644");
+        let trusted = write(op::MakeCertificates::CA, making.ca.clone(), "644");
         self.change(&trusted.into(), sub_tag(tag, 0).as_ref()).await?;
         // With a tag the host would keep a copy of the key in its records.
         self.change(&write(op::MakeCertificates::KEY, made.key, "600").into(), None).await?;

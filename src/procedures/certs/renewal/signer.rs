@@ -2,11 +2,11 @@
 
 use rustls::pki_types::CertificateDer;
 
-use crate::cluster::certificate::{Authority, Terms, all, chain, is_issued_by, is_self_signed, pem};
+use crate::cluster::certificate::{CertificateAuthority, Terms, all, chain, is_issued_by, is_self_signed, pem};
 
 /// A CA with its private key.
 pub(super) struct Signer {
-    pub(super) authority: Authority,
+    pub(super) ca: CertificateAuthority,
     /// `FILE` or `HOST:FILE`.
     pub(super) key_location: String,
     /// The certificates that must follow one that it issues. Roots are left out because the other side has them.
@@ -37,18 +37,18 @@ pub(super) fn issuers<'a>(
 
 impl Signer {
     pub(super) fn new(key: &[u8], key_location: &str, among: &[CertificateDer<'static>]) -> Result<Self, String> {
-        let authority = Authority::of(key, among)?;
-        let mut intermediates = chain(&authority.certificate, among);
+        let ca = CertificateAuthority::of(key, among)?;
+        let mut intermediates = chain(&ca.certificate, among);
         intermediates.retain(|certificate| !is_self_signed(certificate));
-        Ok(Self { authority, key_location: key_location.to_owned(), intermediates })
+        Ok(Self { ca, key_location: key_location.to_owned(), intermediates })
     }
 
     /// The text of a certificate file with its first certificate renewed. The rest is kept if the issuer stays the same.
     pub(super) fn renew_file(&self, text: &str, terms: Terms<'_>) -> Result<String, String> {
         const END: &str = "-----END CERTIFICATE-----";
         let old = all(text).into_iter().next().ok_or("the old certificate is damaged")?;
-        let new = pem(&[self.authority.renew(&old, terms)?]);
-        if !is_issued_by(text, &self.authority.certificate) {
+        let new = pem(&[self.ca.renew(&old, terms)?]);
+        if !is_issued_by(text, &self.ca.certificate) {
             return Ok(new + &pem(&self.intermediates));
         }
         let begin = text.find("-----BEGIN CERTIFICATE-----").unwrap_or(0);
@@ -89,11 +89,11 @@ mod tests {
     }
 
     #[test]
-    fn only_the_wanted_authority_issues_certificates() {
+    fn only_the_requested_ca_issues_certificates() {
         let (old, new) = (ca("old", None), ca("new", None));
         let issuer = |of: &Ca, wanted: Option<&str>| {
             let found = signer(of, wanted, &(old.pem() + &new.pem()), "");
-            found.map(|signer| Certificate::read(&signer.authority.certificate).unwrap().subject)
+            found.map(|signer| Certificate::read(&signer.ca.certificate).unwrap().subject)
         };
         assert_eq!(issuer(&old, None), Ok("old".to_owned()));
         assert_eq!(issuer(&new, Some(&new.pem())), Ok("new".to_owned()));

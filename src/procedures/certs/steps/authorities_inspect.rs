@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::certificates_inspect::is_trusted;
 use crate::base::counted::and_list;
 use crate::cluster::certificate::{Certificate, all, chains_to, pem};
-use crate::op::host::{AuthorityKey, CertificateState};
+use crate::op::host::{CaKey, CertificateState};
 use crate::op::{self, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, unknown};
 
@@ -60,24 +60,24 @@ impl AuthoritiesInspect {
     fn uses(
         &self,
         context: &StepContext<'_>,
-        authorities: &[CertificateDer<'static>],
+        cas: &[CertificateDer<'static>],
         files: &[&Vec<CertificateState>],
     ) -> String {
-        if authorities.len() < 2 {
+        if cas.len() < 2 {
             return String::new();
         }
         let hosts = self.hosts(context);
-        let each = authorities.iter().filter_map(|authority| {
+        let each = cas.iter().filter_map(|ca| {
             let is_user = |files: &[CertificateState]| {
-                files.iter().any(|file| !is_trusted(file) && chains_to(&file.pem, authority, authorities))
+                files.iter().any(|file| !is_trusted(file) && chains_to(&file.pem, ca, cas))
             };
             let users = hosts.iter().zip(files).filter(|(_, files)| is_user(files));
             let mut users: Vec<&str> = users.map(|(host, _)| *host).collect();
             users.sort_unstable();
-            if self.clients.iter().any(|client| chains_to(client, authority, authorities)) {
+            if self.clients.iter().any(|client| chains_to(client, ca, cas)) {
                 users.push("a client");
             }
-            Some(format!("{} issued the certificates of {}", Certificate::read(authority)?.subject, users.join(", ")))
+            Some(format!("{} issued the certificates of {}", Certificate::read(ca)?.subject, users.join(", ")))
         });
         let mut each: Vec<String> = each.collect();
         each.sort();
@@ -100,7 +100,7 @@ impl AuthoritiesInspect {
     ) -> Option<String> {
         let (trusted, needed) = (all(&bundle.pem), self.content(bundle, &self.in_use(files, false)));
         let is_issued = |file: &CertificateState, among: &[CertificateDer<'static>]| {
-            among.iter().any(|authority| chains_to(&file.pem, authority, &trusted))
+            among.iter().any(|ca| chains_to(&file.pem, ca, &trusted))
         };
         let clients = files.first()?.iter().filter(|file| file.is_of_client());
         let held: Vec<&CertificateState> =
@@ -120,7 +120,7 @@ impl AuthoritiesInspect {
         let mut trusted = all(&file.pem);
         if self.drop_unused {
             let bundle = trusted.clone();
-            trusted.retain(|authority| used.iter().any(|one| chains_to(one, authority, &bundle)));
+            trusted.retain(|ca| used.iter().any(|one| chains_to(one, ca, &bundle)));
         }
         for new in self.add.iter().flat_map(|text| all(text)) {
             if !trusted.contains(&new) {
@@ -144,9 +144,8 @@ fn stale_key(context: &StepContext<'_>, observations: &Observations, changes: &[
     if changes.is_empty() {
         return None;
     }
-    let found =
-        observations.ask(context.host_name(), op::FindAuthority(AuthorityKey { key: None, certificate: None })).ok()?;
-    let is_kept = |bundle: &Bundle| all(&found.pem).iter().any(|authority| all(&bundle.content).contains(authority));
+    let found = observations.ask(context.host_name(), op::FindCa(CaKey { key: None, certificate: None })).ok()?;
+    let is_kept = |bundle: &Bundle| all(&found.pem).iter().any(|ca| all(&bundle.content).contains(ca));
     (!changes.iter().any(is_kept)).then(|| found.key.clone())
 }
 
@@ -232,9 +231,9 @@ mod tests {
     use crate::step::Undone;
     use crate::step::membership::tests::{ActionTestExt, with_context};
 
-    struct Authority(rcgen::CertifiedIssuer<'static, rcgen::KeyPair>);
+    struct CertificateAuthority(rcgen::CertifiedIssuer<'static, rcgen::KeyPair>);
 
-    impl Authority {
+    impl CertificateAuthority {
         fn new(name: &str) -> Self {
             let mut params = rcgen::CertificateParams::default();
             params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
@@ -283,8 +282,8 @@ mod tests {
     }
 
     #[test]
-    fn the_users_of_an_old_authority_are_named() {
-        let (old, new) = (Authority::new("old"), Authority::new("new"));
+    fn users_of_an_old_ca_are_named() {
+        let (old, new) = (CertificateAuthority::new("old"), CertificateAuthority::new("new"));
         let both = old.0.pem() + &new.0.pem();
         let host = |own: String| vec![file("peer-cert-file", &own), file("peer-trusted-ca-file", &both)];
         let action =
@@ -305,7 +304,7 @@ mod tests {
 
     #[test]
     fn a_ca_is_not_retired_while_a_program_on_the_host_has_a_certificate_from_it() {
-        let (old, new) = (Authority::new("old"), Authority::new("new"));
+        let (old, new) = (CertificateAuthority::new("old"), CertificateAuthority::new("new"));
         let action = AuthoritiesInspect { drop_unused: true, ..Default::default() };
         let host = |client: String| {
             let bundle = file("trusted-ca-file", &(old.0.pem() + &new.0.pem()));
@@ -318,11 +317,10 @@ mod tests {
 
     #[test]
     fn a_spare_host_with_unusable_files_is_named_and_hinders_nothing() {
-        let authority = Authority::new("new");
-        let query =
-            |spare| AuthoritiesInspect { add: Some(authority.0.pem()), drop_unused: false, clients: vec![], spare };
+        let ca = CertificateAuthority::new("new");
+        let query = |spare| AuthoritiesInspect { add: Some(ca.0.pem()), drop_unused: false, clients: vec![], spare };
         let gone = CertificateState { trouble: Some("does not exist".to_owned()), ..file("trusted-ca-file", "") };
-        let files = vec![file("cert-file", &authority.issue("etcd-1")), gone];
+        let files = vec![file("cert-file", &ca.issue("etcd-1")), gone];
         assert!(matches!(probed(&query(false), std::slice::from_ref(&files)), Err(Undone::Unknown(_))));
         let Ok(found) = probed(&query(true), &[files]) else { panic!("it is a spare host") };
         assert_eq!((&found["ready"], &found["changed"]), (&json!(false), &json!(false)));
@@ -335,7 +333,7 @@ mod tests {
 
     #[test]
     fn a_root_that_is_used_through_intermediates_stays_trusted() {
-        let (old, new) = (Authority::new("old"), Authority::new("new"));
+        let (old, new) = (CertificateAuthority::new("old"), CertificateAuthority::new("new"));
         let upper = old.intermediate("upper");
         let lower = upper.intermediate("lower");
         let (roots, intermediates) = (old.0.pem() + &new.0.pem(), lower.0.pem() + &upper.0.pem());

@@ -9,7 +9,7 @@ use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, all, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::ServiceState;
-use crate::op::host::{AuthorityKey, CaState, CertificateState, CertificatesState, Renewed};
+use crate::op::host::{CaKey, CaState, CertificateState, CertificatesState, Renewed};
 use crate::op::{self, Observations};
 use crate::procedures::certs::expiry::Expiry;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext};
@@ -60,12 +60,12 @@ impl CertificatesInspect {
         observations: &Observations,
     ) -> Result<(Vec<Renewed>, Vec<String>), String> {
         let host = context.host_name();
-        let (found, service, authority) = (
+        let (found, service, ca) = (
             observations.ask(host, op::Certificates),
             observations.service(host),
-            self.authority(context, observations),
+            self.issuing_ca(context, observations),
         );
-        let (found, service, authority) = (found?, service?, authority?);
+        let (found, service, ca) = (found?, service?, ca?);
         let (mut due, mut left): (Vec<Renewed>, Vec<String>) = Default::default();
         let own = |file: &&CertificateState| !is_trusted(file) && !file.setting.ends_with("auto-tls");
         // A command is written for etcd's own files, and must not fail because it leaves the others alone.
@@ -80,9 +80,9 @@ impl CertificatesInspect {
                 left.push(format!("{} is valid until {}", file.path, rfc3339(file.not_after)));
                 continue;
             }
-            let foreign = authority.is_some_and(|authority| {
-                let authority = all(&authority.pem);
-                self.ca.is_none() && !authority.iter().any(|authority| is_issued_by(&file.pem, authority))
+            let foreign = ca.is_some_and(|ca| {
+                let ca = all(&ca.pem);
+                self.ca.is_none() && !ca.iter().any(|ca| is_issued_by(&file.pem, ca))
             });
             if foreign {
                 left.push(format!(
@@ -115,35 +115,34 @@ impl CertificatesInspect {
     }
 
     /// A message if the CA expires more than a day before the new certificates would.
-    fn cut_short(&self, authority: &CaState, now: Timestamp) -> Option<String> {
+    fn cut_short(&self, ca: &CaState, now: Timestamp) -> Option<String> {
         let length = SignedDuration::try_from(self.valid_for?.0).ok()? - SignedDuration::from_hours(24);
-        let authority = Certificate::first(&authority.pem)?;
-        let until = rfc3339(authority.not_after);
-        (now.saturating_add(length).ok()? > authority.not_after).then(|| {
-            format!("The new certificates expire early, together with their CA {} at {until}.", authority.subject)
-        })
+        let ca = Certificate::first(&ca.pem)?;
+        let until = rfc3339(ca.not_after);
+        (now.saturating_add(length).ok()? > ca.not_after)
+            .then(|| format!("The new certificates expire early, together with their CA {} at {until}.", ca.subject))
     }
 
     /// No certificate outlasts its CA.
-    fn expiry(&self, authority: &CaState, found: &CertificatesState, due: &[Renewed]) -> Option<Expiry> {
+    fn expiry(&self, issuer: &CaState, found: &CertificatesState, due: &[Renewed]) -> Option<Expiry> {
         let is_due = |file: &&CertificateState| due.iter().any(|one| one.path == file.path);
         let old = found.files.iter().filter(is_due).map(|file| file.not_after).max()?;
         let wanted = found.now.saturating_add(SignedDuration::try_from(self.valid_for?.0).ok()?).ok()?;
-        Some(Expiry { old, new: Certificate::first(&authority.pem).map_or(wanted, |ca| ca.not_after.min(wanted)) })
+        Some(Expiry { old, new: Certificate::first(&issuer.pem).map_or(wanted, |ca| ca.not_after.min(wanted)) })
     }
 
     /// The CA that will issue the certificates; `None`: none is needed.
-    fn authority<'s>(
+    fn issuing_ca<'s>(
         &self,
         context: &StepContext<'_>,
         observations: &'s Observations,
     ) -> Result<Option<&'s CaState>, String> {
-        let key = AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() };
-        let authority = (!self.by_command).then(|| observations.ask(context.host_name(), op::FindAuthority(key)));
+        let key = CaKey { key: self.ca_key.clone(), certificate: self.ca.clone() };
+        let ca = (!self.by_command).then(|| observations.ask(context.host_name(), op::FindCa(key)));
         let found = observations.ask(context.host_name(), op::Certificates)?;
         let is_signed = |file: &&CertificateState| file.setting.ends_with("cert-file") || file.is_of_client();
         let uses_any = found.files.iter().filter(is_signed).any(|file| self.is_due(file, found.now));
-        authority.filter(|_| uses_any).transpose().map_err(|why| {
+        ca.filter(|_| uses_any).transpose().map_err(|why| {
             format!("{why}; name it with --ca-key FILE or --ca-key HOST:FILE, or what renews the certificates with --command")
         })
     }
@@ -183,10 +182,10 @@ impl Action for CertificatesInspect {
         let mut made = made.filter(|file| self.is_due(file, found.now));
         // When etcd starts, it creates the certificates that are missing in this directory.
         let made = made.find_map(|file| Some(file.path.strip_suffix("/cert.pem")?.rsplit_once('/')?.0));
-        let authority = self.authority(context, observations).ok().flatten().filter(|_| !due.is_empty());
-        let key = authority.map(|authority| &authority.key);
-        let short = authority.and_then(|authority| self.cut_short(authority, found.now));
-        let expiry = authority.and_then(|authority| self.expiry(authority, found, &due));
+        let ca = self.issuing_ca(context, observations).ok().flatten().filter(|_| !due.is_empty());
+        let key = ca.map(|ca| &ca.key);
+        let short = ca.and_then(|ca| self.cut_short(ca, found.now));
+        let expiry = ca.and_then(|ca| self.expiry(ca, found, &due));
         let (expiry, earlier) = (expiry.map(Expiry::text), expiry.and_then(Expiry::warning));
         let message = if due.is_empty() && made.is_none() && left.is_empty() {
             "etcd has no certificates configured".to_owned()

@@ -47,10 +47,10 @@ impl Action for CertificatesMake {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let found = observations.ask(context.host_name(), op::Certificates)?;
-        let authorities = all(&self.ca);
+        let cas = all(&self.ca);
         let file =
             found.files.iter().find(|file| file.path == op::MakeCertificates::CERTIFICATE && !file.is_of_client());
-        let file = file.filter(|file| authorities.iter().any(|authority| is_issued_by(&file.pem, authority)));
+        let file = file.filter(|file| cas.iter().any(|ca| is_issued_by(&file.pem, ca)));
         let own = file.and_then(|file| Certificate::first(&file.pem));
         let fits =
             |own: &Certificate| own.not_after > found.now && names(context).iter().all(|name| own.names.contains(name));

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::cluster::certificate::Certificate;
-use crate::op::host::{AuthorityKey, Issuer, Renewed, certificate_mismatch};
+use crate::op::host::{CaKey, Issuer, Renewed, certificate_mismatch};
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation};
 
@@ -83,7 +83,7 @@ impl Action for CertificatesRenew {
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let by = match &self.command {
             Some(command) => Issuer::Command(command.clone()),
-            None => Issuer::Authority(AuthorityKey { key: self.ca_key.clone(), certificate: self.ca.clone() }),
+            None => Issuer::Ca(CaKey { key: self.ca_key.clone(), certificate: self.ca.clone() }),
         };
         let renewal = op::RenewCertificates { files: self.files.clone(), by, valid_for: self.valid_for };
         let op = renewal;

@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn only_curl_recognises_a_certificate_without_an_authority() {
+    fn only_curl_recognises_a_certificate_without_a_ca() {
         let service = |auto: &str, programs: &[&str]| {
             let setting = Setting { value: auto.to_owned(), from: SettingFrom::Process };
             ServiceState {

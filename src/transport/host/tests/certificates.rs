@@ -26,15 +26,15 @@ async fn configured_certificates_are_reported_with_the_hosts_time() {
     let world = World::new();
     write(world.path("argv"), "/usr/bin/etcd\n--name=h\n");
     assert_eq!(query_certificates(&world).await.files, [], "no TLS at all");
-    let (peer, authorities) = (world.path("peer.pem"), world.path("ca.pem"));
+    let (peer, cas) = (world.path("peer.pem"), world.path("ca.pem"));
     let argv = format!(
-        "/usr/bin/etcd\n--peer-cert-file={peer}\n--peer-trusted-ca-file={authorities}\n--cert-file={}\n--trusted-ca-file={}\n",
+        "/usr/bin/etcd\n--peer-cert-file={peer}\n--peer-trusted-ca-file={cas}\n--cert-file={}\n--trusted-ca-file={}\n",
         world.path("gone.pem"),
         world.path("empty.pem"),
     );
     write(world.path("argv"), &argv);
     write(&peer, &pem(2020..2021).0);
-    write(&authorities, &(pem(2020..2021).1 + &pem(2020..2090).1));
+    write(&cas, &(pem(2020..2021).1 + &pem(2020..2090).1));
     write(world.path("empty.pem"), "nothing\n");
     let found = query_certificates(&world).await;
     let here = crate::base::clock::now();
@@ -61,10 +61,10 @@ async fn configured_certificates_are_reported_with_the_hosts_time() {
 
 #[tokio::test]
 async fn the_other_certificates_of_etcds_ca_are_found_in_kubeadms_layout() {
-    use crate::cluster::certificate::{Authority, Terms, all, new_authority};
+    use crate::cluster::certificate::{CertificateAuthority, Terms, all, new_ca};
     let (world, now) = (World::new(), crate::base::clock::now());
-    let ca = new_authority("etcd-ca", now).unwrap();
-    let signer = Authority::of(ca.key.as_bytes(), &all(&ca.certificate)).unwrap();
+    let ca = new_ca("etcd-ca", now).unwrap();
+    let signer = CertificateAuthority::of(ca.key.as_bytes(), &all(&ca.certificate)).unwrap();
     let issued = || signer.issue("any", Terms { names: &[], now, valid_for: Span::seconds(60) }).unwrap();
     std::fs::create_dir_all(world.path("pki/etcd")).unwrap();
     write(world.path("pki/etcd/ca.crt"), &ca.certificate);

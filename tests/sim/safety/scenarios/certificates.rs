@@ -78,7 +78,7 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
         "replace-ca" => {
             let replaced = Way {
                 sizes: &[1, 3],
-                parameters: |_| json!({ "ca": World::next_authority(), "ca_key": "second.key" }),
+                parameters: |_| json!({ "ca": World::next_ca(), "ca_key": "second.key" }),
                 end: |world| judged(world, "second", &["first", "second"]),
                 ..secure
             };
@@ -89,7 +89,7 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     sizes: &[3],
                     refused: |_, _| true,
                     refusal: "it is not the key of",
-                    parameters: |_| json!({ "ca": World::next_authority(), "ca_key": "first.key" }),
+                    parameters: |_| json!({ "ca": World::next_ca(), "ca_key": "first.key" }),
                     ..replaced
                 },
                 replaced,
@@ -100,7 +100,7 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 label: "of two",
                 prepare: |world, _| {
                     world.secure(OLD);
-                    world.trust_next_authority();
+                    world.trust_next_ca();
                 },
                 end: |world| {
                     world
@@ -179,7 +179,7 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
             },
             Way {
                 label: "with certificates",
-                parameters: |_| json!({ "ca": World::first_authority(), "ca_key": "first.key" }),
+                parameters: |_| json!({ "ca": World::first_ca(), "ca_key": "first.key" }),
                 end: |world| {
                     let found = world.certificates();
                     let right = found.len() == 3 && found.iter().all(|(by, ..)| by == "first");

@@ -3,21 +3,21 @@
 use super::{HostQuery, Op};
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct FindAuthority(pub AuthorityKey);
+pub struct FindCa(pub CaKey);
 
-impl Op for FindAuthority {
+impl Op for FindCa {
     fn what(&self) -> String {
         "find the CA key".to_owned()
     }
 }
 
-impl HostQuery for FindAuthority {
+impl HostQuery for FindCa {
     type Response = CaState;
 }
 
 /// The location of a CA's private key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AuthorityKey {
+pub struct CaKey {
     /// A local path or `HOST:FILE`. If `None`, the key is searched for next to the host's trusted CA files.
     pub key: Option<String>,
     /// The CA certificate as PEM, if the host does not trust it yet.

@@ -4,14 +4,14 @@ use std::path::Path;
 
 use super::CreateClusterArgs;
 use crate::base::files::{write_private, write_public};
-use crate::cluster::certificate::{Authority, Terms, all, new_authority};
+use crate::cluster::certificate::{CertificateAuthority, Terms, all, new_ca};
 use crate::commands::certs::{key_location, read};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 
 /// The CA as the plan needs it.
-pub(super) struct ClusterAuthority {
+pub(super) struct ClusterCa {
     /// As PEM.
     pub(super) certificate: String,
     /// The place of its private key.
@@ -25,7 +25,7 @@ pub(super) async fn prepare(
     context: &Context,
     settings: &Settings,
     args: &CreateClusterArgs,
-) -> Result<ClusterAuthority, Failure> {
+) -> Result<ClusterCa, Failure> {
     let tls = &settings.cluster.tls;
     let (Some(ca), Some(cert), Some(key)) = (&tls.ca, &tls.cert, &tls.key) else {
         return Err(Failure::usage("the inventory does not say where this machine keeps the certificates")
@@ -41,7 +41,7 @@ pub(super) async fn prepare(
     let own = ca.with_extension("key");
     let ca_key = args.ca_key.clone().unwrap_or_else(|| own.display().to_string());
     if ca.exists() && cert.exists() {
-        return Ok(ClusterAuthority { certificate: read(ca)?, key: key_location(&ca_key)?, written: true });
+        return Ok(ClusterCa { certificate: read(ca)?, key: key_location(&ca_key)?, written: true });
     }
     if ca.exists() || args.ca_key.is_some() {
         let missing = if ca.exists() { cert } else { ca };
@@ -51,7 +51,7 @@ pub(super) async fn prepare(
     if args.act.only_shows() && args.act.plan_out.is_none() {
         context.ui.info(&format!("A new CA will be created in {}.", ca.display()));
         let made = generate(context, settings, args)?;
-        return Ok(ClusterAuthority { certificate: made[0].1.clone(), key: own.display().to_string(), written: false });
+        return Ok(ClusterCa { certificate: made[0].1.clone(), key: own.display().to_string(), written: false });
     }
     write(context, settings, args, [ca, &own, cert, key]).await
 }
@@ -59,11 +59,11 @@ pub(super) async fn prepare(
 /// The CA, its key, the client certificate, its key: whether each is secret, and its content.
 fn generate(context: &Context, settings: &Settings, args: &CreateClusterArgs) -> Result<[(bool, String); 4], Failure> {
     let wrong = |why: String| Failure::new(Exit::Failed, format!("failed to create a CA: {why}"));
-    let authority = new_authority(&format!("etcd {}", settings.cluster.name), context.now()).map_err(wrong)?;
+    let ca = new_ca(&format!("etcd {}", settings.cluster.name), context.now()).map_err(wrong)?;
     let terms = Terms { names: &[], now: context.now(), valid_for: args.valid_for };
-    let issuing = Authority::of(authority.key.as_bytes(), &all(&authority.certificate)).map_err(wrong)?;
+    let issuing = CertificateAuthority::of(ca.key.as_bytes(), &all(&ca.certificate)).map_err(wrong)?;
     let client = issuing.issue("etcdops", terms).map_err(wrong)?;
-    Ok([(false, authority.certificate), (true, authority.key), (false, client.certificate), (true, client.key)])
+    Ok([(false, ca.certificate), (true, ca.key), (false, client.certificate), (true, client.key)])
 }
 
 /// `places`: where the files of `generate` go.
@@ -72,7 +72,7 @@ async fn write(
     settings: &Settings,
     args: &CreateClusterArgs,
     places: [&Path; 4],
-) -> Result<ClusterAuthority, Failure> {
+) -> Result<ClusterCa, Failure> {
     if let Some(there) = places.iter().find(|path| path.exists()) {
         return Err(Failure::refused(format!("{} exists already", there.display())).cause("nothing was changed"));
     }
@@ -94,7 +94,7 @@ async fn write(
         written.map_err(|error| Failure::of(Exit::Refused, &error))?;
     }
     context.ui.info(&format!("Created the CA {}.", places[0].display()));
-    Ok(ClusterAuthority {
+    Ok(ClusterCa {
         certificate: contents[0].1.clone(),
         key: key_location(&places[1].display().to_string())?,
         written: true,
