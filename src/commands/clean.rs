@@ -13,7 +13,7 @@ use crate::base::quote::join;
 use crate::base::size::bytes;
 use crate::cluster::host::Host;
 use crate::connect::RealTransport;
-use crate::engine::run::consent::{Question, QuestionKind};
+use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::observe::{Depth, observe};
 use crate::op::{self, Unwatched};
 use crate::procedures::maintenance::old_data_dirs::{

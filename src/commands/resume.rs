@@ -79,11 +79,11 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         }
         let is_done = |path: &&String| state.is_done(path);
         let done: Vec<String> = stored.plan.steps.iter().map(|step| &step.path).filter(is_done).cloned().collect();
-        act::show_before_consent(context, &stored.plan, (&done, now.as_ref()), args.yes);
+        act::show_before_confirmation(context, &stored.plan, (&done, now.as_ref()), args.yes);
     }
     secrets::load_for_plan(context, &stored.plan, from.is_some()).await?;
     context.ensure_keys_for_plan(&settings, &transport, stored).await?;
-    let consent = act::obtain_consent(context, act::ConfirmMode::of(args.yes), &stored.plan, &state).await?;
+    let confirmation = act::obtain_confirmation(context, act::ConfirmMode::of(args.yes), &stored.plan, &state).await?;
     // Checked again: the operator may have taken minutes to answer.
     adopt::refuse_if_continued_elsewhere(&run, &transport).await?;
     let journal = run.open()?;
@@ -98,7 +98,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     };
     let records: Result<Vec<Record>, _> = stored.events.iter().cloned().map(Record::of).collect();
     let records = records.map_err(|error| Failure::of(Exit::Refused, &error))?;
-    let ending = begin::resume(&consent, &records, from, run_context).await;
+    let ending = begin::resume(&confirmation, &records, from, run_context).await;
     let inventory = Inventory { settings: &settings, update: Update::of(args.write_inventory, args.yes) };
     conclude(context, &stored.plan, &transport, ending, inventory).await?;
     Ok(Exit::Done)

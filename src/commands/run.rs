@@ -99,7 +99,7 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
         return refused(run);
     }
     if !context.ui.is_json() {
-        act::show_before_consent(context, &plan, (&[], None), args.yes);
+        act::show_before_confirmation(context, &plan, (&[], None), args.yes);
     }
     let inventory = Inventory { settings: &settings, update: Update::of(args.write_inventory, args.yes) };
     let ended = act::carry_out(context, act::ConfirmMode::of(args.yes), &plan, &transport, begin_kept, inventory).await;

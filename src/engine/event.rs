@@ -32,7 +32,8 @@ pub enum EventKind {
         operator: Operator,
     },
     /// The operator confirmed the plan with this hash, starting at step `from`.
-    Consented {
+    #[serde(rename = "consented")]
+    Confirmed {
         hash: String,
         how: String,
         from: usize,

@@ -27,7 +27,7 @@ use crate::engine::event::{Event, Renderer, RunOutcome};
 use crate::engine::plan::request::Request;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::engine::run::begin::{RunContext, begin};
-use crate::engine::run::consent::{self, Ask, Consent, NoConsent, OperatorAnswer, Question};
+use crate::engine::run::confirmation::{self, Ask, Confirmation, ConfirmationError, OperatorAnswer, Question};
 use crate::engine::run::driver::Ending;
 use crate::engine::run::operator;
 use crate::engine::run::prepare::prepare;
@@ -127,7 +127,7 @@ async fn find_takeover(
 
 /// Asks for confirmation of a plan without running it.
 pub(crate) async fn confirm(context: &Context, yes: bool, plan: &Plan) -> Result<(), Failure> {
-    obtain_consent(context, ConfirmMode::of(yes), plan, &State::default()).await.map(drop)
+    obtain_confirmation(context, ConfirmMode::of(yes), plan, &State::default()).await.map(drop)
 }
 
 /// How a plan is confirmed.
@@ -300,7 +300,7 @@ pub(crate) async fn show(
         let view = View::new(ui.screen.prose_width().min(WIDEST), ui.paint());
         ui.data(&ui.with_cluster_flags(&plan_view::short::render(plan, &view, false)));
     } else if plan.changes_anything() && !options.only_shows() && !options.is_previewed {
-        show_before_consent(context, plan, (&[], None), options.yes || options.is_confirmed);
+        show_before_confirmation(context, plan, (&[], None), options.yes || options.is_confirmed);
     }
     Ok(())
 }
@@ -316,7 +316,12 @@ pub(crate) fn take_commands(plan: &mut Plan, settings: &Settings) -> Result<(), 
 
 /// Prints a plan to stderr before it is confirmed or run. `-v` selects the full form. For a resumed run, `done` lists
 /// the completed steps and `now` is the current cluster state.
-pub(crate) fn show_before_consent(context: &Context, plan: &Plan, (done, now): (&[String], Option<&Model>), yes: bool) {
+pub(crate) fn show_before_confirmation(
+    context: &Context,
+    plan: &Plan,
+    (done, now): (&[String], Option<&Model>),
+    yes: bool,
+) {
     let ui = &context.ui;
     if yes && ui.manner.quiet {
         return;
@@ -340,7 +345,7 @@ fn full_plan(context: &Context, plan: &Plan, done: &[String]) -> String {
 }
 
 /// The function that starts a run: [`begin`], or its counterpart for a saved plan.
-type Begin = for<'a> fn(&'a Consent<'a>, RunContext<'a>) -> LocalBoxFuture<'a, Ending>;
+type Begin = for<'a> fn(&'a Confirmation<'a>, RunContext<'a>) -> LocalBoxFuture<'a, Ending>;
 
 pub(crate) async fn carry_out(
     context: &Context,
@@ -352,7 +357,7 @@ pub(crate) async fn carry_out(
 ) -> Result<(), Failure> {
     check_store(plan)?;
     secrets::load_for_plan(context, plan, false).await?;
-    let consent = obtain_consent(context, mode, plan, &State::default()).await?;
+    let confirmation = obtain_confirmation(context, mode, plan, &State::default()).await?;
     let store = context.runs();
     // A saved plan that was refused can be retried with a fresh journal.
     let refused = store.load(&plan.run).ok().filter(|earlier| earlier.state.ended == Some(RunOutcome::Refused));
@@ -367,7 +372,7 @@ pub(crate) async fn carry_out(
         interrupt: &interrupt,
         operator: operator::here(),
     };
-    let ending = begin(&consent, run_context).await;
+    let ending = begin(&confirmation, run_context).await;
     conclude(context, plan, transport, ending, inventory).await
 }
 
@@ -386,33 +391,33 @@ pub(crate) fn renderer(context: &Context, earlier: &[Event], run: &RunId) -> Box
 }
 
 /// Asks the operator to confirm the remaining steps.
-pub(crate) async fn obtain_consent<'p>(
+pub(crate) async fn obtain_confirmation<'p>(
     context: &Context,
     mode: ConfirmMode,
     plan: &'p Plan,
     state: &State,
-) -> Result<Consent<'p>, Failure> {
+) -> Result<Confirmation<'p>, Failure> {
     let mut asking = Prompt::new(&context.ui);
     if mode == ConfirmMode::Prompt {
         let steps = plan.steps.iter().map(|step| &step.path);
         let done: Vec<String> = steps.filter(|path| state.is_done(path)).cloned().collect();
         // JSON output has no plan before the run, but the question refers to it.
-        if context.ui.is_json() && !consent::questions(plan, state).is_empty() {
-            show_before_consent(context, plan, (&done, None), false);
+        if context.ui.is_json() && !confirmation::questions(plan, state).is_empty() {
+            show_before_confirmation(context, plan, (&done, None), false);
         }
         asking = asking.with_plan(full_plan(context, plan, &done));
     }
     let asking: &dyn Ask = if mode == ConfirmMode::Earlier { &Agreed } else { &asking };
-    let consent =
-        consent::obtain(plan, state, asking, mode == ConfirmMode::Flag).await.map_err(|error| match error {
-            NoConsent::Declined(_) => Failure::new(Exit::Declined, "declined; nothing was changed"),
-            NoConsent::Unanswered(_) => {
+    let confirmation =
+        confirmation::obtain(plan, state, asking, mode == ConfirmMode::Flag).await.map_err(|error| match error {
+            ConfirmationError::Declined(_) => Failure::new(Exit::Declined, "declined; nothing was changed"),
+            ConfirmationError::Unanswered(_) => {
                 Failure::new(Exit::Declined, "no answer within ten minutes; nothing was changed")
             }
-            NoConsent::NoTerminal => no_terminal("nothing was changed"),
+            ConfirmationError::NoTerminal => no_terminal("nothing was changed"),
         })?;
-    if mode == ConfirmMode::Prompt && !consent::questions(plan, state).is_empty() {
+    if mode == ConfirmMode::Prompt && !confirmation::questions(plan, state).is_empty() {
         context.ui.talk("");
     }
-    Ok(consent)
+    Ok(confirmation)
 }

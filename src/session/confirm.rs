@@ -1,7 +1,7 @@
 //! Confirmation prompts for commands that have no plan.
 
 use super::{Context, Exit, Failure};
-use crate::engine::run::consent::{Ask, NoConsent, OperatorAnswer, Question, QuestionKind};
+use crate::engine::run::confirmation::{Ask, ConfirmationError, OperatorAnswer, Question, QuestionKind};
 use crate::ui::prompt::Prompt;
 
 /// Asks for a yes or no, unless `yes` was given; see [`confirm`].
@@ -33,5 +33,7 @@ pub(crate) async fn confirm(context: &Context, question: &Question, yes: bool, u
 
 /// The error for a confirmation that cannot be asked for.
 pub(super) fn no_terminal(undone: &str) -> Failure {
-    Failure::refused(NoConsent::NoTerminal.to_string()).cause(undone).hint("to skip the confirmation, add --yes")
+    Failure::refused(ConfirmationError::NoTerminal.to_string())
+        .cause(undone)
+        .hint("to skip the confirmation, add --yes")
 }

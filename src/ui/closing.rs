@@ -123,7 +123,7 @@ pub fn details(plan: &Plan) -> String {
 
 /// The time from the last confirmation to the last event.
 pub fn elapsed(events: &[Event]) -> Duration {
-    let began = events.iter().rfind(|event| matches!(event.kind, EventKind::Consented { .. }));
+    let began = events.iter().rfind(|event| matches!(event.kind, EventKind::Confirmed { .. }));
     let span = began.zip(events.last()).map(|(first, last)| last.at.duration_since(first.at));
     span.and_then(|span| Duration::try_from(span).ok()).unwrap_or_default()
 }

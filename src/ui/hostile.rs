@@ -21,7 +21,7 @@ use crate::base::yaml::{SourceFile, render};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, CauseKind, MemberState, Observed};
 use crate::engine::event::Renderer;
-use crate::engine::run::consent::{Question, QuestionKind};
+use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::engine::runbook::catalogue::{Catalogue, RunbookOrigin};
 use crate::engine::runbook::parse::parse;
 use crate::etcd_files::manifest::tests::sample as kept;

@@ -239,7 +239,7 @@ impl Lines {
                 let (who, day) = (&operator.who, event.at.strftime("%Y-%m-%d"));
                 self.timed(event.at, &format!("run {run}: {title} (cluster {cluster}, by {who}, {day} UTC)"));
             }
-            EventKind::Consented { how, from, .. } => {
+            EventKind::Confirmed { how, from, .. } => {
                 let from = if *from == 0 { String::new() } else { format!(" from step {}", from + 1) };
                 self.timed(event.at, &format!("confirmed{from} ({how})"));
             }

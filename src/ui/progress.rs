@@ -254,7 +254,7 @@ impl Renderer for Progress {
         let Some(plan) = self.plan.clone() else { return };
         let index_of = |path: &str| plan.steps.iter().position(|step| step.path == path);
         match &event.kind {
-            EventKind::Consented { .. } => self.started(event.at, &plan),
+            EventKind::Confirmed { .. } => self.started(event.at, &plan),
             EventKind::StepStarted { step } => {
                 if let Some(index) = index_of(step) {
                     self.step_started(event.at, &plan, index);

@@ -19,7 +19,7 @@ use self::terminal::Terminal;
 use super::{Ui, text};
 use crate::base::printable::printable;
 use crate::base::secret::Secret;
-use crate::engine::run::consent::{Ask, OperatorAnswer, Question, QuestionKind};
+use crate::engine::run::confirmation::{Ask, OperatorAnswer, Question, QuestionKind};
 
 /// The time limit for the answer to a question.
 pub const TIMEOUT: Duration = Duration::from_secs(600);
@@ -42,7 +42,7 @@ pub struct Prompt {
 
 impl Ask for Prompt {
     fn ask<'a>(&'a self, question: &'a Question) -> Pin<Box<dyn Future<Output = OperatorAnswer> + Send + 'a>> {
-        Box::pin(self.ask_for_consent(question))
+        Box::pin(self.ask_for_confirmation(question))
     }
 }
 
@@ -76,7 +76,7 @@ impl Prompt {
         Self { plan: Some(plan), ..self }
     }
 
-    async fn ask_for_consent(&self, question: &Question) -> OperatorAnswer {
+    async fn ask_for_confirmation(&self, question: &Question) -> OperatorAnswer {
         let Ok(terminal) = self.terminal() else {
             return OperatorAnswer::NoTerminal;
         };

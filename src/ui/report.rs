@@ -150,7 +150,7 @@ fn facts(stored: &Stored) -> Vec<(&'static str, String)> {
         let at = event.at.strftime("%Y-%m-%d %H:%M:%S UTC");
         facts.push(match &event.kind {
             EventKind::Created { operator, .. } => ("Started", format!("{at} by {}", operator.who)),
-            EventKind::Consented { how, .. } => ("Confirmation", how.clone()),
+            EventKind::Confirmed { how, .. } => ("Confirmation", how.clone()),
             EventKind::Resumed { operator, adopted_from } => {
                 let from = adopted_from.as_ref().map(|host| format!(", with the journal from {host}"));
                 ("Resumed", format!("{at} by {}{}", operator.who, from.unwrap_or_default()))

@@ -41,7 +41,7 @@ pub(super) fn events() -> Vec<Event> {
                 operator: operator(),
             },
         ),
-        (1, EventKind::Consented { hash: "3f2a".to_owned(), how: "typed y".to_owned(), from: 0 }),
+        (1, EventKind::Confirmed { hash: "3f2a".to_owned(), how: "typed y".to_owned(), from: 0 }),
         (
             2,
             EventKind::Locked {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use etcdops::cluster::version::Version;
 use etcdops::engine::plan::request::Refusal;
 use etcdops::engine::plan::types::Plan;
-use etcdops::engine::run::consent::questions;
+use etcdops::engine::run::confirmation::questions;
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::engine::runbook::types::Runbook;

@@ -11,7 +11,7 @@ use etcdops::engine::plan::request::Request;
 use etcdops::engine::plan::summary::{NextStep, Phase};
 use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::begin::{RunContext, begin, resume};
-use etcdops::engine::run::consent::obtain;
+use etcdops::engine::run::confirmation::obtain;
 use etcdops::engine::run::interrupt::Interrupt;
 use etcdops::engine::run::journal::{Journal, JournalError, Record};
 use etcdops::engine::run::prepare::prepare;
@@ -130,7 +130,7 @@ impl Run {
         let (world, plan, interrupt) = (&self.world, &self.plan, Interrupt::default());
         let (earlier, records) = (self.stored().events, self.records.0.lock().unwrap().clone());
         let ending = world.drive(async {
-            let consent = obtain(plan, &State::default(), &Prompt::new(&ui), true).await.unwrap();
+            let confirmation = obtain(plan, &State::default(), &Prompt::new(&ui), true).await.unwrap();
             let context = RunContext {
                 transport: world,
                 journal: Box::new(self.records.clone()),
@@ -139,9 +139,9 @@ impl Run {
                 operator: Operator { who: "ops@bastion".to_owned(), machine: "m".to_owned(), pid: 1, pid_started: 1 },
             };
             if records.is_empty() {
-                begin(&consent, context).await
+                begin(&confirmation, context).await
             } else {
-                resume(&consent, &records, None, context).await
+                resume(&confirmation, &records, None, context).await
             }
         });
         let (ending, name) = (ending.unwrap(), plan.cluster.name.as_str());

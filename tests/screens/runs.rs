@@ -6,7 +6,7 @@ use std::path::Path;
 use etcdops::base::id::RunId;
 use etcdops::engine::event::Event;
 use etcdops::engine::plan::types::Plan;
-use etcdops::engine::run::consent::{self, QuestionKind};
+use etcdops::engine::run::confirmation::{self, QuestionKind};
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::session::closing::observe_after;
@@ -99,7 +99,7 @@ fn before_the_run(plan: &Plan) -> String {
         return String::new();
     }
     let mut screen = short::render(plan, &View::new(COLUMNS, Paint::PLAIN), true).trim_end().to_owned();
-    for question in consent::questions(plan, &State::default()) {
+    for question in confirmation::questions(plan, &State::default()) {
         let response = match &question.kind {
             QuestionKind::YesNo | QuestionKind::Plan => "y",
             QuestionKind::Typed(name) | QuestionKind::TypedPlan(name) => name,
@@ -111,7 +111,7 @@ fn before_the_run(plan: &Plan) -> String {
 
 fn faults_of(plan: &Plan, screen: &str) -> Vec<String> {
     let mut faults = Vec::new();
-    let questions = consent::questions(plan, &State::default()).len();
+    let questions = confirmation::questions(plan, &State::default()).len();
     if questions != usize::from(plan.changes_anything()) {
         faults.push(format!("{questions} questions"));
     }

@@ -43,7 +43,7 @@ use etcdops::engine::event::{Event, EventKind, Operator, Renderer, RunOutcome};
 use etcdops::engine::plan::request::Request;
 use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::begin::{RunContext, begin, resume};
-use etcdops::engine::run::consent::{Ask, OperatorAnswer, Question, obtain};
+use etcdops::engine::run::confirmation::{Ask, OperatorAnswer, Question, obtain};
 use etcdops::engine::run::driver::Ending;
 use etcdops::engine::run::interrupt::Interrupt;
 use etcdops::engine::run::journal::{Journal, JournalError, Record};
@@ -142,7 +142,7 @@ fn through(
 fn carried_out(world: &World, plan: &Plan, kept: &KeptJournal) -> Option<Ending> {
     let interrupt = Interrupt::default();
     let run = async {
-        let consent = obtain(plan, &State::default(), &Nobody, true).await.unwrap();
+        let confirmation = obtain(plan, &State::default(), &Nobody, true).await.unwrap();
         let means = RunContext {
             transport: world,
             journal: Box::new(kept.clone()),
@@ -151,7 +151,11 @@ fn carried_out(world: &World, plan: &Plan, kept: &KeptJournal) -> Option<Ending>
             operator: operator(),
         };
         let events = kept.events.lock().unwrap().clone();
-        if events.is_empty() { begin(&consent, means).await } else { resume(&consent, &events, None, means).await }
+        if events.is_empty() {
+            begin(&confirmation, means).await
+        } else {
+            resume(&confirmation, &events, None, means).await
+        }
     };
     let driven = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| world.drive(run)));
     let events = kept.events.lock().unwrap();

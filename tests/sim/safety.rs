@@ -27,7 +27,7 @@ use std::time::Duration;
 use crate::world::Ending as End;
 use etcdops::engine::plan::request::Refusal;
 use etcdops::engine::plan::types::{Plan, PlannedCall};
-use etcdops::engine::run::consent::Consent;
+use etcdops::engine::run::confirmation::Confirmation;
 use etcdops::engine::runbook::catalogue::Catalogue;
 
 use harness::{Moment, Record, agreed, is_done, live_truly};
@@ -47,7 +47,7 @@ struct Sweep<'a> {
     /// The position among the scenarios of the same runbook. It selects the troubles, and 0 gets all of them.
     place: usize,
     plan: &'a Plan,
-    consent: &'a Consent<'a>,
+    confirmation: &'a Confirmation<'a>,
     end: String,
     /// The records of the undisturbed run, and the world at each record.
     record: Record,
@@ -145,8 +145,8 @@ fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
     }
     let record = Record::default();
     let first = world.changes() + 1;
-    let consent = agreed(&plan);
-    let (ending, lies, moments) = live_truly(&world, &consent, &record);
+    let confirmation = agreed(&plan);
+    let (ending, lies, moments) = live_truly(&world, &confirmation, &record);
     tally.cases.fetch_add(1, Ordering::Relaxed);
     let changes = first..world.changes() + 1;
     world.pass(REST);
@@ -167,7 +167,7 @@ fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
         scenario,
         place,
         plan: &plan,
-        consent: &consent,
+        confirmation: &confirmation,
         end: world.essence(),
         record,
         moments,

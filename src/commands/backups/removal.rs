@@ -6,7 +6,7 @@ use super::{BackupCommands, no_such_backup};
 use crate::base::clock::rfc3339;
 use crate::base::ownership::{self, Kind};
 use crate::base::quote::quote;
-use crate::engine::run::consent::{Question, QuestionKind};
+use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::etcd_files::{BackupList, Manifest, StoredBackup};
 use crate::op::BackupStoreOp;
 use crate::procedures::backup::retention;

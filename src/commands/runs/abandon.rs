@@ -14,7 +14,7 @@ use crate::cluster::member::{Id, Member};
 use crate::commands::clean;
 use crate::connect::RealTransport;
 use crate::engine::plan::types::CALL_TIMEOUT;
-use crate::engine::run::consent::{Question, QuestionKind};
+use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::engine::run::journal::FileJournal;
 use crate::engine::run::store::Stored;
 use crate::engine::run::{left, lock};

@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
-use crate::engine::run::consent::{Question, QuestionKind};
+use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::engine::run::lock;
 use crate::op::host::Marker;
 use crate::session::abandon::clear_markers;

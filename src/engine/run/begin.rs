@@ -9,7 +9,7 @@ use futures_util::future::LocalBoxFuture;
 use crate::engine::event::{EventKind, Operator, Renderer, RunOutcome, SCHEMA};
 use crate::transport::Transport;
 
-use super::consent::Consent;
+use super::confirmation::Confirmation;
 use super::driver::{Driver, Ending};
 use super::interrupt::Interrupt;
 use super::journal::{Journal, JournalError, Record};
@@ -39,27 +39,31 @@ enum PlanOrigin {
 }
 
 /// Runs a confirmed plan. Refuses before the first change if the cluster has drifted since planning.
-pub fn begin<'a>(consent: &'a Consent<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
-    begin_from(PlanOrigin::Made, consent, means)
+pub fn begin<'a>(confirmation: &'a Confirmation<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
+    begin_from(PlanOrigin::Made, confirmation, means)
 }
 
 /// Like [`begin_run`], for a plan from a file. Also refuses if any machine has already run the plan.
-pub fn begin_kept<'a>(consent: &'a Consent<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
-    begin_from(PlanOrigin::Kept, consent, means)
+pub fn begin_kept<'a>(confirmation: &'a Confirmation<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
+    begin_from(PlanOrigin::Kept, confirmation, means)
 }
 
-fn begin_from<'a>(origin: PlanOrigin, consent: &'a Consent<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
+fn begin_from<'a>(
+    origin: PlanOrigin,
+    confirmation: &'a Confirmation<'a>,
+    means: RunContext<'a>,
+) -> LocalBoxFuture<'a, Ending> {
     Box::pin(async move {
-        let plan = consent.plan();
+        let plan = confirmation.plan();
         let (transport, own) = (means.transport, (&means.operator, means.interrupt));
         let recorder = Recorder::new(plan, transport, State::default(), means.journal, means.renderer);
         let created = EventKind::Created {
             schema: SCHEMA.to_owned(),
             plan: Box::new(plan.clone()),
-            hash: consent.hash().to_owned(),
+            hash: confirmation.hash().to_owned(),
             operator: means.operator.clone(),
         };
-        let opened = recorder.record(created).and_then(|()| recorder.record(consented(consent)));
+        let opened = recorder.record(created).and_then(|()| recorder.record(to_confirmed_event(confirmation)));
         if let Err(error) = opened {
             return unrecorded(&error);
         }
@@ -75,36 +79,36 @@ fn begin_from<'a>(origin: PlanOrigin, consent: &'a Consent<'a>, means: RunContex
             }
             return refused(&recorder, ending.unchanged());
         }
-        lock_and_drive(consent, &recorder, own, origin).await
+        lock_and_drive(confirmation, &recorder, own, origin).await
     })
 }
 
 /// Continues a run after a crash, a stop, or on another bastion. Its stored plan is used.
 pub fn resume<'a>(
-    consent: &'a Consent<'a>,
+    confirmation: &'a Confirmation<'a>,
     records: &'a [Record],
     adopted_from: Option<String>,
     means: RunContext<'a>,
 ) -> LocalBoxFuture<'a, Ending> {
     Box::pin(async move {
-        let plan = consent.plan();
+        let plan = confirmation.plan();
         let own = (&means.operator, means.interrupt);
         let state = State::of(plan, records.iter().map(|record| &**record));
         let recorder = Recorder::new(plan, means.transport, state, means.journal, means.renderer);
         // It is not known which records reached the hosts before the crash: all are copied again.
         recorder.set_uncopied(records);
         let resumed = EventKind::Resumed { operator: means.operator.clone(), adopted_from };
-        let opened = recorder.record(resumed).and_then(|()| recorder.record(consented(consent)));
+        let opened = recorder.record(resumed).and_then(|()| recorder.record(to_confirmed_event(confirmation)));
         if let Err(error) = opened {
             return unrecorded(&error);
         }
         reboots::wait_for_hosts(&recorder, means.interrupt).await;
-        lock_and_drive(consent, &recorder, own, PlanOrigin::Resumed).await
+        lock_and_drive(confirmation, &recorder, own, PlanOrigin::Resumed).await
     })
 }
 
 async fn lock_and_drive(
-    consent: &Consent<'_>,
+    confirmation: &Confirmation<'_>,
     recorder: &Recorder<'_>,
     (operator, interrupt): (&Operator, &Interrupt),
     origin: PlanOrigin,
@@ -144,7 +148,7 @@ async fn lock_and_drive(
             return lock::left_behind(unrecorded(&error), plan, &left, began);
         }
     }
-    Driver::new(consent, recorder, (operator, interrupt), locked).run().await
+    Driver::new(confirmation, recorder, (operator, interrupt), locked).run().await
 }
 
 /// Locks the hosts, and removes the stale markers of runs that hold nothing according to their local journal. Such a
@@ -181,9 +185,13 @@ async fn take(
 
 /// Continues a run from its records as if the process had never stopped. Only for simulations, which branch one run
 /// many times.
-pub fn go_on<'a>(consent: &'a Consent<'a>, records: &'a [Record], means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
+pub fn go_on<'a>(
+    confirmation: &'a Confirmation<'a>,
+    records: &'a [Record],
+    means: RunContext<'a>,
+) -> LocalBoxFuture<'a, Ending> {
     Box::pin(async move {
-        let plan = consent.plan();
+        let plan = confirmation.plan();
         let state = State::of(plan, records.iter().map(|record| &**record));
         let locked = records.iter().rev().find_map(|record| match &record.kind {
             EventKind::Locked { hosts, unreachable } => {
@@ -200,12 +208,12 @@ pub fn go_on<'a>(consent: &'a Consent<'a>, records: &'a [Record], means: RunCont
         recorder.set_uncopied(&records[from..]);
         let locked = locked.unwrap_or_default();
         let own = (&means.operator, means.interrupt);
-        Driver::new(consent, &recorder, own, locked).go_on().await
+        Driver::new(confirmation, &recorder, own, locked).go_on().await
     })
 }
 
-fn consented(consent: &Consent<'_>) -> EventKind {
-    EventKind::Consented { hash: consent.hash().to_owned(), how: consent.how().to_owned(), from: 0 }
+fn to_confirmed_event(confirmation: &Confirmation<'_>) -> EventKind {
+    EventKind::Confirmed { hash: confirmation.hash().to_owned(), how: confirmation.how().to_owned(), from: 0 }
 }
 
 fn refused(recorder: &Recorder<'_>, ending: Ending) -> Ending {

@@ -20,7 +20,7 @@ use crate::transport::Transport;
 
 pub use self::halt::{Ending, Halt};
 pub use self::recheck::undone_services;
-use super::consent::Consent;
+use super::confirmation::Confirmation;
 use super::executor::{CallExecutor, later};
 use super::interrupt::Interrupt;
 use super::lock::{self, LockLost, Locked};
@@ -51,20 +51,20 @@ pub struct Driver<'a, 'r> {
 
 impl<'a, 'r> Driver<'a, 'r> {
     pub fn new(
-        consent: &Consent<'a>,
+        confirmation: &Confirmation<'a>,
         recorder: &'a Recorder<'r>,
         (operator, interrupt): (&Operator, &'a Interrupt),
         locked: Locked,
     ) -> Self {
         Self {
-            plan: consent.plan(),
+            plan: confirmation.plan(),
             transport: recorder.transport,
             recorder,
             interrupt,
             attempt: operator.attempt(),
             operator: operator.clone(),
             locked,
-            promises: Promises::of(consent.plan()),
+            promises: Promises::of(confirmation.plan()),
             outage: Outage::default(),
             failed_hosts: FailedHosts::default(),
             unsent_records: tokio::sync::Mutex::default(),

@@ -1,7 +1,7 @@
 //! Executes plans. A run is one execution of a plan, including its retries and resumes.
 
 pub mod begin;
-pub mod consent;
+pub mod confirmation;
 pub mod driver;
 pub mod executor;
 pub mod guard;

@@ -197,7 +197,7 @@ impl State {
             EventKind::Interrupted { .. } => self.stopping = true,
             EventKind::Ended { outcome, .. } => self.ended = Some(*outcome),
             EventKind::Abandoned { .. } => self.abandoned = true,
-            EventKind::Consented { .. }
+            EventKind::Confirmed { .. }
             | EventKind::Message { .. }
             | EventKind::Waiting { .. }
             | EventKind::Progress { .. }

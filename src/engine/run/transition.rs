@@ -29,7 +29,7 @@ impl Phase {
     pub(super) fn after(self, kind: &EventKind) -> Self {
         match kind {
             EventKind::Created { .. } | EventKind::Resumed { .. } => Self::Open,
-            EventKind::Consented { .. } => Self::Agreed,
+            EventKind::Confirmed { .. } => Self::Agreed,
             EventKind::Locked { .. } => Self::Locked,
             EventKind::StepStarted { .. } => Self::Working,
             EventKind::Ended { .. } | EventKind::Abandoned { .. } => Self::Over,
@@ -60,7 +60,9 @@ impl State {
             return Err("the run had ended before and was not resumed".to_owned());
         }
         match kind {
-            EventKind::Consented { .. } if self.phase != Phase::Open => Err("the plan was already confirmed".to_owned()),
+            EventKind::Confirmed { .. } if self.phase != Phase::Open => {
+                Err("the plan was already confirmed".to_owned())
+            }
             EventKind::Locked { hosts, .. } => self.allows_lock(plan, hosts),
             EventKind::StepStarted { step } => self.allows_step(plan, step),
             EventKind::CallStarted { step, host, attempt, .. } => {

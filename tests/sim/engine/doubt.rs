@@ -31,7 +31,7 @@ fn ended(world: &World, transport: &dyn Transport, steps: &str, press: fn(&Event
     let plan = trial(world, steps);
     let (interrupt, kept) = (Interrupt::default(), KeptJournal::until(usize::MAX));
     let carried_out = async {
-        let consent = obtain(&plan, &State::default(), &Nobody, true).await.unwrap();
+        let confirmation = obtain(&plan, &State::default(), &Nobody, true).await.unwrap();
         let means = RunContext {
             transport,
             journal: Box::new(Pressing(&interrupt, press, kept.clone())),
@@ -39,7 +39,7 @@ fn ended(world: &World, transport: &dyn Transport, steps: &str, press: fn(&Event
             interrupt: &interrupt,
             operator: operator(),
         };
-        begin(&consent, means).await
+        begin(&confirmation, means).await
     };
     let ending = world.drive(carried_out).expect("nothing waits for ever");
     let events = kept.events.lock().unwrap();

@@ -190,7 +190,7 @@ fn what_cannot_be_recorded_is_not_done() {
         let journal = Full { kept: 0, most, started: Arc::clone(&started) };
         let interrupt = Interrupt::default();
         let run = async {
-            let consent = obtain(&plan, &State::default(), &Nobody, true).await.unwrap();
+            let confirmation = obtain(&plan, &State::default(), &Nobody, true).await.unwrap();
             let means = RunContext {
                 transport: &counted,
                 journal: Box::new(journal),
@@ -198,7 +198,7 @@ fn what_cannot_be_recorded_is_not_done() {
                 interrupt: &interrupt,
                 operator: operator(),
             };
-            begin(&consent, means).await
+            begin(&confirmation, means).await
         };
         let ending = counted.world.drive(run).unwrap();
         let started = *started.lock().unwrap();

@@ -63,7 +63,7 @@ pub(super) fn told(world: &World, plan: &Plan, at: At, hand: fn(&World)) -> Told
     let interrupt = Interrupt::default();
     let before = world.now();
     let run = async {
-        let consent = obtain(plan, &State::default(), &Nobody, true).await.unwrap();
+        let confirmation = obtain(plan, &State::default(), &Nobody, true).await.unwrap();
         let then = Then { kept: kept.clone(), world: world.clone(), at, hand, happened: Arc::default() };
         let means = RunContext {
             transport: world,
@@ -72,7 +72,7 @@ pub(super) fn told(world: &World, plan: &Plan, at: At, hand: fn(&World)) -> Told
             interrupt: &interrupt,
             operator: operator(),
         };
-        begin(&consent, means).await
+        begin(&confirmation, means).await
     };
     let ending = world.drive(run).unwrap();
     let failed = kept.events.lock().unwrap().iter().rev().find_map(|record| match &record.kind {

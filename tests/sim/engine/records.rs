@@ -56,7 +56,7 @@ fn kind(plan: &Plan, (what, which): (u8, usize)) -> EventKind {
     let calls = steps(plan);
     let (step, host) = calls[which % calls.len()].clone();
     match what {
-        0 => EventKind::Consented { hash: String::new(), how: String::new(), from: 0 },
+        0 => EventKind::Confirmed { hash: String::new(), how: String::new(), from: 0 },
         1 => EventKind::Resumed { operator: operator(), adopted_from: None },
         2 => EventKind::Interrupted { how: String::new() },
         3 => EventKind::Ended { outcome: RunOutcome::Done, text: String::new() },
@@ -87,7 +87,7 @@ proptest! {
             }
             let event = Event { seq: state.last_seq + 1, at: events[0].at, kind };
             state.add(plan, &event);
-            consented |= matches!(event.kind, EventKind::Consented { .. });
+            consented |= matches!(event.kind, EventKind::Confirmed { .. });
             let done: Vec<bool> = plan.steps.iter().map(|step| state.is_done(&step.path)).collect();
             let first_open = done.iter().position(|done| !done).unwrap_or(done.len());
             prop_assert!(state.ended != Some(RunOutcome::Done) || first_open == done.len());

@@ -2,13 +2,13 @@
 
 use super::*;
 use etcdops::engine::run::begin::go_on;
-use etcdops::engine::run::consent::{QuestionKind, questions};
+use etcdops::engine::run::confirmation::{QuestionKind, questions};
 
 /// One life of a run under this process number.
 fn live(world: &World, plan: &Plan, kept: &KeptJournal, (pid, same): (u32, bool)) -> Option<Ending> {
     let interrupt = Interrupt::default();
     let run = async {
-        let consent = obtain(plan, &State::default(), &Nobody, true).await.unwrap();
+        let confirmation = obtain(plan, &State::default(), &Nobody, true).await.unwrap();
         let means = RunContext {
             transport: world,
             journal: Box::new(kept.clone()),
@@ -18,9 +18,9 @@ fn live(world: &World, plan: &Plan, kept: &KeptJournal, (pid, same): (u32, bool)
         };
         let events = kept.events.lock().unwrap().clone();
         match (events.is_empty(), same) {
-            (true, _) => begin(&consent, means).await,
-            (false, true) => go_on(&consent, &events, means).await,
-            (false, false) => resume(&consent, &events, None, means).await,
+            (true, _) => begin(&confirmation, means).await,
+            (false, true) => go_on(&confirmation, &events, means).await,
+            (false, false) => resume(&confirmation, &events, None, means).await,
         }
     };
     let driven = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| world.drive(run)));

@@ -2,7 +2,7 @@
 
 use etcdops::cluster::member::Id;
 use etcdops::cluster::observed::Remembered;
-use etcdops::engine::run::consent::{QuestionKind, questions};
+use etcdops::engine::run::confirmation::{QuestionKind, questions};
 use etcdops::engine::run::state::State;
 use serde_json::json;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::world::{PROGRAMS, World};
 use etcdops::cluster::observed::{Authentication, Remembered};
-use etcdops::engine::run::consent::{QuestionKind, questions};
+use etcdops::engine::run::confirmation::{QuestionKind, questions};
 use etcdops::engine::run::state::State;
 use serde_json::json;
 

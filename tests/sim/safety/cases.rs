@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::world::{Ending as End, Mishap, When, World};
 use etcdops::engine::event::RunOutcome;
-use etcdops::engine::run::consent::{QuestionKind, questions};
+use etcdops::engine::run::confirmation::{QuestionKind, questions};
 use etcdops::engine::run::driver::Ending;
 use etcdops::engine::run::state::State;
 
@@ -58,7 +58,7 @@ impl Sweep<'_> {
     pub(super) fn as_if_never_away(&self) {
         let last = self.moments.len();
         let (world, record) = self.before(|number, _| number * 2 < last);
-        let ending = live_on(&world, self.consent, &record, Fate::Peace);
+        let ending = live_on(&world, self.confirmation, &record, Fate::Peace);
         let what = "gone on with from the middle";
         if !is_done(ending.as_ref()) || world.changes() + 1 != self.changes.end {
             let text = format!("{ending:?} after {} changes, not {}", world.changes(), self.changes.end - 1);
@@ -89,7 +89,7 @@ impl Sweep<'_> {
         for times in [1, 2] {
             for number in (1..self.moments.len()).filter(|_| self.chosen() || every_time) {
                 let (world, record) = self.before(|at, _| at <= number);
-                let ending = live_on(&world, self.consent, &record, Fate::Pressed(number, times));
+                let ending = live_on(&world, self.confirmation, &record, Fate::Pressed(number, times));
                 let what = format!("Ctrl-C {times} times at record {number}");
                 let outcome = ending.as_ref().map(|ending| ending.outcome);
                 let says_so = |text: String| text.contains("etcdops runs abandon") && text.contains("lock");
@@ -134,7 +134,7 @@ impl Sweep<'_> {
             let (world, record) = self.before(|_, moment| moment.changes < change);
             world.slow_changes(Some(SLOW));
             world.inject(change, When::Before, Mishap::Killed);
-            let ending = live_on(&world, self.consent, &record, Fate::Peace);
+            let ending = live_on(&world, self.confirmation, &record, Fate::Peace);
             let what = format!("killed in the middle of change {change}, which takes {SLOW:?}");
             if is_done(ending.as_ref()) {
                 self.compare(&world, &record, &what);
@@ -167,7 +167,7 @@ impl Sweep<'_> {
             for (when, mishap) in MISHAPS.into_iter().filter(|_| self.chosen()) {
                 let (world, record) = self.before(|_, moment| moment.changes < change);
                 world.inject(change, when, mishap);
-                let ending = live_on(&world, self.consent, &record, Fate::Peace);
+                let ending = live_on(&world, self.confirmation, &record, Fate::Peace);
                 let what = format!("{mishap:?} {when:?} change {change}");
                 self.when_healed(&world, &record, ending.as_ref(), (&what, reboots(mishap)));
             }
@@ -204,7 +204,7 @@ impl Sweep<'_> {
 
     fn stranded(&self, world: &World, record: &Record, what: &str) {
         world.revive();
-        let ending = live(world, self.consent, record, Fate::Peace);
+        let ending = live(world, self.confirmation, record, Fate::Peace);
         if is_done(ending.as_ref()) {
             return self.compare(world, record, what);
         }
@@ -227,7 +227,7 @@ impl Sweep<'_> {
     /// The same run continues, in a new process.
     fn go_on(&self, world: &World, record: &Record, what: &str) {
         world.revive();
-        let ending = live(world, self.consent, record, Fate::Peace);
+        let ending = live(world, self.confirmation, record, Fate::Peace);
         if is_done(ending.as_ref()) {
             return self.compare(world, record, what);
         }
@@ -295,12 +295,12 @@ impl Sweep<'_> {
                 let (world, record) = self.before(|_, moment| moment.changes < change);
                 world.inject(change, When::Before, mishap);
                 let what = format!("{mishap:?} before change {change}");
-                let mut ending = live_on(&world, self.consent, &record, Fate::Peace);
+                let mut ending = live_on(&world, self.confirmation, &record, Fate::Peace);
                 world.pass(REST);
                 for _ in 0..2 {
                     if !is_done(ending.as_ref()) && !is_withdrawn(ending.as_ref()) {
                         world.revive();
-                        ending = live(&world, self.consent, &record, Fate::Peace);
+                        ending = live(&world, self.confirmation, &record, Fate::Peace);
                     }
                 }
                 world.pass(REST);

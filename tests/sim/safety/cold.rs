@@ -7,7 +7,7 @@ use crate::world::Ending as End;
 use etcdops::base::duration::Span;
 use etcdops::engine::event::EventKind;
 use etcdops::engine::plan::types::{Plan, PlannedCall};
-use etcdops::engine::run::consent::{Question, QuestionKind, questions};
+use etcdops::engine::run::confirmation::{Question, QuestionKind, questions};
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
 

@@ -2,7 +2,7 @@
 
 use crate::world::World;
 use etcdops::cluster::version::Version;
-use etcdops::engine::run::consent::{QuestionKind, questions};
+use etcdops::engine::run::confirmation::{QuestionKind, questions};
 use etcdops::engine::run::state::State;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{View, short};

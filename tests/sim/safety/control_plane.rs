@@ -61,8 +61,8 @@ fn a_recovery_stops_the_control_plane_before_etcd_and_ends_with_a_ready_api_serv
 #[test]
 fn a_failed_recovery_starts_the_control_plane_again() {
     let (scenario, plan) = restore();
-    let consent = agreed(&plan);
-    let (_, _, moments) = live_truly(&scenario.world.fork(), &consent, &Record::default());
+    let confirmation = agreed(&plan);
+    let (_, _, moments) = live_truly(&scenario.world.fork(), &confirmation, &Record::default());
     let mut changes: Vec<usize> = moments
         .iter()
         .filter(|moment| !moment.world.held_control_planes().is_empty())
@@ -74,7 +74,7 @@ fn a_failed_recovery_starts_the_control_plane_again() {
     for change in changes.iter().take(changes.len() / 2).step_by(3) {
         let world = scenario.world.fork();
         world.inject(*change, When::Before, Mishap::BystanderDies(None));
-        failures += usize::from(!is_done(live(&world, &consent, &Record::default(), Fate::Peace).as_ref()));
+        failures += usize::from(!is_done(live(&world, &confirmation, &Record::default(), Fate::Peace).as_ref()));
         assert_eq!(world.held_control_planes(), [""; 0], "a host died before change {change}");
     }
     assert!(failures > 0);
@@ -84,8 +84,8 @@ fn a_failed_recovery_starts_the_control_plane_again() {
 #[test]
 fn an_api_server_that_came_back_too_early_does_not_keep_its_cache() {
     let (scenario, plan) = restore();
-    let (consent, record) = (agreed(&plan), Record::default());
-    let (_, _, moments) = live_truly(&scenario.world.fork(), &consent, &record);
+    let (confirmation, record) = (agreed(&plan), Record::default());
+    let (_, _, moments) = live_truly(&scenario.world.fork(), &confirmation, &record);
     let stops = record
         .events()
         .iter()
@@ -97,7 +97,7 @@ fn an_api_server_that_came_back_too_early_does_not_keep_its_cache() {
         world.power_on("etcd-1");
         world.pass(Duration::from_secs(30));
         assert!(!world.held_control_planes().contains(&"etcd-1".to_owned()));
-        let ending = carry_on(&world, &consent, &record.first(stops), Fate::Peace);
+        let ending = carry_on(&world, &confirmation, &record.first(stops), Fate::Peace);
         assert!(is_done(ending.as_ref()), "{ending:?}");
         assert_eq!(world.check_end(End::Done, &[]), [""; 0]);
     }

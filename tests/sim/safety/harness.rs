@@ -20,7 +20,7 @@ use etcdops::engine::plan::request::{Refusal, Request};
 use etcdops::engine::plan::types::{Plan, PlannedCall};
 use etcdops::engine::registry;
 use etcdops::engine::run::begin::{RunContext, begin, go_on, resume};
-use etcdops::engine::run::consent::{Ask, Consent, OperatorAnswer, Question, obtain};
+use etcdops::engine::run::confirmation::{Ask, Confirmation, OperatorAnswer, Question, obtain};
 use etcdops::engine::run::driver::Ending;
 use etcdops::engine::run::interrupt::Interrupt;
 use etcdops::engine::run::journal::{self, Journal, JournalError};
@@ -296,27 +296,31 @@ struct RunAttempt<'a> {
 const NEW: RunAttempt<'_> = RunAttempt { same: false, witness: None };
 
 /// `--yes`, once for all lives of a plan.
-pub fn agreed(plan: &Plan) -> Consent<'_> {
+pub fn agreed(plan: &Plan) -> Confirmation<'_> {
     let (new, nobody) = (State::default(), Unwilling(AtomicUsize::new(0)));
     let mut asked = pin!(obtain(plan, &new, &nobody, true));
     match asked.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(Ok(consent)) => consent,
+        Poll::Ready(Ok(confirmation)) => confirmation,
         other => panic!("--yes asks nobody: {other:?}"),
     }
 }
 
 /// Runs the plan, or resumes it if the record shows a start. `None`: killed on the way.
-pub fn live(world: &World, consent: &Consent<'_>, record: &Record, fate: Fate<'_>) -> Option<Ending> {
-    drive(world, consent, record, fate, NEW)
+pub fn live(world: &World, confirmation: &Confirmation<'_>, record: &Record, fate: Fate<'_>) -> Option<Ending> {
+    drive(world, confirmation, record, fate, NEW)
 }
 
 /// The whole plan, undisturbed, with each step's model compared with the world. Returns the ending, the differences between plan and world,
 /// and all moments on the way.
-pub fn live_truly(world: &World, consent: &Consent<'_>, record: &Record) -> (Option<Ending>, Vec<String>, Vec<Moment>) {
+pub fn live_truly(
+    world: &World,
+    confirmation: &Confirmation<'_>,
+    record: &Record,
+) -> (Option<Ending>, Vec<String>, Vec<Moment>) {
     let state = Mutex::default();
-    let witness = Witness { world, plan: consent.plan(), seen: &state };
+    let witness = Witness { world, plan: confirmation.plan(), seen: &state };
     let attempt = RunAttempt { witness: Some(witness), ..NEW };
-    let ending = drive(world, consent, record, Fate::Peace, attempt);
+    let ending = drive(world, confirmation, record, Fate::Peace, attempt);
     let state = state.into_inner().unwrap_or_else(PoisonError::into_inner);
     (ending, state.wrong, state.moments)
 }
@@ -337,13 +341,13 @@ pub fn before(
 }
 
 /// Goes on with the life of [`before`].
-pub fn live_on(world: &World, consent: &Consent<'_>, record: &Record, fate: Fate<'_>) -> Option<Ending> {
-    drive(world, consent, record, fate, RunAttempt { same: true, ..NEW })
+pub fn live_on(world: &World, confirmation: &Confirmation<'_>, record: &Record, fate: Fate<'_>) -> Option<Ending> {
+    drive(world, confirmation, record, fate, RunAttempt { same: true, ..NEW })
 }
 
 fn drive(
     world: &World,
-    consent: &Consent<'_>,
+    confirmation: &Confirmation<'_>,
     record: &Record,
     fate: Fate<'_>,
     attempt: RunAttempt<'_>,
@@ -367,14 +371,14 @@ fn drive(
         },
     };
     let ending = if records.is_empty() {
-        world.drive(begin(consent, means))
+        world.drive(begin(confirmation, means))
     } else if attempt.same {
-        world.drive(go_on(consent, &records, means))
+        world.drive(go_on(confirmation, &records, means))
     } else {
-        world.drive(resume(consent, &records, None, means))
+        world.drive(resume(confirmation, &records, None, means))
     };
     // It can read its own output again.
-    let read = State::replayed(consent.plan(), record.events().iter().map(|record| &**record));
+    let read = State::replayed(confirmation.plan(), record.events().iter().map(|record| &**record));
     if let Err((number, why)) = read {
         panic!("record {number}: {why}\n{}", record.tail());
     }
@@ -384,8 +388,8 @@ fn drive(
 /// The operator says yes to as many questions, then no. The ending, if it was begun all the same.
 pub fn declined(world: &World, plan: &Plan, record: &Record, after: usize) -> Option<Ending> {
     let operator = Unwilling(AtomicUsize::new(after));
-    let consent = world.drive(obtain(plan, &State::default(), &operator, false))?.ok()?;
-    live(world, &consent, record, Fate::Peace)
+    let confirmation = world.drive(obtain(plan, &State::default(), &operator, false))?.ok()?;
+    live(world, &confirmation, record, Fate::Peace)
 }
 
 pub fn is_done(ending: Option<&Ending>) -> bool {

@@ -11,7 +11,7 @@ use etcdops::cluster::version::Version;
 use etcdops::engine::event::{CallEnd, EventKind};
 use etcdops::engine::plan::request::{Refusal, Request};
 use etcdops::engine::plan::types::Plan;
-use etcdops::engine::run::consent::{QuestionKind, questions};
+use etcdops::engine::run::confirmation::{QuestionKind, questions};
 use etcdops::engine::run::prepare::prepare;
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;

@@ -37,8 +37,8 @@ fn a_joiner_that_dies_for_good_does_not_keep_the_others_out() {
         scenario.world.allow_quorum_loss();
         let world = scenario.world.fork();
         let plan = scenario.job().plan(&world, 1).unwrap();
-        let (consent, record) = (agreed(&plan), Record::default());
-        let (ending, _, moments) = live_truly(&world, &consent, &record);
+        let (confirmation, record) = (agreed(&plan), Record::default());
+        let (ending, _, moments) = live_truly(&world, &confirmation, &record);
         assert!(is_done(ending.as_ref()), "{scenario}: {ending:?}");
         let joins = |kind: &EventKind| matches!(kind, EventKind::StepStarted { step } if step == "grow[etcd-2]/join/joined/sync" || step == "frozen/grow[etcd-2]/join/joined/sync");
         let number = record.events().iter().position(|event| joins(&event.kind));
@@ -46,7 +46,7 @@ fn a_joiner_that_dies_for_good_does_not_keep_the_others_out() {
 
         let (world, record) = before(&moments, &scenario.world, &record, |at, _| at <= number);
         world.power_off("etcd-2");
-        let ending = live_on(&world, &consent, &record, Fate::Peace).expect("nobody kills it");
+        let ending = live_on(&world, &confirmation, &record, Fate::Peace).expect("nobody kills it");
         assert!(!is_done(Some(&ending)), "{scenario}");
         let abandon = format!("etcdops runs abandon {}", plan.run);
         for part in [abandon.as_str(), "plan again from the present state: etcdops recover"] {

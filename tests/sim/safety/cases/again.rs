@@ -19,7 +19,7 @@ impl Sweep<'_> {
         let world = self.scenario.world.fork();
         let (record, deaths) = (Record::default(), Deaths::on(&world));
         let ending = loop {
-            let ending = live(&world, self.consent, &record, Fate::KilledAtNews(&deaths));
+            let ending = live(&world, self.confirmation, &record, Fate::KilledAtNews(&deaths));
             if !world.is_killed() {
                 break ending;
             }
@@ -50,7 +50,7 @@ impl Sweep<'_> {
         let hosts = &self.scenario.cluster.hosts;
         let Some((world, record)) = self.begun() else { return };
         let deaths = Deaths::on(&world);
-        let next = || live(&world, self.consent, &record, Fate::KilledAtNews(&deaths));
+        let next = || live(&world, self.confirmation, &record, Fate::KilledAtNews(&deaths));
         let ending = loop {
             let ending = next();
             if !world.is_killed() {
@@ -88,7 +88,7 @@ impl Sweep<'_> {
         let ending = loop {
             let before = world.struck();
             world.strike_next(when, mishap);
-            let ending = live(&world, self.consent, &record, Fate::Peace);
+            let ending = live(&world, self.confirmation, &record, Fate::Peace);
             seen_to(&world);
             if self.is_stranded(&world) {
                 return;

@@ -39,7 +39,7 @@ impl Sweep<'_> {
                 let host = &hosts[(most + turn) % hosts.len()].name;
                 (trouble.befall)(&world, host);
                 let record = self.record.first(most);
-                let ending = live(&world, self.consent, &record, Fate::Peace);
+                let ending = live(&world, self.confirmation, &record, Fate::Peace);
                 let what = format!("killed at record {most}, and then {host} {}", trouble.what);
                 self.when_healed(&world, &record, ending.as_ref(), (&what, trouble.rebooted));
             }

@@ -11,7 +11,7 @@ impl Sweep<'_> {
         for &change in changes.iter().skip(self.place % one_in).step_by(one_in) {
             let (world, record) = self.before(|_, moment| moment.changes < change);
             world.inject(change, When::Before, Mishap::Ignored);
-            let ending = live_on(&world, self.consent, &record, Fate::Peace);
+            let ending = live_on(&world, self.confirmation, &record, Fate::Peace);
             let what = format!("change {change} reports success and does nothing");
             if is_done(ending.as_ref()) {
                 self.compare(&world, &record, &what);

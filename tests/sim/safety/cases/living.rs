@@ -22,14 +22,14 @@ impl Sweep<'_> {
             world.inject(change, When::Before, Mishap::Killed);
             let what =
                 format!("adopted before record {number} from a process that lives, which goes on at change {change}");
-            if is_done(live(&world, self.consent, &second, Fate::Peace).as_ref()) {
+            if is_done(live(&world, self.confirmation, &second, Fate::Peace).as_ref()) {
                 self.compare(&world, &second, &what);
                 continue;
             }
             world.revive();
             let undisturbed = world.fork();
             let (began, calls) = (world.time(), calls(&first));
-            let ending = live_on(&world, self.consent, &first, Fate::Peace);
+            let ending = live_on(&world, self.confirmation, &first, Fate::Peace);
             undisturbed.pass(world.time().checked_sub(began).unwrap());
             if calls != self::calls(&first) || self.traces(&world) != self.traces(&undisturbed) {
                 self.tally.case();

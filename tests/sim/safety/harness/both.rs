@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::world::World;
 use etcdops::engine::event::Operator;
 use etcdops::engine::run::begin::{RunContext, begin};
-use etcdops::engine::run::consent::Consent;
+use etcdops::engine::run::confirmation::Confirmation;
 use etcdops::engine::run::driver::Ending;
 use etcdops::engine::run::interrupt::Interrupt;
 use etcdops::transport::Transport;
@@ -17,7 +17,12 @@ use super::{Fate, Record, Silent, Sink};
 pub const OPERATORS: [&str; 2] = ["ann@one", "bob@two"];
 
 /// Two operators on machines of their own carry out a plan each; the second one begins later.
-pub fn both(world: &World, consents: &[Consent<'_>; 2], records: &[Record; 2], later: Duration) -> Option<[Ending; 2]> {
+pub fn both(
+    world: &World,
+    consents: &[Confirmation<'_>; 2],
+    records: &[Record; 2],
+    later: Duration,
+) -> Option<[Ending; 2]> {
     let interrupts = [Interrupt::default(), Interrupt::default()];
     let means = |place: usize| RunContext {
         transport: world,

@@ -13,13 +13,13 @@ use super::state::State;
 /// Shows that the operator confirmed this plan. Only this module can create it, and the borrow keeps the plan from
 /// changing.
 #[derive(Clone, Debug)]
-pub struct Consent<'p> {
+pub struct Confirmation<'p> {
     plan: &'p Plan,
     hash: String,
     how: String,
 }
 
-impl<'p> Consent<'p> {
+impl<'p> Confirmation<'p> {
     pub fn plan(&self) -> &'p Plan {
         self.plan
     }
@@ -71,7 +71,7 @@ pub trait Ask: Sync {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoConsent {
+pub enum ConfirmationError {
     #[error("declined at: {0}")]
     Declined(String),
     #[error("no answer within ten minutes to: {0}")]
@@ -123,7 +123,12 @@ fn confirm(call: &PlannedCall) -> Option<Question> {
 ///
 /// # Errors
 /// Fails if the operator declines, does not answer, or cannot be prompted.
-pub async fn obtain<'p>(plan: &'p Plan, state: &State, ask: &dyn Ask, yes: bool) -> Result<Consent<'p>, NoConsent> {
+pub async fn obtain<'p>(
+    plan: &'p Plan,
+    state: &State,
+    ask: &dyn Ask,
+    yes: bool,
+) -> Result<Confirmation<'p>, ConfirmationError> {
     let questions = questions(plan, state);
     let how = match (questions.is_empty(), yes) {
         (true, _) => "nothing is changed",
@@ -134,11 +139,11 @@ pub async fn obtain<'p>(plan: &'p Plan, state: &State, ask: &dyn Ask, yes: bool)
         for question in questions {
             match ask.ask(&question).await {
                 OperatorAnswer::Yes => {}
-                OperatorAnswer::No => return Err(NoConsent::Declined(question.text)),
-                OperatorAnswer::Unanswered => return Err(NoConsent::Unanswered(question.text)),
-                OperatorAnswer::NoTerminal => return Err(NoConsent::NoTerminal),
+                OperatorAnswer::No => return Err(ConfirmationError::Declined(question.text)),
+                OperatorAnswer::Unanswered => return Err(ConfirmationError::Unanswered(question.text)),
+                OperatorAnswer::NoTerminal => return Err(ConfirmationError::NoTerminal),
             }
         }
     }
-    Ok(Consent { plan, hash: plan.hash(), how: how.to_owned() })
+    Ok(Confirmation { plan, hash: plan.hash(), how: how.to_owned() })
 }
