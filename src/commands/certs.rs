@@ -151,7 +151,7 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
     if ui.is_json() {
         ui.json(&certs_view::json(&settings.cluster.name, &overview, now));
     } else if overview.found.is_empty() {
-        if overview.troubles.is_empty() {
+        if overview.faults.is_empty() {
             ui.info(&format!("{} uses no certificates.", settings.cluster.name));
         }
     } else {
@@ -162,8 +162,8 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
             ui.info("For the other Kubernetes certificates, run: kubeadm certs check-expiration");
         }
     }
-    for trouble in &overview.troubles {
-        ui.warn(trouble);
+    for fault in &overview.faults {
+        ui.warn(fault);
     }
     let due = overview.due(now, within);
     for due in &due {
@@ -187,7 +187,7 @@ fn client_certificates(tls: &TlsFiles) -> CertificatesState {
         Some(CertificateState {
             setting: setting.to_owned(),
             path: path.display().to_string(),
-            trouble: text.as_ref().err().map(ToString::to_string),
+            fault: text.as_ref().err().map(ToString::to_string),
             pem: text.unwrap_or_default(),
             ..CertificateState::default()
         })

@@ -150,7 +150,7 @@ fn was_refused(response: &Observation) -> bool {
 
 /// Whether the test listener bound the port and ran until its timeout.
 fn has_listened(response: &Observation) -> bool {
-    matches!(response.read(), Ok(PeerState { proof: PeerProof::Tcp | PeerProof::Tls, trouble: None, .. }))
+    matches!(response.read(), Ok(PeerState { proof: PeerProof::Tcp | PeerProof::Tls, error: None, .. }))
 }
 
 /// Infers the listener's response from the clients' responses. Returns `None` unless all of them connected.
@@ -161,7 +161,7 @@ fn infer_listener_response(queries: &[&Query], observations: &[Observation]) -> 
         if !matches!(op, HostOp::PeerReach(op::PeerReach { retry_refused: true, .. })) {
             continue;
         }
-        let Observation::Host(HostResponse::Peer(PeerState { proof: found, fault: None, trouble: None })) = response
+        let Observation::Host(HostResponse::Peer(PeerState { proof: found, fault: None, error: None })) = response
         else {
             return None;
         };
@@ -194,10 +194,10 @@ mod tests {
         on(host, op.into())
     }
 
-    fn peer(proof: PeerProof, trouble: Option<&str>) -> Observation {
+    fn peer(proof: PeerProof, fault: Option<&str>) -> Observation {
         Observation::Host(HostResponse::Peer(PeerState {
             proof,
-            trouble: trouble.map(str::to_owned),
+            error: fault.map(str::to_owned),
             ..PeerState::default()
         }))
     }

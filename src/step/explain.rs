@@ -257,9 +257,9 @@ fn found_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanation> {
         return Some(cause);
     }
     let unusable = service.unusable_file(Check::DataFiles).or_else(|| service.unusable_file(Check::Certificates));
-    if let Some(trouble) = unusable {
-        let hint = Hint::text(format!("On {HOST}: {}", trouble.remedy)).line(Hint::when("Then run", start()));
-        return Some(because(Reason::CannotStart, format!("etcd cannot start: {trouble}"), hint));
+    if let Some(fault) = unusable {
+        let hint = Hint::text(format!("On {HOST}: {}", fault.remedy)).line(Hint::when("Then run", start()));
+        return Some(because(Reason::CannotStart, format!("etcd cannot start: {fault}"), hint));
     }
     if let Some(address) = service.lost_listen_address() {
         let text = format!("etcd is set to listen on {address}, but the host does not have that address");

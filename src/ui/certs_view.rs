@@ -67,6 +67,6 @@ pub fn json(cluster: &str, overview: &Overview, now: Timestamp) -> Value {
         "schema": "etcdops/certs/v1",
         "cluster": cluster,
         "certificates": certificates.collect::<Vec<_>>(),
-        "troubles": overview.troubles,
+        "troubles": overview.faults,
     })
 }

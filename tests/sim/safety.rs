@@ -178,7 +178,7 @@ fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
     };
     sweep.as_if_never_away();
     sweep.killed_at_every_record();
-    sweep.killed_beside_every_trouble();
+    sweep.killed_beside_every_fault();
     sweep.struck_at_every_change();
     sweep.kills();
     sweep.never_resumed();
@@ -189,7 +189,7 @@ fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
     sweep.adoptions();
     sweep.adoptions_from_the_living();
     sweep.mishaps();
-    sweep.kills_beside_troubles();
+    sweep.kills_beside_faults();
     sweep.old_members_return();
     sweep.ignored_changes(&world.changes_of_steps(first));
 }

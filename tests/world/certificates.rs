@@ -76,7 +76,7 @@ impl SimHost {
                 setting: setting.to_owned(),
                 url: format!("https://{}:{port}", self.name),
                 fingerprint: certificate.map(|certificate| certificate.fingerprint),
-                trouble: None,
+                fault: None,
             })
         });
         shown.collect()

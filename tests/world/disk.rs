@@ -14,7 +14,7 @@ const DATA_BYTES: u64 = 20 << 20;
 pub(super) const STATE_ROOT: &str = "/var/lib/etcdops";
 
 /// The failure, before its place is known.
-pub(super) type Trouble = (Fault, String);
+pub(super) type HostError = (Fault, String);
 
 impl SimHost {
     pub(super) fn stat(&self, path: &str) -> PathState {
@@ -106,7 +106,7 @@ impl SimHost {
         Err(format!("write {path}: no space left on device"))
     }
 
-    pub(super) fn space_for(&self, path: &str) -> Result<(), Trouble> {
+    pub(super) fn space_for(&self, path: &str) -> Result<(), HostError> {
         if self.disk_free == 0 {
             return Err((Fault::DiskFull, format!("{path}: No space left on device")));
         }
@@ -114,7 +114,7 @@ impl SimHost {
     }
 
     /// A file that was changed since the query is not overwritten.
-    pub(super) fn as_it_was(&self, path: &str, was: Option<&FileState>) -> Result<(), Trouble> {
+    pub(super) fn as_it_was(&self, path: &str, was: Option<&FileState>) -> Result<(), HostError> {
         let text = self.files.get(path).map(|entry| entry.content.as_str());
         match was {
             Some(was) if *was != FileState::of(text) => Err((
@@ -131,7 +131,7 @@ impl SimHost {
         content: &str,
         mode: Option<&str>,
         owner: Option<&str>,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), HostError> {
         self.space_for(path)?;
         if self.files.get(path).is_some_and(|entry| entry.dir) {
             return Err((Fault::Refused, format!("{path} is a folder")));
@@ -147,7 +147,7 @@ impl SimHost {
     }
 
     /// A file of a run, with its companions. Data is never removed.
-    pub(super) fn discard(&mut self, path: &str) -> Result<(), Trouble> {
+    pub(super) fn discard(&mut self, path: &str) -> Result<(), HostError> {
         if !path.starts_with("/var/lib/etcdops/") || self.files.get(path).is_some_and(|entry| entry.dir) {
             return Err((Fault::Refused, format!("{path} is not a file of this run")));
         }
@@ -157,7 +157,7 @@ impl SimHost {
     }
 
     /// rename(2), never onto something that is there.
-    pub(super) fn rename(&mut self, from: &str, to: &str) -> Result<(), Trouble> {
+    pub(super) fn rename(&mut self, from: &str, to: &str) -> Result<(), HostError> {
         if !self.files.contains_key(from) {
             return Err((Fault::Missing, format!("{from} is not there")));
         }
@@ -186,7 +186,7 @@ impl SimHost {
     }
 
     /// A mount point stays; what is in it goes into a directory inside.
-    pub(super) fn move_aside(&mut self, path: &str, to: &str) -> Result<(), Trouble> {
+    pub(super) fn move_aside(&mut self, path: &str, to: &str) -> Result<(), HostError> {
         if !self.mounts.contains(path) {
             let dir = self.files.get(path).filter(|entry| entry.dir);
             let empty = dir.map(|entry| FileEntry { mode: entry.mode.clone(), ..FileEntry::dir(&entry.owner) });
@@ -206,7 +206,7 @@ impl SimHost {
     }
 
     /// The content at `path` moves to `old`, and `new` replaces it; for a mount point, the contents.
-    pub(super) fn swap(&mut self, path: &str, new: &str, old: &str) -> Result<(), Trouble> {
+    pub(super) fn swap(&mut self, path: &str, new: &str, old: &str) -> Result<(), HostError> {
         if !self.files.contains_key(new) {
             if self.files.contains_key(path) {
                 return Ok(());
@@ -230,7 +230,7 @@ impl SimHost {
         Ok(())
     }
 
-    pub(super) fn own(&mut self, path: &str, owner: &str, mode: Option<&str>) -> Result<(), Trouble> {
+    pub(super) fn own(&mut self, path: &str, owner: &str, mode: Option<&str>) -> Result<(), HostError> {
         let inside = format!("{path}/");
         let mut found = false;
         for (name, entry) in self.files.iter_mut() {
@@ -250,13 +250,13 @@ impl SimHost {
 
 impl State {
     /// A file of another host; `to`: its path here, and the digest that it must have.
-    pub(super) fn carry(&mut self, host: usize, from: &str, file: &str, to: (&str, &str)) -> Result<(), Trouble> {
+    pub(super) fn carry(&mut self, host: usize, from: &str, file: &str, to: (&str, &str)) -> Result<(), HostError> {
         let (path, sha256) = to;
         let Some(source) = self.find(from) else {
             return Err((Fault::Name, format!("there is no host {from}")));
         };
-        if let Some(trouble) = self.shell_trouble(source, "read a file") {
-            return Err((trouble.fault, format!("{from}: {}", trouble.message)));
+        if let Some(fault) = self.shell_error(source, "read a file") {
+            return Err((fault.fault, format!("{from}: {}", fault.message)));
         }
         let there = self.hosts[source].stat(file);
         match there.sha256 {

@@ -20,8 +20,8 @@ impl State {
             let message = format!("ssh: Could not resolve hostname {name}: Name or service not known");
             return Err(refused(Fault::Name, &what, name, &message));
         };
-        if let Some(trouble) = self.shell_trouble(host, &what) {
-            return Err(trouble);
+        if let Some(problem) = self.shell_error(host, &what) {
+            return Err(problem);
         }
         let tag = tag.filter(|_| op.is_change());
         if let Some(ended) = tag.and_then(|tag| self.once(host, op, tag)) {
@@ -46,8 +46,8 @@ impl State {
         let Some(host) = self.find(name) else {
             return Err(refused(Fault::Name, &what, name, "Name or service not known"));
         };
-        if let Some(trouble) = self.shell_trouble(host, &what) {
-            return Err(trouble);
+        if let Some(fault) = self.shell_error(host, &what) {
+            return Err(fault);
         }
         let tries = |key: &str| key.rsplit_once('.').map(|(call, _)| call.to_owned());
         let (jobs, this) = (&self.hosts[host].jobs, tries(&key(tag)));

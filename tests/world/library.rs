@@ -1,7 +1,7 @@
 //! The backup store of the bastion, held as values.
 
 use super::data::Snapshot;
-use super::disk::Trouble;
+use super::disk::HostError;
 use super::machine::refused;
 use super::state::{FileEntry, State};
 use etcdops::cluster::member::Id;
@@ -303,7 +303,7 @@ impl State {
 
 impl State {
     /// The present content, in a separate file.
-    pub(super) fn archive_data_dir(&mut self, host: usize, data_dir: &str, to: &str) -> Result<(), Trouble> {
+    pub(super) fn archive_data_dir(&mut self, host: usize, data_dir: &str, to: &str) -> Result<(), HostError> {
         if self.hosts[host].process.is_some() {
             return Err((Fault::Refused, "etcd runs: a copy of it would be torn".to_owned()));
         }

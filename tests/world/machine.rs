@@ -51,7 +51,7 @@ impl State {
     }
 
     /// Why the host's shell cannot be used, if it cannot.
-    pub(super) fn shell_trouble(&self, host: usize, what: &str) -> Option<CallError> {
+    pub(super) fn shell_error(&self, host: usize, what: &str) -> Option<CallError> {
         let target = &self.hosts[host];
         let fail = |fault, text: &str| Some(refused(fault, what, &target.name, text));
         if !target.up || self.bastion_cuts.contains(&host) {

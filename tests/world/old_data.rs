@@ -1,6 +1,6 @@
 //! Old data that leaves its host for an archive on another one.
 
-use super::disk::Trouble;
+use super::disk::HostError;
 use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
 use etcdops::op::host::{HostOp, OldDataState};
@@ -39,7 +39,7 @@ impl State {
         }
     }
 
-    fn stopped_for_good(&self, host: usize) -> Result<(), Trouble> {
+    fn stopped_for_good(&self, host: usize) -> Result<(), HostError> {
         let host = &self.hosts[host];
         if !host.unit.fenced {
             return Err((Fault::Refused, "etcd is not fenced here any more".to_owned()));
@@ -50,7 +50,7 @@ impl State {
         Ok(())
     }
 
-    pub(super) fn send_data(&mut self, host: usize, op: &HostOp) -> Result<(), Trouble> {
+    pub(super) fn send_data(&mut self, host: usize, op: &HostOp) -> Result<(), HostError> {
         let HostOp::SendData(op::SendData { data_dir, to, path, .. }) = op else {
             return Ok(());
         };
@@ -61,8 +61,8 @@ impl State {
         let Some(other) = self.find(to) else {
             return Err((Fault::Name, format!("there is no host {to}")));
         };
-        if let Some(trouble) = self.shell_trouble(other, "take in what is sent") {
-            return Err((trouble.fault, format!("{to}: {}", trouble.message)));
+        if let Some(fault) = self.shell_error(other, "take in what is sent") {
+            return Err((fault.fault, format!("{to}: {}", fault.message)));
         }
         let archive = self.archived(data);
         let dir = path.rsplit_once('/').map_or("", |(dir, _)| dir);
@@ -76,15 +76,15 @@ impl State {
     }
 
     /// Only data that is byte for byte the same on the other host.
-    pub(super) fn delete_data(&mut self, host: usize, op: &HostOp) -> Result<(), Trouble> {
+    pub(super) fn delete_data(&mut self, host: usize, op: &HostOp) -> Result<(), HostError> {
         let HostOp::DeleteData(op::DeleteData { data_dir, kept_on, kept, sha256, size, .. }) = op else {
             return Ok(());
         };
         let Some(other) = self.find(kept_on) else {
             return Err((Fault::Name, format!("there is no host {kept_on}")));
         };
-        if let Some(trouble) = self.shell_trouble(other, "look at the archive") {
-            return Err((trouble.fault, format!("{kept_on}: {}", trouble.message)));
+        if let Some(fault) = self.shell_error(other, "look at the archive") {
+            return Err((fault.fault, format!("{kept_on}: {}", fault.message)));
         }
         let there = self.hosts[other].stat(kept);
         if there.sha256.as_ref() != Some(sha256) || there.size != *size {

@@ -170,7 +170,7 @@ impl World {
         let state = self.state();
         let ours = |place: &usize| state.hosts[*place].marker.as_ref().is_some_and(|marker| marker.run == *run);
         let marked = (0..state.hosts.len()).filter(ours);
-        marked.map(|place| (state.hosts[place].name.clone(), state.shell_trouble(place, "look").is_none())).collect()
+        marked.map(|place| (state.hosts[place].name.clone(), state.shell_error(place, "look").is_none())).collect()
     }
 
     /// The operator agreed to the loss of the quorum from now on.

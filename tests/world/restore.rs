@@ -2,7 +2,7 @@
 
 use super::boot::{founder, initial_cluster};
 use super::data::{Applied, Change, Entry, MemberData};
-use super::disk::{STATE_ROOT, Trouble};
+use super::disk::{HostError, STATE_ROOT};
 use super::library::forced_ids;
 use super::state::{FileEntry, State};
 use etcdops::base::hash::sha256_hex;
@@ -12,7 +12,7 @@ use etcdops::op::Fault;
 use etcdops::op::host::Restore;
 
 impl State {
-    pub(super) fn restore(&mut self, host: usize, restore: &Restore) -> Result<(), Trouble> {
+    pub(super) fn restore(&mut self, host: usize, restore: &Restore) -> Result<(), HostError> {
         let target = &self.hosts[host];
         let fail = |fault, text: String| Err((fault, text));
         let proof = Restore::proof(STATE_ROOT, &restore.into);
@@ -85,7 +85,7 @@ impl State {
     }
 
     /// The output of `etcdctl backup`: IDs of its own, one member that only knows itself, all written data.
-    fn unpack(&mut self, host: usize, restore: &Restore) -> Result<(), Trouble> {
+    fn unpack(&mut self, host: usize, restore: &Restore) -> Result<(), HostError> {
         let archive = self.archives.get(&restore.sha256).map(|data| &self.data_dirs[*data]);
         let uploaded = &self.hosts[host].files[&restore.file].content;
         let Some(archive) = archive.filter(|_| uploaded.contains(&restore.sha256)) else {

@@ -249,7 +249,7 @@ impl World {
             path: path.to_owned(),
             not_before: moment(from),
             not_after: moment(from + i64::from(length)),
-            trouble: None,
+            fault: None,
             ..CertificateState::default()
         };
         self.touch(host, |state, place| state.hosts[place].certificates = vec![certificate]);

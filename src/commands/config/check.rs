@@ -132,9 +132,9 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
     }
     for (host, service) in cluster.hosts.iter().zip(&services) {
         let around = around(Some(&observed), &host.name);
-        let troubles = service.as_ref().map(|service| service.next_start(&around).troubles);
-        found.extend(troubles.into_iter().flatten().map(|trouble| {
-            let text = format!("{trouble}; {}", trouble.remedy);
+        let faults = service.as_ref().map(|service| service.next_start(&around).faults);
+        found.extend(faults.into_iter().flatten().map(|fault| {
+            let text = format!("{fault}; {}", fault.remedy);
             finding(&host.name, "next start", CheckVerdict::Warning, text)
         }));
     }

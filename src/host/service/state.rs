@@ -10,7 +10,7 @@ use crate::cluster::metrics::OpenFiles;
 use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::findings::problem::Code;
-use crate::host::settings::next_start::{self, Ground, KnownCluster, NextStart, Start, StartOutcome, StartTrouble};
+use crate::host::settings::next_start::{self, Ground, KnownCluster, NextStart, Start, StartFault, StartOutcome};
 use crate::host::settings::understood::Known;
 use crate::host::settings::{ConfigState, Setting};
 
@@ -197,21 +197,21 @@ impl ServiceState {
 
     /// Why etcd would fail to start on this host, whatever the rest of the cluster does.
     pub fn why_start_fails(&self) -> Option<String> {
-        let mut troubles = self.next_start(&KnownCluster::default()).troubles.into_iter();
-        let fatal = troubles.find(|trouble| trouble.outcome == StartOutcome::Fails && self.config.blocked.is_none());
-        self.masked.as_ref().map(|unit| format!("the unit {unit} is masked")).or(fatal.map(|trouble| trouble.message))
+        let mut faults = self.next_start(&KnownCluster::default()).faults.into_iter();
+        let fatal = faults.find(|fault| fault.outcome == StartOutcome::Fails && self.config.blocked.is_none());
+        self.masked.as_ref().map(|unit| format!("the unit {unit} is masked")).or(fatal.map(|fault| fault.message))
     }
 
     /// Returns a message if the running etcd could not restart with its data from the files on disk.
     pub fn lost_files(&self) -> Option<String> {
-        let mut troubles = self.next_start(&KnownCluster::default()).troubles.into_iter();
-        troubles.find(|trouble| trouble.code == Code::DataFilesLost).map(|trouble| trouble.message)
+        let mut faults = self.next_start(&KnownCluster::default()).faults.into_iter();
+        faults.find(|fault| fault.code == Code::DataFilesLost).map(|fault| fault.message)
     }
 
     /// The fault that `check` reports for a file that etcd cannot open or use, if it can be fixed on the host.
-    pub fn unusable_file(&self, check: Check) -> Option<StartTrouble> {
-        let mut troubles = self.next_start(&KnownCluster::default()).troubles.into_iter();
-        troubles.find(|trouble| trouble.check == check && trouble.code == Code::NextStartUnsafe)
+    pub fn unusable_file(&self, check: Check) -> Option<StartFault> {
+        let mut faults = self.next_start(&KnownCluster::default()).faults.into_iter();
+        faults.find(|fault| fault.check == check && fault.code == Code::NextStartUnsafe)
     }
 
     /// Describes what the data directory lacks, such as `no data`. Returns `None` if it has a database and a WAL.

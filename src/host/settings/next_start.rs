@@ -114,7 +114,7 @@ pub enum StartOutcome {
 
 /// A reason why the next start will not continue the present member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StartTrouble {
+pub struct StartFault {
     pub outcome: StartOutcome,
     pub place: Option<Place>,
     pub message: String,
@@ -124,7 +124,7 @@ pub struct StartTrouble {
     pub code: Code,
 }
 
-impl StartTrouble {
+impl StartFault {
     /// A reason why etcd will not start.
     fn fatal(place: Option<Place>, message: String, remedy: impl Into<String>) -> Self {
         let (check, code) = (Check::Configuration, Code::NextStartUnsafe);
@@ -140,7 +140,7 @@ impl StartTrouble {
     }
 }
 
-impl fmt::Display for StartTrouble {
+impl fmt::Display for StartFault {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.place {
             Some(place) => write!(out, "{place} has {}", self.message),
@@ -153,7 +153,7 @@ impl fmt::Display for StartTrouble {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextStart {
     pub outcome: StartOutcome,
-    pub troubles: Vec<StartTrouble>,
+    pub faults: Vec<StartFault>,
 }
 
 const FORCE: &str = "force-new-cluster";
@@ -171,18 +171,18 @@ pub fn judge(config: &ConfigState, ground: &Ground, around: &KnownCluster) -> Ne
 /// Judges the next start.
 pub fn judge_start(start: &Start<'_>) -> NextStart {
     let Start { config, ground, around, .. } = *start;
-    let mut troubles: Vec<StartTrouble> = lost::trouble(start).into_iter().collect();
-    if let Some(trouble) = access::no_settings(start) {
-        troubles.push(trouble);
-        return NextStart { outcome: StartOutcome::Fails, troubles };
+    let mut faults: Vec<StartFault> = lost::find_fault(start).into_iter().collect();
+    if let Some(fault) = access::no_settings(start) {
+        faults.push(fault);
+        return NextStart { outcome: StartOutcome::Fails, faults };
     }
     if let Some(blocked) = &config.blocked {
-        troubles.push(StartTrouble::fatal(None, blocked.message.clone(), &blocked.remedy));
+        faults.push(StartFault::fatal(None, blocked.message.clone(), &blocked.remedy));
     }
-    troubles.extend(forces_new_cluster(config, around));
-    troubles.extend(other_data_dir(config, ground));
-    troubles.extend(older_than_data(ground, around));
-    troubles.extend(skips_version(start));
+    faults.extend(forces_new_cluster(config, around));
+    faults.extend(other_data_dir(config, ground));
+    faults.extend(older_than_data(ground, around));
+    faults.extend(skips_version(start));
     if let Some(request) = &ground.v2_request {
         let message = format!(
             "the log holds a request of the v2 API ({request}) after its last raft snapshot: etcd {} does not start with it",
@@ -190,25 +190,25 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
         );
         let remedy =
             "install the version from before and start it once with --snapshot-count=1, write a few keys, then upgrade";
-        troubles.push(StartTrouble::fatal(None, message, remedy));
+        faults.push(StartFault::fatal(None, message, remedy));
     }
     for path in config.lacks.iter().filter(|_| config.exists) {
         let message = format!("{path} is missing: the unit needs it and does not start without it");
-        troubles.push(StartTrouble::fatal(None, message, format!("put {path} back")));
+        faults.push(StartFault::fatal(None, message, format!("put {path} back")));
     }
-    troubles.extend(unusable_flags(config, ground));
-    troubles.extend(listen::troubles(config, ground));
-    troubles.extend(access::data(start));
-    troubles.extend(access::unit(start));
-    troubles.extend(files::troubles(start));
+    faults.extend(unusable_flags(config, ground));
+    faults.extend(listen::faults(config, ground));
+    faults.extend(access::data(start));
+    faults.extend(access::unit(start));
+    faults.extend(files::faults(start));
     // A second fault with the same line of a file would mostly repeat the first.
-    let settings = [reachable::troubles(start), values::troubles(start)];
-    for trouble in settings.into_iter().flatten().filter(|_| config.lacks.is_empty()) {
-        if trouble.place.is_none() || troubles.iter().all(|known| known.place != trouble.place) {
-            troubles.push(trouble);
+    let settings = [reachable::faults(start), values::faults(start)];
+    for fault in settings.into_iter().flatten().filter(|_| config.lacks.is_empty()) {
+        if fault.place.is_none() || faults.iter().all(|known| known.place != fault.place) {
+            faults.push(fault);
         }
     }
-    let has = |outcome: StartOutcome| troubles.iter().any(|trouble| trouble.outcome == outcome);
+    let has = |outcome: StartOutcome| faults.iter().any(|fault| fault.outcome == outcome);
     let has_data = ground.data.as_ref().is_none_or(|data| data.filled);
     let outcome = match config.value("initial-cluster-state") {
         _ if has(StartOutcome::Fails) => StartOutcome::Fails,
@@ -217,7 +217,7 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
         Some("existing") => StartOutcome::Joins,
         _ => StartOutcome::Founds,
     };
-    NextStart { outcome, troubles }
+    NextStart { outcome, faults }
 }
 
 /// The name of a setting as its source writes it.
@@ -229,7 +229,7 @@ fn name_in_source(config: &ConfigState, key: &str) -> String {
     }
 }
 
-fn forces_new_cluster(config: &ConfigState, around: &KnownCluster) -> Option<StartTrouble> {
+fn forces_new_cluster(config: &ConfigState, around: &KnownCluster) -> Option<StartFault> {
     let setting = config.settings.get(FORCE)?;
     if !is_true(&setting.value, &setting.from) {
         return None;
@@ -243,7 +243,7 @@ fn forces_new_cluster(config: &ConfigState, around: &KnownCluster) -> Option<Sta
         _ => "remove the flag",
     };
     let message = format!("{}: {consequence}", name_in_source(config, FORCE));
-    Some(StartTrouble::fatal(config.place_of(FORCE), message, remedy).with_outcome(StartOutcome::Forces))
+    Some(StartFault::fatal(config.place_of(FORCE), message, remedy).with_outcome(StartOutcome::Forces))
 }
 
 /// `a, b and c`.
@@ -255,7 +255,7 @@ fn join_names(names: &[String]) -> String {
 }
 
 /// The next start reads data or write-ahead log from another directory than the one that has them.
-fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartTrouble> {
+fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
     let begins = match config.value("initial-cluster-state") {
         Some("existing") => "with an empty log, it would vote and know nothing",
         _ => "it would found a new, empty cluster",
@@ -278,7 +278,7 @@ fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartTrouble>
             None => format!("no data-dir is set any more: etcd runs on {now}, the next start would begin in {to}"),
         };
         let remedy = format!("set it back to {now}, or stop etcd and move the data first");
-        return Some(StartTrouble::fatal(config.place_of(DATA), message, remedy).with_outcome(StartOutcome::Founds));
+        return Some(StartFault::fatal(config.place_of(DATA), message, remedy).with_outcome(StartOutcome::Founds));
     }
     let next = ground.data.as_ref().filter(|next| !next.filled)?;
     let [there] = ground.elsewhere.as_slice() else {
@@ -290,10 +290,10 @@ fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartTrouble>
         next.path
     );
     let remedy = format!("set it back to {there}, or move the data");
-    Some(StartTrouble::fatal(config.place_of(DATA), message, remedy).with_outcome(StartOutcome::Founds))
+    Some(StartFault::fatal(config.place_of(DATA), message, remedy).with_outcome(StartOutcome::Founds))
 }
 
-fn other_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartTrouble> {
+fn other_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
     let next = ground.log.as_ref().map(|log| &log.path);
     if next == ground.logs_to.as_ref() {
         return None;
@@ -309,16 +309,16 @@ fn other_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartTrouble> 
         None => format!("wal-dir is no longer set: etcd writes its WAL to {now}, but the next start would use {to}"),
     };
     let remedy = format!("set it back to {now}, or stop etcd and move the log first");
-    Some(StartTrouble::fatal(config.place_of(LOG), message, remedy))
+    Some(StartFault::fatal(config.place_of(LOG), message, remedy))
 }
 
 /// The installed version is older than the data.
-fn older_than_data(ground: &Ground, around: &KnownCluster) -> Option<StartTrouble> {
+fn older_than_data(ground: &Ground, around: &KnownCluster) -> Option<StartFault> {
     let installed = ground.version?;
     let lowest = around.lowest.into_iter().chain(around.downgrade_to).min()?;
     (installed.series() < lowest.series()).then(|| {
         let lowest = format!("{}.{}", lowest.major, lowest.minor);
-        StartTrouble::fatal(
+        StartFault::fatal(
             None,
             format!("etcd {installed} is installed, and all members run {lowest} or newer: it refuses their data"),
             format!("install etcd {lowest} again, unless a downgrade of the cluster is enabled"),
@@ -327,7 +327,7 @@ fn older_than_data(ground: &Ground, around: &KnownCluster) -> Option<StartTroubl
 }
 
 /// etcd supports upgrades only from one minor version to the next.
-fn skips_version(start: &Start<'_>) -> Option<StartTrouble> {
+fn skips_version(start: &Start<'_>) -> Option<StartFault> {
     let (installed, running) = (start.ground.version?, start.around.oldest_running?);
     let next = (running.major, running.minor.saturating_add(1));
     (start.runs() && installed.series() > next).then(|| {
@@ -335,7 +335,7 @@ fn skips_version(start: &Start<'_>) -> Option<StartTrouble> {
             "etcd {installed} is installed, but the cluster runs {running}. An upgrade cannot skip {}.{}",
             next.0, next.1
         );
-        StartTrouble::fatal(
+        StartFault::fatal(
             None,
             message,
             format!("install etcd {running} again, and upgrade one minor version at a time"),
@@ -344,14 +344,14 @@ fn skips_version(start: &Start<'_>) -> Option<StartTrouble> {
 }
 
 /// Flags that keep etcd from starting.
-fn unusable_flags(config: &ConfigState, ground: &Ground) -> Vec<StartTrouble> {
+fn unusable_flags(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
     let Some(version) = ground.version.filter(|_| config.value("config-file").is_none()) else {
         return Vec::new();
     };
     // A setting's source does not tell, because `env NAME=VALUE etcd` also puts a variable on the command line.
     let flags = reader::flags(&config.arguments, String::as_str);
     let given = config.settings.iter().filter(|(key, _)| flags.iter().any(|flag| flag.key == key.as_str()));
-    let trouble = |(key, setting): (&String, &Setting)| {
+    let fault = |(key, setting): (&String, &Setting)| {
         let twice = version >= ONE_PLACE_ONLY && config.variables.get(&variable_of(key)).is_some_and(|v| !v.is_empty());
         let (message, remedy) = if renamed::is_unsupported(key, setting, version) {
             let message = format!("--{key}, which etcd {version} does not know: it does not start");
@@ -362,9 +362,9 @@ fn unusable_flags(config: &ConfigState, ground: &Ground) -> Vec<StartTrouble> {
         } else {
             return None;
         };
-        Some(StartTrouble::fatal(config.place_of(key), message, remedy))
+        Some(StartFault::fatal(config.place_of(key), message, remedy))
     };
-    given.filter_map(trouble).collect()
+    given.filter_map(fault).collect()
 }
 
 #[cfg(test)]

@@ -67,7 +67,7 @@ pub struct CertificateState {
     pub not_before: jiff::Timestamp,
     pub not_after: jiff::Timestamp,
     /// Why it cannot be read.
-    pub trouble: Option<String>,
+    pub fault: Option<String>,
     /// All certificates of the file, without any key.
     pub pem: String,
     /// The file of its private key.
@@ -91,7 +91,7 @@ pub fn of_clients(service: &ServiceState) -> Vec<CertificateState> {
         path: found.path.to_owned(),
         not_before: found.certificate.not_before,
         not_after: found.certificate.not_after,
-        trouble: None,
+        fault: None,
         pem: found.file.certificates.clone(),
         key: found.file.has_key.then(|| found.path.to_owned()),
     });
@@ -129,9 +129,9 @@ pub fn of(service: &ServiceState) -> Vec<NamedFile> {
 
 /// The TLS files that etcd cannot use, each with the cause and the fix.
 pub fn unusable(service: &ServiceState) -> Vec<(String, String)> {
-    let troubles = service.next_start(&KnownCluster::default()).troubles.into_iter();
-    let of_files = troubles.filter(|trouble| trouble.check == Check::Certificates);
-    of_files.map(|trouble| (trouble.to_string(), trouble.remedy)).collect()
+    let faults = service.next_start(&KnownCluster::default()).faults.into_iter();
+    let of_files = faults.filter(|fault| fault.check == Check::Certificates);
+    of_files.map(|fault| (fault.to_string(), fault.remedy)).collect()
 }
 
 /// A setting, and the file that it names.
@@ -185,7 +185,7 @@ pub fn read(named: &[NamedFile], settings: &BTreeMap<String, Setting>, frame: &F
             path: path.clone(),
             not_before,
             not_after,
-            trouble: found.err().map(str::to_owned),
+            fault: found.err().map(str::to_owned),
             pem: text.unwrap_or_default().to_owned(),
             key: key_of(setting, path, settings),
         }

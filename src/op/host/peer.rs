@@ -27,7 +27,7 @@ pub struct PeerState {
     /// Why the connection failed.
     pub fault: Option<LinkFault>,
     /// Why the host could not listen or connect at all, or the output of a failure that is not recognized.
-    pub trouble: Option<String>,
+    pub error: Option<String>,
 }
 
 impl PeerState {
@@ -44,7 +44,7 @@ impl PeerState {
             PeerReply::Failed(LinkFault::Scheme | LinkFault::Silent) if self.proof == PeerProof::Tcp => self,
             PeerReply::Connected => Self { proof: PeerProof::Tcp, ..self },
             PeerReply::Failed(fault) => Self { fault: Some(fault), ..self },
-            PeerReply::Untestable(why) | PeerReply::Unknown(why) => Self { trouble: Some(why), ..self },
+            PeerReply::Untestable(why) | PeerReply::Unknown(why) => Self { error: Some(why), ..self },
         }
     }
 }
@@ -65,7 +65,7 @@ pub(super) fn read(records: &Frame) -> PeerState {
         _ => PeerProof::None,
     };
     let fault = records.yes("leads_here").then(|| LinkFault::OtherMember("this host".to_owned()));
-    let state = PeerState { proof, fault, trouble: records.text("trouble") };
+    let state = PeerState { proof, fault, error: records.text("trouble") };
     match records.text("probe").as_deref().and_then(Probe::parse) {
         Some(probe) => state.with_reply(probe.reply(proof == PeerProof::Tls)),
         None => state,

@@ -25,15 +25,15 @@ pub struct ServedCertificate {
     /// SHA-256 of the certificate, 64 hex digits; `None` if nothing listens there.
     pub fingerprint: Option<String>,
     /// Why clients cannot use the port.
-    pub trouble: Option<String>,
+    pub fault: Option<String>,
 }
 
 /// Describes the first port that is unusable, or whose certificate differs from the configured file.
 pub fn certificate_mismatch(files: &[CertificateState], shown: &[ServedCertificate]) -> Option<String> {
     shown.iter().find_map(|port| {
         let file = files.iter().find(|file| file.setting == port.setting)?;
-        if let Some(trouble) = &port.trouble {
-            return Some(format!("{}: {trouble}", port.url));
+        if let Some(fault) = &port.fault {
+            return Some(format!("{}: {fault}", port.url));
         }
         let fingerprint = port.fingerprint.as_ref()?;
         let own = Certificate::first(&file.pem)?.fingerprint;
@@ -55,11 +55,11 @@ mod tests {
             pem: made.pem(),
             ..CertificateState::default()
         };
-        let port = |fingerprint: Option<String>, trouble: Option<&str>| ServedCertificate {
+        let port = |fingerprint: Option<String>, fault: Option<&str>| ServedCertificate {
             setting: "cert-file".to_owned(),
             url: "https://etcd-1:2379".to_owned(),
             fingerprint,
-            trouble: trouble.map(str::to_owned),
+            fault: fault.map(str::to_owned),
         };
         let judged = |port| certificate_mismatch(std::slice::from_ref(&file), &[port]);
         assert_eq!(judged(port(Some(sha256_hex(made.der())), None)), None);

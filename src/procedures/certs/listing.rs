@@ -35,7 +35,7 @@ pub struct Overview {
     /// The first to expire comes first.
     pub found: Vec<FoundCertificate>,
     /// Files that cannot be used, and hosts that could not be asked.
-    pub troubles: Vec<String>,
+    pub faults: Vec<String>,
     /// One of the faults is a file that cannot be used.
     pub has_unusable: bool,
 }
@@ -87,13 +87,13 @@ impl Overview {
                     }
                     // A certificate that cannot be read at all is reported already.
                     for (cause, fix) in
-                        state.unusable.iter().filter(|_| state.files.iter().all(|file| file.trouble.is_none()))
+                        state.unusable.iter().filter(|_| state.files.iter().all(|file| file.fault.is_none()))
                     {
-                        overview.troubles.push(format!("{host}: {cause}. On {host}: {fix}"));
+                        overview.faults.push(format!("{host}: {cause}. On {host}: {fix}"));
                         overview.has_unusable = true;
                     }
                 }
-                Err(error) => overview.troubles.push(format!("cannot check {host}: {}", error.message)),
+                Err(error) => overview.faults.push(format!("cannot check {host}: {}", error.message)),
             }
         }
         let end = |found: &FoundCertificate| (found.certificate.not_after, found.certificate.subject.clone());
@@ -103,8 +103,8 @@ impl Overview {
 
     fn add(&mut self, host: &str, file: &CertificateState) {
         let CertificateState { setting, path, .. } = file;
-        if let Some(trouble) = &file.trouble {
-            self.troubles.push(format!("{host}: {path}, its {setting}, {trouble}"));
+        if let Some(fault) = &file.fault {
+            self.faults.push(format!("{host}: {path}, its {setting}, {fault}"));
             self.has_unusable = true;
             return;
         }
@@ -307,12 +307,12 @@ mod tests {
             ("etcd-2".to_owned(), Err(error))
         };
         let long = Overview::of(&[seen(file("cert-file", "/server.crt", &made("etcd-1", 2040))), down()]);
-        assert_eq!(long.troubles, ["cannot check etcd-2: no answer within 5 s"]);
+        assert_eq!(long.faults, ["cannot check etcd-2: no answer within 5 s"]);
         assert!(!long.needs_care(now, month));
         let soon = Overview::of(&[seen(file("cert-file", "/server.crt", &made("etcd-1", 2026))), down()]);
         assert!(soon.needs_care(now, month));
         let gone =
-            CertificateState { trouble: Some("does not exist".to_owned()), ..file("cert-file", "/server.crt", "") };
+            CertificateState { fault: Some("does not exist".to_owned()), ..file("cert-file", "/server.crt", "") };
         assert!(Overview::of(&[seen(gone)]).needs_care(now, month));
     }
 }

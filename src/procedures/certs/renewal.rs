@@ -66,7 +66,7 @@ impl HostAccess<'_> {
             match self.dialer.server_certificate(&state.url, self.host).await {
                 Ok(certificate) => ServedCertificate {
                     fingerprint: Some(sha256_hex(&certificate)),
-                    trouble: if setting == "cert-file" {
+                    fault: if setting == "cert-file" {
                         self.dialer.why_rejected(&state.url, self.host).await
                     } else {
                         None
@@ -75,7 +75,7 @@ impl HostAccess<'_> {
                 },
                 // A port that cannot be reached from here says nothing about its certificate.
                 Err(error) => {
-                    ServedCertificate { trouble: (error.fault == Fault::Tls).then_some(error.message), ..state }
+                    ServedCertificate { fault: (error.fault == Fault::Tls).then_some(error.message), ..state }
                 }
             }
         });

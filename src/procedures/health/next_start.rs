@@ -15,7 +15,7 @@ use crate::findings::{Check, CheckResult, Gap, Outcome, Report};
 use crate::host::misplaced::{Homes, Misplaced};
 use crate::host::service::ServiceState;
 use crate::host::settings::Doubt;
-use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
+use crate::host::settings::next_start::{KnownCluster, StartFault, StartOutcome};
 use crate::observe::ask_hosts;
 use crate::op::{self, CallError};
 use crate::step::checks::next_start::around;
@@ -91,36 +91,34 @@ fn unread(service: &ServiceState) -> Option<Gap> {
 
 /// What the next start on each host means for one check. Hosts with the same fault share a problem.
 pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResult> {
-    let mut shared: Vec<SharedTrouble<'_>> = Vec::new();
+    let mut shared: Vec<SharedFault<'_>> = Vec::new();
     let mut others = Vec::new();
     for (host, service) in units {
         // A new member has nothing to continue, and a stopped one is explained elsewhere.
         let runs = service.main_pid.is_some() || service.ground.runs_on.is_some();
         let is_abandoned = service.fenced && observed.quorum_proved && observed.on_host(host).is_none();
-        let matters = |trouble: &StartTrouble| {
-            (trouble.check, trouble.code) == (check, Code::NextStartUnsafe)
-                && (runs || trouble.outcome == StartOutcome::Forces && !is_abandoned)
+        let matters = |fault: &StartFault| {
+            (fault.check, fault.code) == (check, Code::NextStartUnsafe)
+                && (runs || fault.outcome == StartOutcome::Forces && !is_abandoned)
         };
         let around = around(Some(observed), host);
         // Without the names of the other members, which differ from host to host.
         let alone = KnownCluster { others: Vec::new(), ..around.clone() };
-        let troubles = service.next_start(&around).troubles.into_iter();
-        let alone = service.next_start(&alone).troubles;
-        for (trouble, alone) in troubles.zip(alone).filter(|(trouble, _)| matters(trouble)) {
+        let faults = service.next_start(&around).faults.into_iter();
+        let alone = service.next_start(&alone).faults;
+        for (fault, alone) in faults.zip(alone).filter(|(fault, _)| matters(fault)) {
             let shared_text = without_details(&alone.to_string());
-            match shared
-                .iter_mut()
-                .find(|known| known.shared_text == shared_text && known.trouble.remedy == trouble.remedy)
+            match shared.iter_mut().find(|known| known.shared_text == shared_text && known.fault.remedy == fault.remedy)
             {
                 Some(known) => known.hosts.push(host),
-                None => shared.push(SharedTrouble { hosts: vec![host], trouble, shared_text }),
+                None => shared.push(SharedFault { hosts: vec![host], fault, shared_text }),
             }
         }
         let gap = service.ground.needs.unchecked.iter().find(|(of, _)| *of == check && service.is_active());
         let outcome = gap.map_or(Outcome::Passed, |(_, gap)| Outcome::NotChecked(gap.clone()));
         others.push(CheckResult::of_host(check, host, outcome));
     }
-    let failed = |shared: SharedTrouble<'_>| {
+    let failed = |shared: SharedFault<'_>| {
         let hosts = shared.hosts.iter().map(|host| (*host).to_owned()).collect();
         CheckResult { check, hosts, outcome: Outcome::Failed(shared.problem()) }
     };
@@ -157,24 +155,24 @@ fn port(url: &str) -> Option<&str> {
 }
 
 /// One fault, and all hosts that have it.
-struct SharedTrouble<'a> {
+struct SharedFault<'a> {
     hosts: Vec<&'a str>,
-    trouble: StartTrouble,
+    fault: StartFault,
     /// Without the names of other members.
     shared_text: String,
 }
 
-impl SharedTrouble<'_> {
+impl SharedFault<'_> {
     fn problem(self) -> Problem {
         let hosts = and_list(&self.hosts);
         let text = match self.hosts.len() {
-            1 => self.trouble.to_string(),
+            1 => self.fault.to_string(),
             _ => self.shared_text,
         };
         warning(
             Code::NextStartUnsafe,
             format!("Restarting etcd on {hosts} is unsafe: {text}."),
-            format!("On {hosts}: {}", self.trouble.remedy),
+            format!("On {hosts}: {}", self.fault.remedy),
         )
     }
 }

@@ -8,7 +8,7 @@ use crate::findings::problem::Code;
 use crate::host::service::{DirectoryObstacle, ServiceState};
 use crate::host::settings::Place;
 use crate::host::settings::next_start::needs::PathFault;
-use crate::host::settings::next_start::{KnownCluster, StartOutcome, StartTrouble};
+use crate::host::settings::next_start::{KnownCluster, StartFault, StartOutcome};
 use crate::op::{self, Observations};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 use crate::step::{Named, StepContext};
@@ -67,23 +67,23 @@ pub fn prepares(action: &Named) -> bool {
 
 /// Returns the first fault that forbids starting etcd. `prepared` means that earlier steps rewrite the settings or
 /// data.
-pub fn refused(service: &ServiceState, around: &KnownCluster, prepared: bool) -> Option<StartTrouble> {
+pub fn refused(service: &ServiceState, around: &KnownCluster, prepared: bool) -> Option<StartFault> {
     // Lost data files are a separate finding, which already blocks the stop.
-    let mut troubles = service.next_start(around).troubles.into_iter().filter(|one| one.code != Code::DataFilesLost);
+    let mut faults = service.next_start(around).faults.into_iter().filter(|one| one.code != Code::DataFilesLost);
     // Overrides of etcdops are removed before the start.
-    let ours = |trouble: &StartTrouble| {
+    let ours = |fault: &StartFault| {
         let mut names = service.overrides.keys();
-        names.any(|name| is_by(name, trouble.place.as_ref()))
+        names.any(|name| is_by(name, fault.place.as_ref()))
     };
     let is_read_only = service.ground.needs.unusable.iter().any(|path| path.fault == PathFault::ReadOnly);
     // A stopped host without data may be a new member, so leave that case to `bootstrap`.
-    let counts = |trouble: &StartTrouble| match trouble.outcome {
-        StartOutcome::Forces => !prepared || !ours(trouble),
+    let counts = |fault: &StartFault| match fault.outcome {
+        StartOutcome::Forces => !prepared || !ours(fault),
         StartOutcome::Founds | StartOutcome::Joins => !prepared && service.main_pid.is_some(),
         // New data needs a writable disk too.
-        _ => !prepared || trouble.check == Check::DataFiles && is_read_only,
+        _ => !prepared || fault.check == Check::DataFiles && is_read_only,
     };
-    troubles.find(counts)
+    faults.find(counts)
 }
 
 /// Whether a setting comes from the etcdops override `name`. `place` is `None` for the flags of a process without a
@@ -120,10 +120,10 @@ impl Condition for NextStartContinues {
             if let Some(obstacle) = service.directories.obstacle.as_ref().filter(|_| self.prepared) {
                 return refuse_directories(host, service, obstacle);
             }
-            if let Some(trouble) = refused(service, &around(observed, host), self.prepared) {
+            if let Some(fault) = refused(service, &around(observed, host), self.prepared) {
                 return refuse(
-                    format!("{host}: {trouble}"),
-                    format!("on {host}: {}; then run the command again", trouble.remedy),
+                    format!("{host}: {fault}"),
+                    format!("on {host}: {}; then run the command again", fault.remedy),
                 );
             }
         }
@@ -133,8 +133,8 @@ impl Condition for NextStartContinues {
     /// A start that removes the other members by accident is never allowed.
     fn may_accept(&self, _context: &StepContext<'_>, observations: &Observations) -> bool {
         let services = self.on.iter().filter_map(|host| observations.service(host).ok());
-        let mut troubles = services.flat_map(|service| service.next_start(&KnownCluster::default()).troubles);
-        !troubles.any(|trouble| trouble.outcome == StartOutcome::Forces)
+        let mut faults = services.flat_map(|service| service.next_start(&KnownCluster::default()).faults);
+        !faults.any(|fault| fault.outcome == StartOutcome::Forces)
     }
 }
 

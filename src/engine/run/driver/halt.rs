@@ -221,9 +221,9 @@ impl Driver<'_, '_> {
     }
 
     /// The calls that failed or are in doubt, in the order of the plan, each with its cause and its own hint.
-    fn troubles(&self) -> Vec<Trouble<'_>> {
+    fn failed_calls(&self) -> Vec<FailedCall<'_>> {
         self.recorder.with_state(|state| {
-            let troubles = self.plan.calls().filter_map(|(step, call)| {
+            let failures = self.plan.calls().filter_map(|(step, call)| {
                 let found = state.call(&step.path, call.host.as_deref())?;
                 let (why, hint) = match &found.end {
                     Some(CallEnd::Failed { why, hint }) => (Some(why), hint.as_ref()),
@@ -232,24 +232,24 @@ impl Driver<'_, '_> {
                     _ => return None,
                 };
                 let named = |text: &String| self.plan.in_names(text);
-                Some(Trouble { call, why: why.map(named), hint: hint.map(named), in_doubt: found.in_doubt() })
+                Some(FailedCall { call, why: why.map(named), hint: hint.map(named), in_doubt: found.in_doubt() })
             });
-            troubles.collect()
+            failures.collect()
         })
     }
 
     /// Names the first failed call in the headline, and the others below it.
     fn failure(&self, outcome: RunOutcome) -> Ending {
-        let troubles = self.troubles();
+        let failures = self.failed_calls();
         let broken = self.recorder.with_state(|state| state.broken.clone());
         if !broken.is_empty() {
             let flags = if broken.iter().any(|one| one.promise == Promise::Data) { " --deep" } else { "" };
             return Ending { broke_promise: true, ..Ending::new(outcome, "the cluster is not as the plan promised") }
                 .causes(promised_and_found(&broken))
-                .causes(troubles.iter().map(|trouble| self.plan.in_names(&trouble.line())))
+                .causes(failures.iter().map(|failure| self.plan.in_names(&failure.line())))
                 .hints([format!("find the cause: etcdops health{flags}")]);
         }
-        let Some((first, others)) = troubles.split_first() else {
+        let Some((first, others)) = failures.split_first() else {
             return Ending::new(outcome, "a step failed");
         };
         // A step that only waits has no action to name, so its cause is the headline.
@@ -258,14 +258,14 @@ impl Driver<'_, '_> {
             why => Ending::new(outcome, self.plan.in_names(&first.headline())).causes(why.clone()),
         };
         let ending = ending.causes(promised_and_found(self.outage.take().as_slice()));
-        ending.causes(others.iter().map(|other| self.plan.in_names(&other.line()))).hints(own_hints(&troubles))
+        ending.causes(others.iter().map(|other| self.plan.in_names(&other.line()))).hints(own_hints(&failures))
     }
 
     fn in_doubt(&self, what: &str) -> Ending {
-        let troubles = self.troubles();
+        let failures = self.failed_calls();
         Ending::new(RunOutcome::InDoubt, what)
-            .causes(troubles.iter().map(|trouble| self.plan.in_names(&trouble.line())))
-            .hints(own_hints(&troubles))
+            .causes(failures.iter().map(|failure| self.plan.in_names(&failure.line())))
+            .hints(own_hints(&failures))
             .hints([format!("review the run: etcdops runs show {}", self.plan.run)])
             .hints(self.resume_hints("check the step and continue"))
     }
@@ -281,14 +281,14 @@ impl Driver<'_, '_> {
 }
 
 /// A call that failed or whose outcome is unknown.
-struct Trouble<'p> {
+struct FailedCall<'p> {
     call: &'p PlannedCall,
     why: Option<String>,
     hint: Option<String>,
     in_doubt: bool,
 }
 
-impl Trouble<'_> {
+impl FailedCall<'_> {
     fn headline(&self) -> String {
         match (&self.call.host, self.call.action.name.as_str()) {
             _ if self.in_doubt => format!("tried to {}, outcome unknown", action(self.call)),
@@ -314,9 +314,9 @@ fn promised_and_found(broken: &[Shortfall]) -> Vec<String> {
 }
 
 /// The hints of these calls, without duplicates.
-fn own_hints(troubles: &[Trouble<'_>]) -> Vec<String> {
+fn own_hints(failures: &[FailedCall<'_>]) -> Vec<String> {
     let mut hints: Vec<String> = Vec::new();
-    for hint in troubles.iter().filter_map(|trouble| trouble.hint.as_ref()) {
+    for hint in failures.iter().filter_map(|failure| failure.hint.as_ref()) {
         if !hints.contains(hint) {
             hints.push(hint.clone());
         }

@@ -193,12 +193,12 @@ impl<'d> CallExecutor<'d, '_, '_> {
         // This action sets `force-new-cluster` on purpose.
         let own = self.call.action.name == "etcd.force_new_cluster";
         let around = next_start::around(observations.peek(&Query::Cluster), &self.place());
-        let trouble = next_start::refused(service, &around, own)?;
+        let fault = next_start::refused(service, &around, own)?;
         let accepted = self.driver.plan.accepted.iter().any(|name| name == NEXT_START);
-        if accepted && trouble.outcome != StartOutcome::Forces {
+        if accepted && fault.outcome != StartOutcome::Forces {
             return None;
         }
-        Some(Objection { saw: trouble.to_string(), hint: Some(format!("on {}: {}", self.place(), trouble.remedy)) })
+        Some(Objection { saw: fault.to_string(), hint: Some(format!("on {}: {}", self.place(), fault.remedy)) })
     }
 
     /// Whether etcd had data: the plan has required it, or this run has stopped or started that etcd before.

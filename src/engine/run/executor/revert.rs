@@ -165,9 +165,9 @@ pub(in crate::engine::run) fn why_not_start(host: &str, observations: &Observati
         Ok(service) => service,
         Err(error) => return Some(format!("its configuration was not checked ({error})")),
     };
-    let trouble = next_start::refused(service, &next_start::around(observed.ok(), host), false);
+    let fault = next_start::refused(service, &next_start::around(observed.ok(), host), false);
     let empty = || missing_data_dir(service, false).map(|directory| format!("it has no data in {directory}"));
-    trouble.map(|trouble| trouble.to_string()).or_else(empty)
+    fault.map(|fault| fault.to_string()).or_else(empty)
 }
 
 fn failed(why: String) -> CallEnd {

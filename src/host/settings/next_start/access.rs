@@ -4,7 +4,7 @@ use serde::Deserialize as _;
 use serde::de::IgnoredAny;
 
 use super::needs::{PathFault, Purpose, UnitFault, Unusable};
-use super::{Start, StartTrouble};
+use super::{Start, StartFault};
 use crate::base::quote::quote;
 use crate::findings::Check;
 use crate::host::settings::{ConfigKind, is_true};
@@ -61,18 +61,18 @@ impl Start<'_> {
         all.filter(move |one| one.purpose == purpose && !(may_be_fixed && is_access(one)))
     }
 
-    fn cannot_use(&self, what: &str, one: &Unusable) -> StartTrouble {
+    fn cannot_use(&self, what: &str, one: &Unusable) -> StartFault {
         let message = format!("{what} {} {}", one.path, one.reason(self.user()));
-        StartTrouble::fatal(None, message, one.remedy(self.user()))
+        StartFault::fatal(None, message, one.remedy(self.user()))
     }
 }
 
 /// A fault that leaves the settings of the next start unknown.
-pub(super) fn no_settings(start: &Start<'_>) -> Option<StartTrouble> {
+pub(super) fn no_settings(start: &Start<'_>) -> Option<StartFault> {
     if !start.runs() {
         return None;
     }
-    let fatal = |message: String, remedy: String| Some(StartTrouble::fatal(None, message, remedy));
+    let fatal = |message: String, remedy: String| Some(StartFault::fatal(None, message, remedy));
     match &start.ground.needs.unit {
         Some(UnitFault::Masked(unit)) => {
             return fatal(format!("the unit {unit} is masked"), format!("systemctl unmask {}", quote(unit)));
@@ -95,7 +95,7 @@ pub(super) fn no_settings(start: &Start<'_>) -> Option<StartTrouble> {
 }
 
 /// The data and WAL directories. One command fixes all of their files.
-pub(super) fn data(start: &Start<'_>) -> Option<StartTrouble> {
+pub(super) fn data(start: &Start<'_>) -> Option<StartFault> {
     let (ground, user) = (start.ground, start.user());
     let is_link = |one: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &one.path));
     let links = start.unusable(Purpose::Enter).filter(is_link).filter(|one| one.fault == PathFault::Closed);
@@ -113,7 +113,7 @@ pub(super) fn data(start: &Start<'_>) -> Option<StartTrouble> {
         PathFault::Closed | PathFault::Denied => restore_access(one, directory, user),
         _ => one.remedy(user),
     };
-    Some(StartTrouble::fatal(None, message, remedy).of(Check::DataFiles))
+    Some(StartFault::fatal(None, message, remedy).of(Check::DataFiles))
 }
 
 fn is_within(path: &str, directory: &str) -> bool {
@@ -138,7 +138,7 @@ fn restore_access(one: &Unusable, directory: &str, user: &str) -> String {
 }
 
 /// Everything else that the unit of a running etcd needs. If a stopped unit lacks it, its start fails without harm.
-pub(super) fn unit(start: &Start<'_>) -> Vec<StartTrouble> {
+pub(super) fn unit(start: &Start<'_>) -> Vec<StartFault> {
     if !start.runs() {
         return Vec::new();
     }
@@ -146,12 +146,12 @@ pub(super) fn unit(start: &Start<'_>) -> Vec<StartTrouble> {
     let mut found = Vec::new();
     if let Some(UnitFault::NoAccount(account)) = &needs.unit {
         let message = format!("the unit's {account} does not exist");
-        found.push(StartTrouble::fatal(None, message, format!("create the {account} again, with its previous ID")));
+        found.push(StartFault::fatal(None, message, format!("create the {account} again, with its previous ID")));
     }
     found.extend(start.unusable(Purpose::Execute).map(|one| start.cannot_use("the binary", one)));
     if let Some(binary) = needs.broken_binary.as_ref().filter(|_| found.is_empty()) {
         let message = format!("`{binary} --version` fails");
-        found.push(StartTrouble::fatal(None, message, "reinstall the version of etcd that is running"));
+        found.push(StartFault::fatal(None, message, "reinstall the version of etcd that is running"));
     }
     let is_data = |one: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &one.path));
     let entered = start.unusable(Purpose::Enter).filter(|one| !is_data(one));
@@ -160,7 +160,7 @@ pub(super) fn unit(start: &Start<'_>) -> Vec<StartTrouble> {
     found.extend(logs.chain(start.unusable(Purpose::UnitOutput)).map(|one| start.cannot_use("the log file", one)));
     if let Some(directory) = &needs.full {
         let message = format!("the file system of {directory} is full");
-        found.push(StartTrouble::fatal(None, message, "free disk space").of(Check::DiskSpace));
+        found.push(StartFault::fatal(None, message, "free disk space").of(Check::DiskSpace));
     }
     found
 }

@@ -1,7 +1,7 @@
 //! Finds certificates and keys that etcd cannot use.
 
 use super::needs::Purpose;
-use super::{Start, StartTrouble, name_in_source};
+use super::{Start, StartFault, name_in_source};
 use crate::cluster::certificate::Certificate;
 use crate::findings::Check;
 use crate::host::settings::ConfigState;
@@ -48,7 +48,7 @@ pub fn in_use(config: &ConfigState) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// One fault for each file, whatever the number of settings that name it.
-pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
+pub(super) fn faults(start: &Start<'_>) -> Vec<StartFault> {
     let config = start.config;
     let mut reported = Vec::new();
     let mut found = Vec::new();
@@ -59,7 +59,7 @@ pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
             "auth-token" => format!("{} with the key {path}, which {why}", name_in_source(config, key)),
             _ => format!("{}={path}, which {why}", name_in_source(config, key)),
         };
-        found.push(StartTrouble::fatal(config.place_of(key), message, remedy).of(Check::Certificates));
+        found.push(StartFault::fatal(config.place_of(key), message, remedy).of(Check::Certificates));
     }
     found
 }

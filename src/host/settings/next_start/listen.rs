@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 
-use super::{Ground, StartTrouble, name_in_source};
+use super::{Ground, StartFault, name_in_source};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::settings::ConfigState;
 
@@ -64,7 +64,7 @@ pub fn excludes(one: &Address, other: &Address) -> bool {
     overlap && one.port == other.port && one.port != 0
 }
 
-pub(super) fn troubles(config: &ConfigState, ground: &Ground) -> Vec<StartTrouble> {
+pub(super) fn faults(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
     let mut found = Vec::new();
     for (key, _) in LISTENERS {
         for url in config.value(key).unwrap_or_default().split(',') {
@@ -73,7 +73,7 @@ pub(super) fn troubles(config: &ConfigState, ground: &Ground) -> Vec<StartTroubl
             };
             let message = format!("{}={url}, and {why}: etcd does not start", name_in_source(config, key));
             let remedy = "name an address of the host there, or 0.0.0.0 for all";
-            found.push(StartTrouble::fatal(config.place_of(key), message, remedy));
+            found.push(StartFault::fatal(config.place_of(key), message, remedy));
         }
     }
     if let Some(shared) = SharedPort::find(|key| config.value(key)) {
@@ -82,7 +82,7 @@ pub(super) fn troubles(config: &ConfigState, ground: &Ground) -> Vec<StartTroubl
         let key = shared.settings.into_iter().find(is_set).unwrap_or(shared.settings[0]);
         let urls = config.value(key).unwrap_or_default();
         let message = format!("{}={urls}, but {shared}: etcd does not start", name_in_source(config, key));
-        found.push(StartTrouble::fatal(config.place_of(key), message, "give each of them a port of its own"));
+        found.push(StartFault::fatal(config.place_of(key), message, "give each of them a port of its own"));
     }
     found
 }

@@ -1,7 +1,7 @@
 //! Finds a running etcd whose files on disk would not bring its data back.
 
 use super::needs::{DataFiles, StrayFile};
-use super::{Start, StartTrouble};
+use super::{Start, StartFault};
 use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::findings::problem::Code;
@@ -9,7 +9,7 @@ use crate::findings::problem::Code;
 /// The first version that may start without a raft snapshot file.
 const NEEDS_NO_SNAPSHOT: Version = Version::new(3, 7, 0);
 
-pub(super) fn trouble(start: &Start<'_>) -> Option<StartTrouble> {
+pub(super) fn find_fault(start: &Start<'_>) -> Option<StartFault> {
     let files = start.ground.needs.stored.as_ref()?;
     let directory = start.ground.runs_on.as_deref()?;
     let wal_directory = start.ground.logs_to.as_deref().unwrap_or(directory);
@@ -23,8 +23,8 @@ pub(super) fn trouble(start: &Start<'_>) -> Option<StartTrouble> {
         (None, Some(_)) if !open.db => format!("the database in {directory} is not the one in use"),
         _ => incomplete(files, start.ground.version).map(|what| format!("{what} is missing from {directory}"))?,
     };
-    let trouble = StartTrouble::fatal(None, message, "take a backup, then replace the member. Do not restart it");
-    Some(StartTrouble { code: Code::DataFilesLost, ..trouble.of(Check::DataFiles) })
+    let fault = StartFault::fatal(None, message, "take a backup, then replace the member. Do not restart it");
+    Some(StartFault { code: Code::DataFilesLost, ..fault.of(Check::DataFiles) })
 }
 
 /// A file that etcd does not keep open, but reads when it starts.

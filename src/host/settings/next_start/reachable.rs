@@ -3,11 +3,11 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::listen::{LISTENERS, excludes};
-use super::{Start, StartTrouble, name_in_source};
+use super::{Start, StartFault, name_in_source};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::settings::ConfigKind;
 
-pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
+pub(super) fn faults(start: &Start<'_>) -> Vec<StartFault> {
     // An override of etcdops may hide a member from its clients on purpose.
     if start.running.is_none() || start.overridden {
         return Vec::new();
@@ -17,13 +17,13 @@ pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
     let listed = &start.around.peer_urls;
     if cuts_off(start, peers, listed) {
         let consequence = format!("the other members connect to {}", listed.join(", "));
-        found.push(trouble(start, peers, &consequence, "To change a peer URL, use `etcdops update-member`"));
+        found.push(find_fault(start, peers, &consequence, "To change a peer URL, use `etcdops update-member`"));
     }
     let endpoint = start.around.endpoint.as_slice();
     if cuts_off(start, clients, endpoint) {
         let consequence = format!("clients connect to {}", endpoint.concat());
         let planned = "If the change is intended, listen on both URLs until all clients use the new one";
-        found.push(trouble(start, clients, &consequence, planned));
+        found.push(find_fault(start, clients, &consequence, planned));
     }
     found.extend(LISTENERS.into_iter().filter_map(|listener| taken_port(start, listener)));
     found
@@ -87,7 +87,7 @@ fn cuts_off(start: &Start<'_>, (key, default): (&str, &str), urls: &[String]) ->
     !next.iter().any(is_serving) || by_name && moves
 }
 
-fn trouble(start: &Start<'_>, (key, default): (&str, &str), consequence: &str, planned: &str) -> StartTrouble {
+fn find_fault(start: &Start<'_>, (key, default): (&str, &str), consequence: &str, planned: &str) -> StartFault {
     let config = start.config;
     let name = name_in_source(config, key);
     let lost_file = config.files.iter().find(|file| file.kind == ConfigKind::EnvFile && !file.there);
@@ -102,7 +102,7 @@ fn trouble(start: &Start<'_>, (key, default): (&str, &str), consequence: &str, p
         ),
         (None, None) => (format!("{key} is not set, so etcd would listen on {default}, but {consequence}"), restore),
     };
-    StartTrouble::fatal(config.place_of(key), message, remedy)
+    StartFault::fatal(config.place_of(key), message, remedy)
 }
 
 fn overlaps(socket: &SocketAddr, listener: &Address) -> bool {
@@ -119,7 +119,7 @@ fn is_open(start: &Start<'_>, listener: &Address) -> Option<bool> {
 }
 
 /// A new listener whose port another process holds.
-fn taken_port(start: &Start<'_>, (key, default): (&str, &str)) -> Option<StartTrouble> {
+fn taken_port(start: &Start<'_>, (key, default): (&str, &str)) -> Option<StartFault> {
     let config = start.config;
     let sockets = start.ground.needs.sockets.as_ref().filter(|_| config.value("socket-reuse-port").is_none())?;
     let is_taken = |listener: &&Address| {
@@ -129,5 +129,5 @@ fn taken_port(start: &Start<'_>, (key, default): (&str, &str)) -> Option<StartTr
     let port = addresses(urls).iter().find(is_taken)?.port;
     let message = format!("{}={urls}, but another process listens on port {port}", name_in_source(config, key));
     let remedy = format!("choose another port, or stop the process that `ss -ltnp sport = :{port}` shows");
-    Some(StartTrouble::fatal(config.place_of(key), message, remedy))
+    Some(StartFault::fatal(config.place_of(key), message, remedy))
 }

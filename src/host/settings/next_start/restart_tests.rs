@@ -24,7 +24,7 @@ fn with_lines(lines: &str) -> ConfigState {
 }
 
 /// Each fault with its remedy.
-fn troubles(before: &ConfigState, next: &ConfigState, needs: Needs) -> Vec<String> {
+fn faults(before: &ConfigState, next: &ConfigState, needs: Needs) -> Vec<String> {
     let addresses = Some(["10.0.0.1", "10.0.1.1"].map(|address| address.parse().unwrap()).into());
     let ground = Ground { addresses, needs, ..running(VERSION) };
     let around = KnownCluster {
@@ -34,11 +34,11 @@ fn troubles(before: &ConfigState, next: &ConfigState, needs: Needs) -> Vec<Strin
     };
     let start =
         Start { config: next, ground: &ground, around: &around, running: Some(&before.settings), overridden: false };
-    judge_start(&start).troubles.iter().map(|one| format!("{one}. {}", one.remedy)).collect()
+    judge_start(&start).faults.iter().map(|one| format!("{one}. {}", one.remedy)).collect()
 }
 
 fn after_adding(lines: &str) -> Vec<String> {
-    troubles(&with_lines(""), &with_lines(lines), Needs::default())
+    faults(&with_lines(""), &with_lines(lines), Needs::default())
 }
 
 #[track_caller]
@@ -59,17 +59,17 @@ fn listeners_must_keep_serving_the_member_list_and_the_endpoint() {
     for urls in ["http://0.0.0.0:2380", "http://10.0.0.1:2380,http://10.0.0.1:2390"] {
         assert_eq!(after_adding(&format!("ETCD_LISTEN_PEER_URLS={urls}")), [""; 0], "{urls}");
     }
-    let no_file = troubles(&with_lines(""), &config(VERSION, &[(UNIT, SERVICE)]), Needs::default());
+    let no_file = faults(&with_lines(""), &config(VERSION, &[(UNIT, SERVICE)]), Needs::default());
     assert!(no_file[0].ends_with("restore /etc/default/etcd"), "{no_file:?}");
 }
 
 #[test]
 fn a_port_mapping_is_sound_while_the_listener_stays() {
     let mapped = with_lines("ETCD_LISTEN_PEER_URLS=http://0.0.0.0:12380");
-    assert_eq!(troubles(&mapped, &mapped, Needs::default()), [""; 0]);
+    assert_eq!(faults(&mapped, &mapped, Needs::default()), [""; 0]);
     let moved = with_lines("ETCD_LISTEN_PEER_URLS=http://0.0.0.0:12390");
-    assert_one(&troubles(&mapped, &moved, Needs::default()), "the other members connect to");
-    assert_eq!(troubles(&mapped, &with_lines(""), Needs::default()), [""; 0]);
+    assert_one(&faults(&mapped, &moved, Needs::default()), "the other members connect to");
+    assert_eq!(faults(&mapped, &with_lines(""), Needs::default()), [""; 0]);
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn a_config_file_is_compared_with_the_member_list_and_must_parse() {
         let text =
             format!("listen-client-urls: http://10.0.0.1:2379\npeer-transport-security:\n  auto-tls: true\n{text}");
         let next = config(VERSION, &[(UNIT, SERVICE), (ENV, "ARGS=--config-file=/e.yaml\n"), ("/e.yaml", &text)]);
-        troubles(&next, &next, Needs::default())
+        faults(&next, &next, Needs::default())
     };
     assert_eq!(found("listen-peer-urls: http://10.0.0.1:2380\nquota-backend-bytes: 8e9\n"), [""; 0]);
     assert_one(&found("listen-peer-urls: https://10.0.0.1:2380\n"), "the other members connect to");
@@ -104,7 +104,7 @@ fn invalid_values_are_found_unless_etcd_runs_with_them() {
     let valid = "ETCD_QUOTA_BACKEND_BYTES=8_000_000_000\nETCD_AUTO_COMPACTION_RETENTION=1h30m\nETCD_LOG_LEVEL=INFO";
     assert_eq!(after_adding(valid), [""; 0]);
     let ignored = with_lines("ETCD_LOG_LEVEL=verbose");
-    assert_eq!(troubles(&ignored, &ignored, Needs::default()), [""; 0]);
+    assert_eq!(faults(&ignored, &ignored, Needs::default()), [""; 0]);
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_new_listener_needs_a_free_port() {
         Sockets { own: vec!["10.0.0.1:2379".parse().unwrap()], foreign: vec!["0.0.0.0:9100".parse().unwrap()] };
     let found = |port: u16| {
         let next = with_lines(&format!("ETCD_LISTEN_METRICS_URLS=http://10.0.0.1:{port}"));
-        troubles(&with_lines(""), &next, Needs { sockets: Some(sockets.clone()), ..Needs::default() })
+        faults(&with_lines(""), &next, Needs { sockets: Some(sockets.clone()), ..Needs::default() })
     };
     assert_one(&found(9100), "another process listens on port 9100");
     assert_eq!(found(2381), [""; 0]);
@@ -129,15 +129,15 @@ fn the_fix_for_permissions_starts_at_the_first_closed_directory() {
         (PathFault::ReadOnly, "/var", "`mount -o remount,rw /var`"),
     ] {
         let needs = Needs { unusable: vec![unusable(DATA_DIR, Purpose::DataDirectory, fault, at)], ..Needs::default() };
-        let found = troubles(&config, &config, needs);
+        let found = faults(&config, &config, needs);
         assert!(matches!(&found[..], [one] if one.ends_with(fix)), "{found:?}");
     }
 }
 
 #[test]
-fn a_masked_unit_is_the_only_trouble_although_it_has_no_settings() {
+fn masked_unit_is_the_only_fault() {
     let needs = Needs { unit: Some(UnitFault::Masked("etcd.service".to_owned())), ..Needs::default() };
-    assert_one(&troubles(&with_lines(""), &ConfigState::default(), needs), "systemctl unmask etcd.service");
+    assert_one(&faults(&with_lines(""), &ConfigState::default(), needs), "systemctl unmask etcd.service");
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn a_key_must_belong_to_its_certificate() {
         let key = PemFile { has_key, key_of: key_of.map(|path| vec![path.to_owned()]), ..PemFile::default() };
         let certificate = PemFile { certificates: certificates.clone(), ..PemFile::default() };
         let pem = [("/k".to_owned(), key), ("/c".to_owned(), certificate)].into();
-        troubles(&with_lines(lines), &with_lines(lines), Needs { pem, ..Needs::default() })
+        faults(&with_lines(lines), &with_lines(lines), Needs { pem, ..Needs::default() })
     };
     let peer = "ETCD_PEER_CERT_FILE=/c\nETCD_PEER_KEY_FILE=/k";
     assert_eq!(found(peer, true, Some("/c")), [""; 0]);
@@ -158,9 +158,8 @@ fn a_key_must_belong_to_its_certificate() {
 
 #[test]
 fn files_that_a_start_would_miss_are_lost() {
-    let found = |files: DataFiles| {
-        troubles(&with_lines(""), &with_lines(""), Needs { stored: Some(files), ..Needs::default() })
-    };
+    let found =
+        |files: DataFiles| faults(&with_lines(""), &with_lines(""), Needs { stored: Some(files), ..Needs::default() });
     let wal = |segments: &[(u64, u64)]| -> Vec<String> {
         segments.iter().map(|(sequence, index)| format!("{sequence:016x}-{index:016x}.wal")).collect()
     };

@@ -53,7 +53,7 @@ fn around() -> KnownCluster {
 fn judged(version: Version, files: &[(&str, &str)]) -> (StartOutcome, Vec<String>) {
     let around = KnownCluster { lowest: Some(version), ..around() };
     let next = judge(&config(version, files), &running(version), &around);
-    let texts = next.troubles.iter().map(|one| format!("{one}. {}", one.remedy));
+    let texts = next.faults.iter().map(|one| format!("{one}. {}", one.remedy));
     (next.outcome, texts.collect())
 }
 
@@ -120,7 +120,7 @@ fn a_changed_data_or_wal_dir_is_reported() {
     let config = config(NEW, &[(UNIT, &plain), (ENV, "ETCD_DATA_DIR=/srv/etcd\n")]);
     let found = |ground: &Ground| {
         let next = judge(&config, ground, &around());
-        (next.outcome, next.troubles.first().map(StartTrouble::to_string))
+        (next.outcome, next.faults.first().map(StartFault::to_string))
     };
     for (filled, holds) in [(false, "holds nothing"), (true, "holds other data")] {
         let ground = Ground { data: dir("/srv/etcd", filled), ..running(NEW) };
@@ -137,7 +137,7 @@ fn a_changed_data_or_wal_dir_is_reported() {
     // The log alone.
     let config = super::tests::config(NEW, &[(UNIT, &plain), (ENV, "ETCD_WAL_DIR=/wal\n")]);
     let ground = Ground { log: dir("/wal", false), ..running(NEW) };
-    let message = judge(&config, &ground, &around()).troubles[0].to_string();
+    let message = judge(&config, &ground, &around()).faults[0].to_string();
     assert!(message.contains(&format!("etcd writes its log to {DATA}/member/wal")), "{message}");
 }
 
@@ -191,7 +191,7 @@ fn settings_that_keep_etcd_from_starting_are_found() {
         };
         let next = judge(&config(version, &[(UNIT, unit)]), &ground, &around());
         assert_eq!(next.outcome, StartOutcome::Fails, "{message}");
-        assert!(next.troubles[0].to_string().contains(message), "{:?}", next.troubles);
+        assert!(next.faults[0].to_string().contains(message), "{:?}", next.faults);
     }
     let old = judged(Version::new(3, 3, 27), &[(UNIT, &twice)]);
     assert_eq!(old, (StartOutcome::Continues, Vec::new()), "3.3 only warns of that");
@@ -225,6 +225,6 @@ fn a_new_member_joins_or_founds() {
         let env = format!("ETCD_INITIAL_CLUSTER_STATE={state}\n");
         let ground = Ground { data: dir(DATA, false), version: Some(NEW), ..Ground::default() };
         let next = judge(&config(NEW, &[(UNIT, &plain), (ENV, &env)]), &ground, &around());
-        assert_eq!((next.outcome, next.troubles), (outcome, Vec::new()));
+        assert_eq!((next.outcome, next.faults), (outcome, Vec::new()));
     }
 }

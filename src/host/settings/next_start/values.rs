@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Start, StartTrouble, name_in_source};
+use super::{Start, StartFault, name_in_source};
 use crate::host::settings::tls::tls_file;
 use crate::host::settings::value::Kind;
 use crate::host::settings::{Setting, catalog};
@@ -13,7 +13,7 @@ type Settings = BTreeMap<String, Setting>;
 type Invalid<'s> = (&'s str, String);
 
 /// The invalid settings of a running etcd. A setting that it runs with is valid for its version, whatever the rules here say.
-pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
+pub(super) fn faults(start: &Start<'_>) -> Vec<StartFault> {
     if start.running.is_none() {
         return Vec::new();
     }
@@ -27,19 +27,19 @@ pub(super) fn troubles(start: &Start<'_>) -> Vec<StartTrouble> {
     let is_new = |(key, why): &Invalid<'_>| {
         !accepted.iter().any(|(other, reason)| other == key && reason == why) && config.doubt_about(key).is_none()
     };
-    let trouble = |(key, why): Invalid<'_>| {
+    let fault = |(key, why): Invalid<'_>| {
         let message = format!("{}={}, but {why}", name_in_source(config, key), config.value(key).unwrap_or_default());
-        StartTrouble::fatal(config.place_of(key), message, "correct the setting")
+        StartFault::fatal(config.place_of(key), message, "correct the setting")
     };
-    let mut found: Vec<StartTrouble> = next.into_iter().filter(is_new).map(trouble).collect();
+    let mut found: Vec<StartFault> = next.into_iter().filter(is_new).map(fault).collect();
     found.extend(start.ground.needs.rejected_flags.iter().map(|(flag, message)| {
         let text = format!("{flag}, which etcd rejects ({message})");
-        StartTrouble::fatal(config.place_of(flag.trim_start_matches('-')), text, "remove or correct the flag")
+        StartFault::fatal(config.place_of(flag.trim_start_matches('-')), text, "remove or correct the flag")
     }));
     for pair in config.arguments.windows(2).filter(|pair| matches!(pair[1].as_str(), "true" | "false")) {
         if let Some(key) = pair[0].strip_prefix("--").filter(|key| catalog::kind_of(key) == Kind::Bool) {
             let message = format!("`--{key} {}`, but a boolean flag takes its value after `=`", pair[1]);
-            found.push(StartTrouble::fatal(config.place_of(key), message, format!("write --{key}={}", pair[1])));
+            found.push(StartFault::fatal(config.place_of(key), message, format!("write --{key}={}", pair[1])));
         }
     }
     found

@@ -26,8 +26,8 @@ pub const KIND: ConditionKind =
 /// Why etcd cannot use the certificate.
 fn why_not(host: &str, one: &CertificateState, state: &CertificatesState) -> Option<String> {
     let CertificateState { setting, path, .. } = one;
-    if let Some(trouble) = &one.trouble {
-        return Some(format!("{host}: {path}, its {setting}, {trouble}"));
+    if let Some(fault) = &one.fault {
+        return Some(format!("{host}: {path}, its {setting}, {fault}"));
     }
     let when = if state.now < one.not_before {
         format!("is valid only from {} on", rfc3339(one.not_before))
@@ -91,13 +91,13 @@ mod tests {
     use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
-    fn judged(now: &str, trouble: Option<&str>) -> Verdict {
+    fn judged(now: &str, fault: Option<&str>) -> Verdict {
         let peer = CertificateState {
             setting: "peer-cert-file".to_owned(),
             path: "/etc/etcd/peer.pem".to_owned(),
             not_before: "2025-01-01T00:00:00Z".parse().unwrap(),
             not_after: "2026-01-01T00:00:00Z".parse().unwrap(),
-            trouble: trouble.map(str::to_owned),
+            fault: fault.map(str::to_owned),
             ..CertificateState::default()
         };
         let observation = Observation::Host(HostResponse::Certificates(CertificatesState {
@@ -117,7 +117,7 @@ mod tests {
             panic!("it is valid");
         };
         assert_eq!(saw, "the first to expire is /etc/etcd/peer.pem on etcd-1, at 2026-01-01T00:00:00Z");
-        for (now, trouble, expected) in [
+        for (now, fault, expected) in [
             ("2026-01-02T03:04:05Z", None, "was valid until 2026-01-01T00:00:00Z; there it is 2026-01-02T03:04:05Z"),
             (
                 "2024-12-31T23:59:00Z",
@@ -126,7 +126,7 @@ mod tests {
             ),
             ("2025-06-01T00:00:00Z", Some("does not exist"), "does not exist"),
         ] {
-            let Err(Unmet::No { saw, hint }) = judged(now, trouble) else {
+            let Err(Unmet::No { saw, hint }) = judged(now, fault) else {
                 panic!("{now}: it passed");
             };
             assert_eq!(saw, format!("etcd-1: /etc/etcd/peer.pem, its peer-cert-file, {expected}"));

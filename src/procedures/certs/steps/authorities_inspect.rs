@@ -132,9 +132,9 @@ impl AuthoritiesInspect {
 }
 
 /// Why etcd cannot use one of its files.
-fn trouble(host: &str, files: &[CertificateState]) -> Option<String> {
+fn find_fault(host: &str, files: &[CertificateState]) -> Option<String> {
     files.iter().find_map(|file| {
-        let why = file.trouble.as_ref()?;
+        let why = file.fault.as_ref()?;
         Some(format!("{host}: {}, its {}, {why}", file.path, file.setting))
     })
 }
@@ -170,21 +170,21 @@ impl Action for AuthoritiesInspect {
         let Some(own) = files.first() else {
             return unknown("no certificates were inspected");
         };
-        let trouble = trouble(context.host_name(), own);
-        let ready = trouble.is_none() && own.iter().any(|file| file.setting.ends_with("cert-file"));
+        let fault = find_fault(context.host_name(), own);
+        let ready = fault.is_none() && own.iter().any(|file| file.setting.ends_with("cert-file"));
         if self.spare && !ready {
-            let message = trouble.clone().unwrap_or_else(|| "etcd has no certificate configured".to_owned());
+            let message = fault.clone().unwrap_or_else(|| "etcd has no certificate configured".to_owned());
             return Ok(json!({
                 "changes": [], "changed": false, "trusts": [], "dropped": "", "uses": "", "stale_key": null,
-                "ready": false, "trouble": trouble, SUMMARY_KEY: message,
+                "ready": false, "trouble": fault, SUMMARY_KEY: message,
             }));
         }
         let used = self.in_use(&files, true);
         let (mut changes, mut trusts, mut dropped): (Vec<Bundle>, Vec<String>, Vec<String>) = Default::default();
         let mut kept: Vec<CertificateDer<'static>> = Vec::new();
         for file in own.iter().filter(|file| is_trusted(file)) {
-            if let Some(trouble) = &file.trouble {
-                return unknown(format!("{}, its {}, {trouble}", file.path, file.setting));
+            if let Some(fault) = &file.fault {
+                return unknown(format!("{}, its {}, {fault}", file.path, file.setting));
             }
             let (before, after) = (all(&file.pem), self.content(file, &used));
             if after.is_empty() && self.spare {
@@ -216,7 +216,7 @@ impl Action for AuthoritiesInspect {
             "uses": if self.drop_unused { self.uses(context, &kept, &files) } else { String::new() },
             "stale_key": self.drop_unused.then(|| stale_key(context, observations, &changes)),
             "ready": ready,
-            "trouble": trouble,
+            "trouble": fault,
             SUMMARY_KEY: message,
         }))
     }
@@ -319,7 +319,7 @@ mod tests {
     fn a_spare_host_with_unusable_files_is_named_and_hinders_nothing() {
         let ca = CertificateAuthority::new("new");
         let query = |spare| AuthoritiesInspect { add: Some(ca.0.pem()), drop_unused: false, clients: vec![], spare };
-        let gone = CertificateState { trouble: Some("does not exist".to_owned()), ..file("trusted-ca-file", "") };
+        let gone = CertificateState { fault: Some("does not exist".to_owned()), ..file("trusted-ca-file", "") };
         let files = vec![file("cert-file", &ca.issue("etcd-1")), gone];
         assert!(matches!(probed(&query(false), std::slice::from_ref(&files)), Err(Undone::Unknown(_))));
         let Ok(found) = probed(&query(true), &[files]) else { panic!("it is a spare host") };

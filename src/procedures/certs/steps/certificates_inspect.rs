@@ -70,8 +70,8 @@ impl CertificatesInspect {
         let own = |file: &&CertificateState| !is_trusted(file) && !file.setting.ends_with("auto-tls");
         // A command is written for etcd's own files, and must not fail because it leaves the others alone.
         for file in found.files.iter().filter(own).filter(|file| !self.by_command || !file.is_of_client()) {
-            if let Some(trouble) = &file.trouble {
-                return Err(format!("{host}: {}, its {}, {trouble}", file.path, file.setting));
+            if let Some(fault) = &file.fault {
+                return Err(format!("{host}: {}, its {}, {fault}", file.path, file.setting));
             }
             let Some(certificate) = Certificate::first(&file.pem) else {
                 return Err(format!("{host}: {}, its {}, cannot be read", file.path, file.setting));

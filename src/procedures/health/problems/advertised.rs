@@ -1,6 +1,6 @@
 //! Reachable members that advertise an unreachable client URL. Clients take their endpoints from the member list.
 
-use super::groups::{ENDPOINT, Trouble};
+use super::groups::{ENDPOINT, Fault};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host, Route};
 use crate::cluster::inventory::address::{Address, parse_url};
@@ -8,7 +8,7 @@ use crate::cluster::observed::MemberState;
 use crate::findings::problem::{Code, Severity};
 use crate::step::explain::HOST;
 
-pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option<Trouble> {
+pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option<Fault> {
     // Only a response of the member itself shows how it can be reached.
     let member = state.member.as_ref().filter(|_| state.raft_term.is_some())?;
     let working_url = parse_url(&state.endpoint)?;
@@ -37,7 +37,7 @@ pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option
         [one] if *one == state.endpoint => ENDPOINT.to_owned(),
         all => all.join(","),
     };
-    Some(Trouble {
+    Some(Fault {
         reason: None,
         severity: Severity::Warning,
         code: Code::ClientUrlWrong,

@@ -17,7 +17,7 @@ pub(super) const ENDPOINT: &str = "{endpoint}";
 
 /// Why a member is unhealthy, with `{host}`, `{member}` and `{endpoint}` in the place of its names, so that members can share it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Trouble {
+pub(super) struct Fault {
     pub(super) severity: Severity,
     pub(super) code: Code,
     /// The cause, if one was found.
@@ -55,28 +55,27 @@ impl NamesOfMember {
 /// Members with the same fault.
 pub(super) struct TroubledMembers {
     names: Vec<NamesOfMember>,
-    trouble: Trouble,
+    fault: Fault,
 }
 
 /// Groups members by their fault.
 pub(super) fn groups<'a>(
     evidence: &Evidence,
-    each: impl Iterator<Item = (&'a MemberState, Trouble)>,
+    each: impl Iterator<Item = (&'a MemberState, Fault)>,
 ) -> Vec<TroubledMembers> {
     let mut found: Vec<TroubledMembers> = Vec::new();
-    for (state, trouble) in each {
+    for (state, fault) in each {
         let names = NamesOfMember::of(evidence, state);
-        match found.iter_mut().find(|group| are_the_same(&group.trouble, &trouble)) {
+        match found.iter_mut().find(|group| are_the_same(&group.fault, &fault)) {
             Some(group) => group.names.push(names),
-            None => found.push(TroubledMembers { names: vec![names], trouble }),
+            None => found.push(TroubledMembers { names: vec![names], fault }),
         }
     }
     found
 }
 
-fn are_the_same(one: &Trouble, other: &Trouble) -> bool {
-    let own =
-        |trouble: &Trouble| (trouble.severity, trouble.code, without_details(&trouble.text), trouble.hint.clone());
+fn are_the_same(one: &Fault, other: &Fault) -> bool {
+    let own = |fault: &Fault| (fault.severity, fault.code, without_details(&fault.text), fault.hint.clone());
     own(one) == own(other)
 }
 
@@ -86,16 +85,16 @@ impl TroubledMembers {
     }
 
     pub(super) fn reason(&self) -> Option<Reason> {
-        self.trouble.reason
+        self.fault.reason
     }
 
     pub(super) fn problem(&self) -> Problem {
-        Problem { severity: self.trouble.severity, code: self.trouble.code, text: self.text(), hint: self.hint() }
+        Problem { severity: self.fault.severity, code: self.fault.code, text: self.text(), hint: self.hint() }
     }
 
     /// `e1 is down: the disk is full.`, or `e1 and e2 are down: the disk is full.`
     pub(super) fn text(&self) -> String {
-        let Trouble { state, text, detail, .. } = &self.trouble;
+        let Fault { state, text, detail, .. } = &self.fault;
         let hosts: Vec<String> = self.names.iter().map(|names| quote(&names.host)).collect();
         let text = text.replace(HOST, &hosts.join(", "));
         if let [one] = self.names.as_slice() {
@@ -110,7 +109,7 @@ impl TroubledMembers {
     pub(super) fn hint(&self) -> Hint {
         let hosts: Vec<&String> = self.names.iter().map(|names| &names.host).collect();
         let mut lines: Vec<Hint> = Vec::new();
-        for line in self.trouble.hint.lines() {
+        for line in self.fault.hint.lines() {
             if [MEMBER, SINGLE_HOST, ENDPOINT].iter().any(|variable| line.has_variable(variable)) {
                 let for_one = |names: &NamesOfMember| {
                     for_member(&line, &names.host, &names.member).fill_text(ENDPOINT, &names.endpoint)

@@ -1,7 +1,7 @@
 //! Why one member is unhealthy, and its remedy.
 
 use super::cause::{case, cut_link};
-use super::groups::{Trouble, is_stray};
+use super::groups::{Fault, is_stray};
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
 use super::whole::has_no_names;
@@ -27,10 +27,10 @@ pub(super) fn behind(evidence: &Evidence, state: &MemberState) -> Option<Problem
     ))
 }
 
-pub(super) fn stray(evidence: &Evidence, state: &MemberState) -> Option<Trouble> {
+pub(super) fn stray(evidence: &Evidence, state: &MemberState) -> Option<Fault> {
     let is_reported = separate::is_reported(evidence, state) || losses::is_reported(evidence, state);
     let cause = state.cause.as_ref().filter(|_| is_stray(evidence, state) && !is_reported)?;
-    Some(Trouble {
+    Some(Fault {
         severity: Severity::Warning,
         code: Code::StrayEndpoint,
         reason: None,
@@ -48,7 +48,7 @@ pub(super) fn member(
     member_state: &MemberState,
     (verdict, quorum): (ClusterVerdict, Quorum),
     around: Circumstances,
-) -> Option<Trouble> {
+) -> Option<Fault> {
     let cause = member_state.cause.as_ref().filter(|_| !is_stray(evidence, member_state))?;
     if verdict == ClusterVerdict::Unknown && (cause.kind == CauseKind::Auth || has_no_names(evidence)) {
         return None;
@@ -59,7 +59,7 @@ pub(super) fn member(
         && cause.kind == CauseKind::Tls
         && let Some(file) = service.unusable_file(Check::Certificates)
     {
-        return Some(Trouble {
+        return Some(Fault {
             severity: if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning },
             code: Code::TlsFailed,
             reason: None,
@@ -110,7 +110,7 @@ pub(super) fn member(
     let code = code(member_state, reason);
     let hint = remedy(evidence, member_state, why, (verdict, quorum));
     let hint = if verdict == ClusterVerdict::NoQuorum { no_quorum::without_quorum(&hint) } else { hint };
-    Some(Trouble { severity, code, reason, state: state(code, member_state), text, detail, hint })
+    Some(Fault { severity, code, reason, state: state(code, member_state), text, detail, hint })
 }
 
 /// The state of a member with this problem, in a word or two.

@@ -241,7 +241,7 @@ impl Condition for Peers {
             return Err(Unmet::Unknown(blind.join("; ")));
         };
         // Without its certificate the new host cannot listen, so other failures are not reported.
-        if let Some(why) = &listening.trouble {
+        if let Some(why) = &listening.error {
             return refuse(
                 format!("{}: {why}", self.and),
                 "put the peer certificate, its key and its CA at the paths that etcd's settings name",
@@ -249,7 +249,7 @@ impl Condition for Peers {
         }
         let reached: Vec<(&PeerPath<'_>, &PeerState)> = paths.iter().zip(reached.into_iter().flatten()).collect();
         let closed: Vec<String> =
-            reached.iter().filter_map(|(path, state)| path.trouble(state, listening, self.silent)).collect();
+            reached.iter().filter_map(|(path, state)| path.describe_fault(state, listening, self.silent)).collect();
         if closed.is_empty() {
             let proof = self.proof(listening, &reached);
             return match self.unproved() {
@@ -268,7 +268,7 @@ impl Condition for Peers {
             "the peer URL points to another member. Use the address at which the others reach this member"
         } else if faults().any(LinkFault::is_of_certificate) {
             "the peer certificates need the names of the peer URLs, and one CA that all members trust"
-        } else if reached.iter().any(|(_, state)| state.trouble.is_some()) {
+        } else if reached.iter().any(|(_, state)| state.error.is_some()) {
             "etcdops config check"
         } else {
             "open the peer port in the firewalls of both hosts"
@@ -284,8 +284,8 @@ impl PeerPath<'_> {
         op::PeerReach { address: self.address.clone(), port: self.port, tls, retry_refused }
     }
 
-    fn trouble(&self, state: &PeerState, listening: &PeerState, silent: bool) -> Option<String> {
-        let why = state.trouble.as_deref().or_else(|| state.fault.as_ref().map(LinkFault::summary))?;
+    fn describe_fault(&self, state: &PeerState, listening: &PeerState, silent: bool) -> Option<String> {
+        let why = state.error.as_deref().or_else(|| state.fault.as_ref().map(LinkFault::summary))?;
         // If nothing listens there, a refused connection proves that packets arrive.
         let has_no_listener = matches!(listening.proof, PeerProof::None | PeerProof::Intermittent);
         let nothing_listens = if self.to_new { has_no_listener } else { silent };
@@ -309,7 +309,7 @@ mod tests {
     use crate::step::membership::tests::with_context;
 
     fn peer_observation(proof: PeerProof, fault: Option<LinkFault>) -> Observation {
-        Observation::Host(HostResponse::Peer(PeerState { proof, fault, trouble: None }))
+        Observation::Host(HostResponse::Peer(PeerState { proof, fault, error: None }))
     }
 
     fn judged(observations: &[Observation; 3]) -> Verdict {
@@ -394,8 +394,8 @@ mod tests {
             panic!("another member answers at the URL");
         };
         assert!(hint.unwrap().contains("points to another member"));
-        let trouble = Some("its peer certificate /x does not exist".to_owned());
-        let missing = Observation::Host(HostResponse::Peer(PeerState { trouble, ..PeerState::default() }));
+        let error = Some("its peer certificate /x does not exist".to_owned());
+        let missing = Observation::Host(HostResponse::Peer(PeerState { error, ..PeerState::default() }));
         let Err(Unmet::No { saw, .. }) = judged(&[missing, good(), refused()]) else {
             panic!("no certificate");
         };

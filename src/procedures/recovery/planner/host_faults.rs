@@ -73,12 +73,12 @@ impl Planner<'_> {
         }
         // A new member gets new settings, and a recovery removes its own override.
         let is_rewritten = !self.has_intact_data(host) || !service.overrides.is_empty();
-        let trouble = refused(service, &around(Some(&self.found.evidence.observed), host), is_rewritten)
-            .filter(|trouble| matches!(trouble.outcome, StartOutcome::Fails | StartOutcome::Forces))
-            .filter(|trouble| trouble.check != Check::DiskSpace)
+        let problem = refused(service, &around(Some(&self.found.evidence.observed), host), is_rewritten)
+            .filter(|fault| matches!(fault.outcome, StartOutcome::Fails | StartOutcome::Forces))
+            .filter(|fault| fault.check != Check::DiskSpace)
             .or_else(|| service.unusable_file(Check::DataFiles))
             .or_else(|| service.unusable_file(Check::Certificates))?;
-        Some(fault(&trouble.to_string(), &trouble.remedy))
+        Some(fault(&problem.to_string(), &problem.remedy))
     }
 
     fn find_failed_start(self, host: &str, service: &ServiceState) -> Option<HostFault> {

@@ -43,7 +43,7 @@ async fn configured_certificates_are_reported_with_the_hosts_time() {
         .files
         .iter()
         .map(|one| {
-            let end = one.trouble.clone().unwrap_or_else(|| one.not_after.to_string());
+            let end = one.fault.clone().unwrap_or_else(|| one.not_after.to_string());
             format!("{} {end}", one.setting)
         })
         .collect();

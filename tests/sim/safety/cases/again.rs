@@ -7,7 +7,7 @@ use etcdops::engine::run::driver::Ending;
 
 use super::super::harness::{Deaths, Fate, Record, is_done, is_withdrawn, live};
 use super::super::{REST, Sweep};
-use super::beside::{TROUBLES, Trouble};
+use super::beside::{FAULTS, Fault};
 use super::{MISHAPS, reboots};
 
 /// The fault is fixed. Short: `debug-log on` ends automatically while the run is still being killed.
@@ -37,16 +37,16 @@ impl Sweep<'_> {
     /// The same, and every second life finds a faulty host. It stops, dies at the next record, or reaches the end; the next one continues
     /// once the fault is fixed. So each fault follows every second death in one scenario of each runbook; half of the others take turns, and
     /// `make soak` tries all pairs in all of them, one by one.
-    pub(in super::super) fn killed_beside_every_trouble(&self) {
-        for (turn, trouble) in TROUBLES.iter().enumerate() {
-            let due = self.every == 1 || self.place == 0 || (self.place + 2 * turn).is_multiple_of(2 * TROUBLES.len());
-            if due && !(trouble.rebooted && self.scenario.reboot_undoes) {
-                self.killed_beside(trouble);
+    pub(in super::super) fn killed_beside_every_fault(&self) {
+        for (turn, fault) in FAULTS.iter().enumerate() {
+            let due = self.every == 1 || self.place == 0 || (self.place + 2 * turn).is_multiple_of(2 * FAULTS.len());
+            if due && !(fault.rebooted && self.scenario.reboot_undoes) {
+                self.killed_beside(fault);
             }
         }
     }
 
-    fn killed_beside(&self, trouble: &Trouble) {
+    fn killed_beside(&self, fault: &Fault) {
         let hosts = &self.scenario.cluster.hosts;
         let Some((world, record)) = self.begun() else { return };
         let deaths = Deaths::on(&world);
@@ -57,7 +57,7 @@ impl Sweep<'_> {
                 break ending;
             }
             world.revive();
-            (trouble.befall)(&world, &hosts[deaths.count() % hosts.len()].name);
+            (fault.befall)(&world, &hosts[deaths.count() % hosts.len()].name);
             let ending = next();
             self.tally.more(2);
             let is_abandoned = !world.is_killed() && is_withdrawn(ending.as_ref());
@@ -69,7 +69,7 @@ impl Sweep<'_> {
                 break ending;
             }
         };
-        let what = format!("killed {} times, at every record once, while a host {}", deaths.count(), trouble.what);
+        let what = format!("killed {} times, at every record once, while a host {}", deaths.count(), fault.what);
         self.conclude(&world, &record, ending.as_ref(), &what);
     }
 

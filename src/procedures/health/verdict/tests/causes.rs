@@ -96,7 +96,7 @@ fn certificates_that_end_on_one_day_are_one_warning() {
 }
 
 #[test]
-fn one_trouble_of_several_members_is_reported_once() {
+fn shared_fault_is_reported_once() {
     let denied = |number| MemberState {
         standing: Standing::Healthy,
         ..gone(number, CauseKind::Auth, "etcdserver: user name is empty")

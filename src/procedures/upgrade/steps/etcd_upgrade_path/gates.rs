@@ -9,7 +9,7 @@ use crate::cluster::member::Id;
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
-use crate::host::settings::next_start::{self, Ground, KnownCluster, StartOutcome, StartTrouble};
+use crate::host::settings::next_start::{self, Ground, KnownCluster, StartFault, StartOutcome};
 use crate::host::settings::writer::{self, Edit, WantedSettings};
 use crate::host::settings::{self, ConfigState, renamed};
 use crate::op::DataDirState;
@@ -106,7 +106,7 @@ impl VersionPath<'_> {
             .iter()
             .map(|(host, service)| PlannedHost { host, service, config: ConfigState::clone(&service.config) })
             .collect();
-        let (mut checked, mut troubles) = (CheckedPath::default(), Vec::new());
+        let (mut checked, mut faults) = (CheckedPath::default(), Vec::new());
         let mut now = self.from;
         for step in self.steps {
             let next = step.version();
@@ -120,15 +120,15 @@ impl VersionPath<'_> {
             for planned in &mut hosts {
                 let running = self.running.get(planned.host);
                 if running.is_some_and(needs_step) {
-                    troubles.extend(planned.adapt(next, enable_v2, &mut edits).err());
-                    troubles.extend(planned.troubles(next));
+                    faults.extend(planned.adapt(next, enable_v2, &mut edits).err());
+                    faults.extend(planned.faults(next));
                     settings.hosts.insert(planned.host, planned.config.clone());
                 } else if running.is_some_and(|running| step.is(*running)) {
                     match planned.adapt(next, enable_v2.filter(|_| next < V3_6), &mut edits) {
                         Ok(changed) => edits.outdated.extend(changed.then_some(planned.host)),
-                        Err(why) => troubles.push(why),
+                        Err(why) => faults.push(why),
                     }
-                    troubles.extend(planned.troubles(next));
+                    faults.extend(planned.faults(next));
                 }
             }
             if !edits.replaced.is_empty() {
@@ -154,11 +154,11 @@ impl VersionPath<'_> {
             checked.settings.push(settings);
             now = next;
         }
-        troubles.dedup();
-        if troubles.is_empty() {
+        faults.dedup();
+        if faults.is_empty() {
             return Ok(checked);
         }
-        Err(troubles.join("; "))
+        Err(faults.join("; "))
     }
 
     /// The value that `enable-v2` needs before the first member is upgraded. The previous version works with it too.
@@ -255,7 +255,7 @@ impl<'a> PlannedHost<'a> {
     }
 
     /// Why this version would not start here.
-    fn troubles(&self, next: Version) -> Vec<String> {
+    fn faults(&self, next: Version) -> Vec<String> {
         if self.service.version.is_none() {
             let program = self.service.wrapper().unwrap_or("something");
             return vec![format!("{}: its unit starts {program}, which does not report its version", self.host)];
@@ -263,9 +263,9 @@ impl<'a> PlannedHost<'a> {
         let ground =
             Ground { version: Some(next), v2_request: None, v2_before_upgrade: None, ..self.service.ground.clone() };
         let start = next_start::judge(&self.config, &ground, &KnownCluster::default());
-        let fatal = |trouble: &StartTrouble| matches!(trouble.outcome, StartOutcome::Fails | StartOutcome::Forces);
-        let troubles = start.troubles.into_iter().filter(fatal);
-        troubles.map(|trouble| format!("{}: {trouble}: {}", self.host, trouble.remedy)).collect()
+        let fatal = |fault: &StartFault| matches!(fault.outcome, StartOutcome::Fails | StartOutcome::Forces);
+        let faults = start.faults.into_iter().filter(fatal);
+        faults.map(|fault| format!("{}: {fault}: {}", self.host, fault.remedy)).collect()
     }
 }
 
